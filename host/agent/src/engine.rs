@@ -2,6 +2,7 @@
 //! waiting deletions are taken one after the other.
 
 mod apply;
+mod deletions;
 mod fence;
 mod load;
 mod recover;
@@ -10,7 +11,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use haptic_haproxy::{
     process::{Exit, Launch, Master, ProcessIdentity, Running},
-    runtime::{Deletion, DeletionState, LoadedFiles, RuntimeClient},
+    runtime::{Deletion, LoadedFiles, RuntimeClient},
 };
 use haptic_model::{FilePath, PlanId};
 use haptic_wire::{
@@ -22,11 +23,11 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{Instrument as _, debug, error, info_span, warn};
+use tracing::{Instrument as _, error, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, ApplyRefusal, ApplyStep, Fault, FaultTarget, PlanStored, Request,
-    metrics::{Deferred, Invariant},
+    metrics::Invariant,
     record::{Record, RecordFile},
     tree::{Tree, file_error},
 };
@@ -305,47 +306,6 @@ impl AgentTask {
 
     fn plan_path(&self, plan: PlanId) -> PathBuf {
         self.config.state_dir.join("plans").join(format!("{plan}.json"))
-    }
-
-    /// Tries what waits to be deleted, all in one batch.
-    async fn delete_round(&mut self) {
-        self.delete_at = None;
-        if self.deletions.is_empty() {
-            return;
-        }
-        match self.runtime.try_delete(&self.deletions).await {
-            Ok(states) => {
-                let mut states = states.into_iter();
-                let metrics = &self.config.metrics;
-                self.deletions.retain(|deletion| match states.next() {
-                    Some(DeletionState::Gone) => {
-                        metrics.deleted(Deferred::Gone);
-                        false
-                    }
-                    Some(DeletionState::Stuck) => {
-                        metrics.deleted(Deferred::Stuck);
-                        warn!(%deletion, "HAProxy keeps this until the next reload: its configuration refers to it");
-                        false
-                    }
-                    Some(DeletionState::Waiting) | None => true,
-                });
-            }
-            Err(error) => debug!(%error, "could not try the waiting deletions"),
-        }
-        self.config.metrics.waiting_deletes(self.deletions.len());
-        if !self.deletions.is_empty() {
-            self.delete_at = Some(Instant::now() + self.delete_pause);
-            self.delete_pause = (self.delete_pause * 2).min(DELETE_PAUSE.1);
-        }
-    }
-
-    fn defer(&mut self, deletions: Vec<Deletion>) {
-        if !deletions.is_empty() {
-            self.deletions.extend(deletions);
-            self.config.metrics.waiting_deletes(self.deletions.len());
-            self.delete_pause = DELETE_PAUSE.0;
-            self.delete_at = Some(Instant::now() + self.delete_pause);
-        }
     }
 
     /// Looks which worker answers. What one has read that the agent did not load is not known, so the set on disk is

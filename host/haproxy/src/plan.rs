@@ -40,7 +40,8 @@ pub struct Baseline<'a> {
     /// Major and minor version of its binary.
     pub haproxy: (u16, u16),
     pub inventory: &'a Inventory,
-    /// What waits to be removable, as `backend/server` or `backend`: these names are still taken.
+    /// What waits to be removable, as `backend/server` or `backend`: the name of such a backend is still taken. A
+    /// server that comes back is the agent's to decide, because only it knows whether the old one is still there.
     pub pending_deletes: &'a BTreeSet<String>,
     /// A reload waits for the pacing window.
     pub reload_pending: bool,

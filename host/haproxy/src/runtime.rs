@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::{FilePath, Op};
+use haptic_model::{FilePath, Keyword, Op};
 use thiserror::Error;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -85,11 +85,11 @@ pub enum Deletion {
     Server {
         backend: String,
         server: String,
+        /// As [`Op::ServerDel`] said them.
+        keywords: Option<Vec<Keyword>>,
     },
     /// Only after its servers are gone.
-    Backend {
-        name: String,
-    },
+    Backend { name: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -306,7 +306,7 @@ fn pid(info: &Answer) -> Result<u32, RuntimeError> {
 impl std::fmt::Display for Deletion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Server { backend, server } => write!(f, "{backend}/{server}"),
+            Self::Server { backend, server, .. } => write!(f, "{backend}/{server}"),
             Self::Backend { name } => f.write_str(name),
         }
     }

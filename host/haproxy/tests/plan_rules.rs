@@ -53,7 +53,7 @@ fn short(ops: &[Op]) -> Vec<String> {
             Op::ServerSetAddr { backend, server, address, port } => format!("addr {backend}/{server} {address}:{port}"),
             Op::ServerSetWeight { backend, server, weight } => format!("weight {backend}/{server} {weight}"),
             Op::ServerSetState { backend, server, state } => format!("state {backend}/{server} {state}"),
-            Op::ServerDel { backend, server } => format!("server_del {backend}/{server}"),
+            Op::ServerDel { backend, server, .. } => format!("server_del {backend}/{server}"),
             Op::MapAdd { map, key, value } => format!("map_add {map} {key} {value}"),
             Op::MapSet { map, key, value } => format!("map_set {map} {key} {value}"),
             Op::MapDel { map, key } => format!("map_del {map} {key}"),
@@ -162,7 +162,7 @@ fn rule_3_whole_backends_come_and_go_from_3_4_on() {
 }
 
 #[test]
-fn rule_3_a_name_that_waits_for_its_removal_is_taken() {
+fn rule_3_a_backend_that_waits_for_its_removal_keeps_its_name_and_a_server_may_come_back() {
     let old = Build::sample().plan();
     let mut next = Build::sample();
     next.backends.push(backend("b3", "fast", vec![]));
@@ -173,7 +173,7 @@ fn rule_3_a_name_that_waits_for_its_removal_is_taken() {
     next.backends[0].servers.push(server("s9", 9));
     let pending = BTreeSet::from(["b1/s9".to_owned()]);
     let decided = with(&old, &next.plan(), (3, 4), &inventory(&old), &pending, false);
-    reload(&decided, ReasonCode::ServerStructural, "still finishes its connections");
+    assert_eq!(decided.verdict, Verdict::Runtime, "{:?}", decided.reasons);
 }
 
 #[test]

@@ -131,6 +131,10 @@ pub enum Op {
     ServerDel {
         backend: Arc<str>,
         server: Arc<str>,
+        /// All that it has. While it waits, a [`Self::ServerAdd`] of its name with the same ones takes it back into service.
+        /// `None` = nothing does.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        keywords: Option<Vec<Keyword>>,
     },
     MapAdd {
         map: FilePath,

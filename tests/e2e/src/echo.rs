@@ -13,12 +13,15 @@ use tokio::{
     task::JoinSet,
 };
 
-/// A backend that answers every request with 200 and its own name, in the body and in `X-Served-By`.
+/// A backend that answers every request with 200 and its own name, in the body and in `X-Served-By`. With
+/// `Upgrade: echo` it switches protocols instead, so that the connection lasts.
 pub struct Echo {
     pub name: String,
     served: Arc<AtomicU64>,
     _task: AbortOnDrop,
 }
+
+const UPGRADED: &str = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n";
 
 struct AbortOnDrop(tokio::task::JoinHandle<()>);
 
@@ -69,7 +72,8 @@ async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
     let mut chunk = [0; 4096];
     loop {
         while let Some(end) = pending.windows(4).position(|window| window == b"\r\n\r\n") {
-            pending.drain(..end + 4);
+            let head: Vec<u8> = pending.drain(..end + 4).collect();
+            let answer = if String::from_utf8_lossy(&head).contains("upgrade: echo") { UPGRADED } else { &answer };
             if stream.write_all(answer.as_bytes()).await.is_err() {
                 return;
             }

@@ -66,6 +66,7 @@ pub(crate) fn parse_answer(bytes: &mut Vec<u8>, end_of_stream: bool) -> Result<O
     let start = head_end + 4;
     let end = match answer.header("content-length") {
         Some(length) => start + length.parse::<usize>().context("read Content-Length")?,
+        None if status == 101 => start,
         None if end_of_stream => bytes.len(),
         None => return Ok(None),
     };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use haptic_e2e::{
-    Certificate, HaproxyBuild, Haptic, Load, Run, SLICES, Shop, eventually, exclusive, get, on_haproxy,
+    Certificate, Connection, HaproxyBuild, Haptic, Load, Run, SLICES, Shop, eventually, exclusive, get, on_haproxy,
     tls::{self, Sni},
     within,
 };
@@ -187,4 +187,44 @@ on_haproxy!(wrong_key:
     a_wrong_key_costs_only_its_own_ingress_on_3_0 = "3.0",
     a_wrong_key_costs_only_its_own_ingress_on_3_2 = "3.2",
     a_wrong_key_costs_only_its_own_ingress_on_3_4 = "3.4",
+);
+
+async fn flapping(haproxy: HaproxyBuild) -> Result<()> {
+    let _turn = exclusive().await;
+    let shop = Shop::open().await?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let before = haptic.processes()?;
+    // A tunnel to each of the two pods, as a WebSocket is one.
+    let mut long = Vec::new();
+    for _ in 0..2 {
+        let mut connection = Connection::open(shop.http()).await?;
+        connection
+            .request("GET / HTTP/1.1\r\nHost: shop.localhost\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n")
+            .await?;
+        long.push(connection);
+    }
+    let slices = shop.read(SLICES)?;
+    let pod = "\n    targetRef: {kind: Pod, namespace: shop, name: web-2}";
+    for _ in 0..3 {
+        shop.edit(SLICES, &format!("{{ready: true}}{pod}"), &format!("{{ready: false}}{pod}"))?;
+        eventually("web-2 to be out of service and held by a connection", async || {
+            let stat = haptic.worker("show stat -1 4 -1").ok()?;
+            stat.lines().any(|line| line.contains(",web-2,0,0,1,") && line.contains(",MAINT,")).then_some(())
+        })
+        .await;
+        shop.write(SLICES, &slices)?;
+        eventually("an answer of web-2", async || {
+            (get(shop.http(), "shop.localhost", "/").await.ok()?.served_by()? == "web-2").then_some(())
+        })
+        .await;
+    }
+    assert_eq!(haptic.processes()?, before, "a pod that is ready again needs no reload");
+    assert!(!long.iter().any(Connection::closed_while_idle));
+    Ok(())
+}
+
+on_haproxy!(flapping:
+    a_pod_that_flaps_under_a_long_connection_costs_no_reload_on_3_0 = "3.0",
+    a_pod_that_flaps_under_a_long_connection_costs_no_reload_on_3_2 = "3.2",
+    a_pod_that_flaps_under_a_long_connection_costs_no_reload_on_3_4 = "3.4",
 );

@@ -6,10 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_haproxy::{
-    process::test_bind,
-    runtime::{Deletion, RuntimeError},
-};
+use haptic_haproxy::{process::test_bind, runtime::RuntimeError};
 use haptic_model::{Mode, Op, PlanId, Reason, ReasonCode};
 use haptic_wire::{
     API_VERSION, ApplyBody, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ConflictReason, Timing, Token,
@@ -110,8 +107,10 @@ impl AgentTask {
         let changes = compared.map_err(|unfit| self.unfit(unfit))?;
         let target = KnownSet { plan: manifest.plan_id, tree: changes.resulting_digest(&self.tree.files) };
         let mut result = self.result(&manifest);
+        let obstacle = self.make_room(&manifest.ops).await;
         // A pending reload goes first: what this apply would run was made for a worker that will be replaced.
-        let wants_load = mode == ApplyMode::Reload || self.is_in_doubt();
+        let wants_load = mode == ApplyMode::Reload || self.is_in_doubt() || obstacle.is_some();
+        result.reasons.extend(obstacle);
         if wants_load && let Err(error) = self.test_binds(&manifest.binds) {
             self.config.metrics.rejected(Stage::Bind);
             result.error = Some(error);
@@ -213,10 +212,10 @@ impl AgentTask {
         target: KnownSet,
         mut result: ApplyResult,
     ) -> Result<ApplyResult, Failure> {
-        self.make_room(&manifest.ops).await;
+        let ops = self.take_back(&manifest.ops);
         self.at(ApplyStep::OpsRunning)?;
         let running = Clock::now();
-        let executed = self.runtime.execute(&manifest.ops, self.tree.base()).await;
+        let executed = self.runtime.execute(&ops, self.tree.base()).await;
         result.timing.ops_us = micros(running);
         self.at(ApplyStep::OpsRan)?;
         let writing = Clock::now();
@@ -245,7 +244,7 @@ impl AgentTask {
         result.timing.write_us += micros(writing);
         match executed {
             Ok(executed) => {
-                self.config.metrics.ran(&manifest.ops);
+                self.config.metrics.ran(&ops);
                 self.commit_runtime(target)?;
                 self.defer(executed.deferred);
                 if manifest.ops.iter().any(changes_inventory) {
@@ -339,7 +338,9 @@ impl AgentTask {
         if !in_place.is_empty() {
             self.at(ApplyStep::OpsRunning)?;
             let running = Clock::now();
-            result.ops_run = self.run_in_place(in_place).await;
+            // Until the reload a server goes on with the keywords that it has, whether it was away or not.
+            let in_place = self.take_back(in_place);
+            result.ops_run = self.run_in_place(&in_place).await;
             result.timing.ops_us = micros(running);
         }
         self.at(ApplyStep::Committed)?;
@@ -430,22 +431,6 @@ impl AgentTask {
                 result.error = Some(words);
                 Ok(self.finish(result, false))
             }
-        }
-    }
-
-    /// Deletions that wait for the very names that are to be made get one more try first.
-    async fn make_room(&mut self, ops: &[Op]) {
-        let wanted = |deletion: &Deletion| {
-            ops.iter().any(|op| match (op, deletion) {
-                (Op::ServerAdd { backend, server, .. }, Deletion::Server { backend: b, server: s }) => {
-                    **backend == **b && **server == **s
-                }
-                (Op::BackendAdd { name, .. }, Deletion::Backend { name: waiting }) => **name == **waiting,
-                _ => false,
-            })
-        };
-        if self.deletions.iter().any(wanted) {
-            self.delete_round().await;
         }
     }
 

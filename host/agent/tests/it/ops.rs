@@ -1,9 +1,14 @@
 //! Runtime operations are effective, in the very same worker.
 
 use haptic_model::{CrtListEntry, FileKind, Keyword, Mode, Op, ReasonCode, ServerState};
-use haptic_wire::WorkerIdentity;
+use haptic_wire::{ApplyMode, WorkerIdentity};
+use tokio::{
+    io::AsyncWriteExt as _,
+    net::{TcpListener, TcpStream},
+    task::JoinHandle,
+};
 
-use crate::common::{Pod, Set, VERSIONS, backend, certificate, echo, path, until};
+use crate::common::{PATIENCE, Pod, Set, VERSIONS, backend, certificate, echo, get, path, until};
 
 async fn serving(version: &str) -> (Pod, Set, WorkerIdentity) {
     let mut pod = Pod::new(version).await;
@@ -52,7 +57,7 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
         assert!(pod.ask("show servers state be_one").await.contains(" 77 "), "{version}");
 
         let ready = Op::ServerSetState { backend: b.clone(), server: name("s1"), state: ServerState::Ready };
-        let delete = Op::ServerDel { backend: b, server: s };
+        let delete = Op::ServerDel { backend: b, server: s, keywords: None };
         let result = pod.run(&set, vec![ready, delete]).await;
         assert!(result.ok && result.mode == Mode::Runtime, "{version}: {result:?}");
         assert_eq!(pod.get("one.test").await, "one", "{version}");
@@ -62,6 +67,71 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
         assert_eq!(pod.state().await.reloads, 0, "{version}: the first load is a start");
         pod.assert_on_disk(&set);
     }
+}
+
+/// A pod whose only server was removed in the middle of a request.
+struct Held {
+    pod: Pod,
+    set: Set,
+    request: JoinHandle<std::io::Result<String>>,
+    /// The server's end of that request.
+    unanswered: TcpStream,
+}
+
+async fn held(version: &str) -> Held {
+    let mut pod = Pod::new(version).await;
+    let slow = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let set = Set::new(&pod, &backend("be", &[("s", slow.local_addr().unwrap())]), "one.test be\n");
+    assert!(pod.reload(&set).await.ok);
+    let request = tokio::spawn(get(pod.http_port, "one.test"));
+    let (unanswered, _) = tokio::time::timeout(PATIENCE, slow.accept()).await.unwrap().unwrap();
+    let delete = Op::ServerDel { backend: name("be"), server: name("s"), keywords: Some(Vec::new()) };
+    assert!(pod.run(&set.with("note.txt", FileKind::General, "away"), vec![delete]).await.ok);
+    assert_eq!(pod.state().await.pending_deletes, ["be/s"]);
+    Held { pod, set, request, unanswered }
+}
+
+/// The server of [`held`] once more, at an address that answers `back`.
+async fn comes_back(keywords: Vec<Keyword>) -> Vec<Op> {
+    let at = echo("back").await;
+    vec![
+        Op::ServerAdd {
+            backend: name("be"),
+            server: name("s"),
+            address: at.ip(),
+            port: at.port(),
+            weight: 77,
+            keywords,
+        },
+        Op::ServerEnable { backend: name("be"), server: name("s"), health: false },
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_a_connection_still_holds_comes_back_without_a_reload() {
+    for version in VERSIONS {
+        let Held { mut pod, set, request, mut unanswered } = held(version).await;
+        let result = pod.run(&set, comes_back(Vec::new()).await).await;
+        assert!(result.ok && result.mode == Mode::Runtime, "{version}: {result:?}");
+        assert_eq!(pod.get("one.test").await, "back", "{version}");
+        assert!(pod.ask("get weight be/s").await.starts_with("77 "), "{version}");
+        assert!(pod.state().await.pending_deletes.is_empty(), "{version}");
+
+        unanswered.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate").await.unwrap();
+        assert_eq!(request.await.unwrap().unwrap(), "late", "{version}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_that_comes_back_with_other_keywords_is_a_paced_reload_and_serves_until_then() {
+    let mut held = held("3.4").await;
+    let ops = comes_back(vec![Keyword::with("maxconn", "5")]).await;
+    let (mut manifest, parts) = held.pod.manifest(&held.set, ApplyMode::Auto, ops.clone()).await;
+    (manifest.in_place_ops, manifest.reload_interval_ms) = (ops, Some(3_600_000));
+    let result = held.pod.client().apply(&manifest, &parts).await.unwrap();
+    assert!(result.ok && result.mode == Mode::Scheduled, "{result:?}");
+    assert!(result.reasons[0].message.contains("be/s: a removed server of this name"), "{result:?}");
+    assert_eq!(held.pod.get("one.test").await, "back");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -224,7 +294,7 @@ async fn a_whole_backend_comes_and_goes_at_run_time_on_3_4() {
     let ops = vec![
         Op::MapDel { map: hosts, key: name("new.test") },
         Op::BackendUnpublish { name: b.clone() },
-        Op::ServerDel { backend: b.clone(), server: s },
+        Op::ServerDel { backend: b.clone(), server: s, keywords: None },
         Op::BackendDel { name: b },
     ];
     let result = pod.run(&set, ops).await;

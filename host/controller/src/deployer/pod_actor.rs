@@ -503,7 +503,7 @@ fn failed(report: &PodReport, error: &AgentError) -> Setback {
 fn leftovers(ops: &[Op]) -> Vec<String> {
     ops.iter()
         .filter_map(|op| match op {
-            Op::ServerDel { backend, server } => Some(format!("{backend}/{server}")),
+            Op::ServerDel { backend, server, .. } => Some(format!("{backend}/{server}")),
             Op::BackendDel { name } => Some(name.to_string()),
             _ => None,
         })

@@ -107,7 +107,7 @@ impl Walk<'_, '_> {
         }
         self.script.unpublishes.push(Op::BackendUnpublish { name: backend.name.clone() });
         for server in &backend.servers {
-            self.script.server_deletes.push(deletion(backend, server));
+            self.script.server_deletes.push(deletion(backend, server, None));
         }
         self.script.backend_deletes.push(Op::BackendDel { name: backend.name.clone() });
     }
@@ -125,6 +125,7 @@ impl Walk<'_, '_> {
         };
         let removed: Vec<_> = old.servers.iter().filter(|server| !after.contains_key(&*server.name)).collect();
         let defaults = ServerDefaults::new(self.sides.next, next);
+        let old_defaults = ServerDefaults::new(self.sides.old, old);
         let mut added = Vec::new();
         for server in &next.servers {
             match before.get(&*server.name) {
@@ -133,7 +134,7 @@ impl Walk<'_, '_> {
             }
         }
         let exchange = !added.is_empty() || !removed.is_empty();
-        if exchange && !(defaults.dynamic && ServerDefaults::new(self.sides.old, old).dynamic) {
+        if exchange && !(defaults.dynamic && old_defaults.dynamic) {
             return self.reload(ReasonCode::ServerNotDynamic, next, STATIC_ALGORITHM);
         }
         for server in added {
@@ -142,7 +143,7 @@ impl Walk<'_, '_> {
                 Err((code, message)) => self.script.reload(code, message),
             }
         }
-        self.remove_servers(old, &removed);
+        self.remove_servers(old, &removed, &old_defaults);
         if self.script.reasons.len() == reasons {
             let names = removed.iter().map(|server| (old.name.clone(), server.name.clone()));
             self.script.retirable.extend(names);
@@ -164,7 +165,7 @@ impl Walk<'_, '_> {
         }
     }
 
-    fn remove_servers(&mut self, backend: &BackendRecord, removed: &[&ServerRecord]) {
+    fn remove_servers(&mut self, backend: &BackendRecord, removed: &[&ServerRecord], defaults: &ServerDefaults) {
         for server in removed {
             if is_resolved(server) {
                 self.script.reload(ReasonCode::ServerNotDynamic, resolved(backend, server));
@@ -174,7 +175,7 @@ impl Walk<'_, '_> {
                     format!("server {} cannot be removed while use-server rules stand in the backend", server.name);
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             } else {
-                self.script.server_deletes.push(deletion(backend, server));
+                self.script.server_deletes.push(deletion(backend, server, Some(defaults.complete(server))));
             }
         }
     }
@@ -251,12 +252,6 @@ impl Walk<'_, '_> {
         if server.port == 0 {
             return Err((ReasonCode::ServerNotDynamic, without_port(backend, server)));
         }
-        if self.sides.baseline.pending_deletes.contains(&format!("{}/{}", backend.name, server.name)) {
-            return refuse(
-                ReasonCode::ServerStructural,
-                "a removed server of this name still finishes its connections",
-            );
-        }
         if !is_safe_token(&backend.name) || !is_safe_token(&server.name) {
             return refuse(ReasonCode::UnsafeToken, "its name cannot stand in a runtime command");
         }
@@ -329,8 +324,8 @@ fn by_name(backend: &BackendRecord) -> Option<BTreeMap<&str, &ServerRecord>> {
     (servers.len() == backend.servers.len()).then_some(servers)
 }
 
-fn deletion(backend: &BackendRecord, server: &ServerRecord) -> Op {
-    Op::ServerDel { backend: backend.name.clone(), server: server.name.clone() }
+fn deletion(backend: &BackendRecord, server: &ServerRecord, keywords: Option<Vec<Keyword>>) -> Op {
+    Op::ServerDel { backend: backend.name.clone(), server: server.name.clone(), keywords }
 }
 
 fn is_resolved(server: &ServerRecord) -> bool {

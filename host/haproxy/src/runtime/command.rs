@@ -102,7 +102,7 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
         Op::ServerSetState { backend, server, state } => {
             vec![Command::silent(format!("set server {} state {}", server_name(backend, server)?, state_word(*state)))]
         }
-        Op::ServerDel { backend, server } => {
+        Op::ServerDel { backend, server, .. } => {
             vec![Command::silent(format!("disable server {}", server_name(backend, server)?))]
         }
         Op::MapSet { map, key, value } => {

@@ -75,7 +75,7 @@ pub(crate) async fn try_delete(
         let mut commands = Vec::with_capacity(chunk.len());
         for deletion in chunk {
             commands.push(match deletion {
-                Deletion::Server { backend, server } => {
+                Deletion::Server { backend, server, .. } => {
                     format!("del server {}/{}", check_token(backend)?, check_token(server)?)
                 }
                 Deletion::Backend { name } => format!("del backend {}", check_token(name)?),
@@ -130,9 +130,9 @@ impl Run<'_> {
             }
         }
         match op {
-            Op::ServerDel { backend, server } => {
+            Op::ServerDel { backend, server, keywords } => {
                 let (backend, server) = (backend.to_string(), server.to_string());
-                self.done.deferred.push(Deletion::Server { backend, server });
+                self.done.deferred.push(Deletion::Server { backend, server, keywords: keywords.clone() });
             }
             Op::BackendDel { name } => {
                 self.done.deferred.push(Deletion::Backend { name: check_token(name)?.to_owned() });
@@ -379,7 +379,7 @@ mod tests {
 
     #[test]
     fn knows_when_a_deletion_waits_and_when_it_never_will() {
-        let server = Deletion::Server { backend: "b".to_owned(), server: "s".to_owned() };
+        let server = Deletion::Server { backend: "b".to_owned(), server: "s".to_owned(), keywords: None };
         let state = |text: &str| deletion_state(&server, &Answer { severity: Some(3), text: text.to_owned() });
         let held = "Server still has connections attached to it, cannot remove it.";
         assert_eq!(state(held), Some(DeletionState::Waiting));

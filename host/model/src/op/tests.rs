@@ -20,7 +20,7 @@ fn the_kind_of_an_operation_is_what_is_written_on_the_wire() {
     let file = FilePath::new("maps/a.map").expect("it is a path");
     let ops = [
         Op::BackendPublish { name: name.clone() },
-        Op::ServerDel { backend: name.clone(), server: name.clone() },
+        Op::ServerDel { backend: name.clone(), server: name.clone(), keywords: None },
         Op::MapReplace { map: file.clone() },
         Op::CrtListDel { list: file.clone(), certificate: file },
     ];
