@@ -256,7 +256,11 @@ impl AgentTask {
 
     /// Hashes the tree and asks the worker; what differs from the record becomes unknown.
     async fn verify(&mut self) -> Result<(), AgentError> {
-        self.tree.files = self.tree.hash()?;
+        match self.tree.hash() {
+            Ok(files) => self.tree.files = files,
+            // A file that somebody else left there must not end the agent, and with it the pod.
+            Err(error) => warn!(error = with_causes(&error), "the file tree could not be verified"),
+        }
         let digest = self.tree.digest();
         if self.record.applied.is_some_and(|applied| applied.tree != digest) {
             warn!("the file tree differs from the record; the applied plan is unknown");

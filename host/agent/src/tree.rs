@@ -141,7 +141,10 @@ impl Tree {
                 if kind.is_dir() {
                     directories.push((entry.path(), format!("{name}/")));
                 } else if kind.is_file() {
-                    let content = fs::read(entry.path()).map_err(file_error("read", &entry.path()))?;
+                    let content = match fs::read(entry.path()) {
+                        Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                        read => read.map_err(file_error("read", &entry.path()))?,
+                    };
                     files.insert(path, Digest::of(&content));
                 }
             }

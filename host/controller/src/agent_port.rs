@@ -13,7 +13,7 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// One agent.
 pub trait Agent: Send + Sync {
-    fn state(&self, document: PlanDocument) -> BoxFuture<'_, Result<AgentState, AgentError>>;
+    fn state(&self, query: StateQuery) -> BoxFuture<'_, Result<AgentState, AgentError>>;
 
     /// Cheap, whatever the size of the set.
     fn serving(&self) -> BoxFuture<'_, Result<Serving, AgentError>>;
@@ -29,9 +29,13 @@ pub trait Agent: Send + Sync {
 pub type Connect = Arc<dyn Fn(&Endpoint) -> Arc<dyn Agent> + Send + Sync>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PlanDocument {
-    With,
-    Without,
+pub enum StateQuery {
+    /// As the agent has it in mind.
+    Recorded,
+    /// The same, and the document of the applied plan.
+    WithPlan,
+    /// After the agent has hashed its files and asked its worker again.
+    Verified,
 }
 
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use haptic_wire::{AgentClient, AgentState, ApplyError, ApplyManifest, Serving, t
 use thiserror::Error;
 
 use crate::{
-    agent_port::{Agent, AgentError, ApplyAnswer, BoxFuture, Connect, PlanDocument, PlanStored},
+    agent_port::{Agent, AgentError, ApplyAnswer, BoxFuture, Connect, PlanStored, StateQuery},
     pod::Endpoint,
 };
 
@@ -55,10 +55,15 @@ impl WireAgent {
 }
 
 impl Agent for WireAgent {
-    fn state(&self, document: PlanDocument) -> BoxFuture<'_, Result<AgentState, AgentError>> {
+    fn state(&self, query: StateQuery) -> BoxFuture<'_, Result<AgentState, AgentError>> {
         const DOING: &str = "reading the state";
         Box::pin(async move {
-            let state = self.clients(DOING)?.calls.state(document == PlanDocument::With).await;
+            let calls = &self.clients(DOING)?.calls;
+            let state = match query {
+                StateQuery::Recorded => calls.state(false).await,
+                StateQuery::WithPlan => calls.state(true).await,
+                StateQuery::Verified => calls.verified_state().await,
+            };
             state.map_err(|error| self.error(DOING, error))
         })
     }

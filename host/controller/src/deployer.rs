@@ -81,6 +81,7 @@ impl Deployer {
             "Deployer",
             &[
                 EventKind::BecameLeader,
+                EventKind::DriftPreventionTriggered,
                 EventKind::HAProxyPodsDiscovered,
                 EventKind::DeploymentScheduled,
                 EventKind::RenderGateCompleted,
@@ -127,7 +128,11 @@ impl Deployer {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::BecameLeader { epoch, .. } => self.epoch = Some(epoch),
+            Event::BecameLeader { epoch, .. } => {
+                self.epoch = Some(epoch);
+                self.doubt_all();
+            }
+            Event::DriftPreventionTriggered { .. } => self.doubt_all(),
             Event::HAProxyPodsDiscovered { pods, .. } => self.retire_all_but(&pods),
             Event::DeploymentScheduled { render, pods, .. } => self.deploy(&render, &pods),
             Event::RenderGateCompleted { outcome, .. } => {
@@ -144,6 +149,11 @@ impl Deployer {
             }
             _ => {}
         }
+    }
+
+    /// Said to the pods and not written on a render, which a later one may replace.
+    fn doubt_all(&self) {
+        self.actors.values().for_each(|actor| actor.inbox.doubt());
     }
 
     fn deploy(&mut self, render: &Arc<Render>, pods: &[Pod]) {

@@ -165,8 +165,6 @@ pub struct Trigger {
     pub causes: Vec<Cause>,
     /// Causes beyond the named ones.
     pub unnamed: usize,
-    /// Baselines must be read from the agents again.
-    pub verify: bool,
     /// When the first cause happened.
     pub since: Instant,
 }
@@ -373,12 +371,10 @@ impl ResourceChange {
 
 impl Trigger {
     pub fn new(cause: Cause, since: Instant) -> Self {
-        let verify = matches!(cause, Cause::Drift | Cause::Leadership { .. });
-        Self { causes: vec![cause], unnamed: 0, verify, since }
+        Self { causes: vec![cause], unnamed: 0, since }
     }
 
     fn absorb(&mut self, older: Self) {
-        self.verify |= older.verify;
         self.since = self.since.min(older.since);
         self.unnamed += older.unnamed;
         let newer = std::mem::replace(&mut self.causes, older.causes);

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    agent_port::{AgentError, Connect, PlanDocument},
+    agent_port::{AgentError, Connect, StateQuery},
     agents,
     bus::{BusTotals, EventBus},
     check::Checkers,
@@ -261,7 +261,7 @@ fn publish_facts(bus: &EventBus, pod: Pod, epoch: u64) {
 
 async fn take_epoch(connect: &Connect, pod: &Pod, state_dir: &Path) -> Result<u64, StandaloneError> {
     let agent = connect(&pod.endpoint);
-    let seen = agent.state(PlanDocument::Without).await?.token.leader_epoch;
+    let seen = agent.state(StateQuery::Recorded).await?.token.leader_epoch;
     Ok(epoch::take(state_dir, seen).await?)
 }
 

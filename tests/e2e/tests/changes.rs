@@ -1,10 +1,11 @@
 //! Changes under load: what HAProxy takes at run time costs no reload, and nothing costs a request.
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
 use anyhow::Result;
 use haptic_e2e::{
-    Certificate, Connection, HaproxyBuild, Haptic, Load, Run, SLICES, Shop, eventually, exclusive, get, on_haproxy,
+    CONFIG, Certificate, Connection, HaproxyBuild, Haptic, Load, Run, SLICES, Shop, eventually, exclusive, get,
+    on_haproxy,
     tls::{self, Sni},
     within,
 };
@@ -228,3 +229,25 @@ on_haproxy!(flapping:
     a_pod_that_flaps_under_a_long_connection_costs_no_reload_on_3_2 = "3.2",
     a_pod_that_flaps_under_a_long_connection_costs_no_reload_on_3_4 = "3.4",
 );
+
+async fn drift(haproxy: HaproxyBuild) -> Result<()> {
+    let _turn = exclusive().await;
+    let shop = Shop::open().await?;
+    shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {driftPreventionInterval: 200ms}\n")?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let (set, before) = (haptic.file_set()?, haptic.processes()?);
+    let load = Load::start(shop.http(), &Shop::targets());
+    load.flow(500).await;
+    assert_eq!(haptic.processes()?, before, "a pass that finds nothing changes nothing");
+
+    let base = shop.state().join("haproxy");
+    fs::write(base.join("maps/path-prefix.map"), "edited by hand\n")?;
+    fs::remove_file(base.join("general/503.http"))?;
+    fs::write(base.join("maps/stray.map"), "")?;
+    eventually("every file to be as it was", async || (haptic.file_set().ok()? == set).then_some(())).await;
+    load.flow(500).await;
+    load.finish().await.assert_clean();
+    Ok(())
+}
+
+on_haproxy!(drift: drift_prevention_puts_back_what_somebody_changed_on_disk = "3.4",);

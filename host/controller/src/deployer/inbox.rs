@@ -40,6 +40,7 @@ pub(super) struct Waiting {
     pub(super) more: bool,
     pub(super) refused: VecDeque<PlanId>,
     pub(super) validated: Option<Validated>,
+    pub(super) doubted: bool,
     pub(super) closed: bool,
 }
 
@@ -80,6 +81,11 @@ impl Inbox {
         waiting.refused.push_back(plan);
         drop(waiting);
         self.arrived.notify_one();
+    }
+
+    /// The next assignment begins with a look at what the pod really has.
+    pub(super) fn doubt(&self) {
+        self.waiting.lock().doubted = true;
     }
 
     pub(super) fn close(&self) {

@@ -53,7 +53,8 @@ impl Known {
             .filter(|plan| plan.schema_version == PLAN_SCHEMA_VERSION && Some(plan.id) == state.applied_plan)
             .map(Arc::new);
         let applied_document = stored.or_else(|| document(state.applied_plan));
-        let running = if state.api_version != API_VERSION {
+        // Nor is there one where the files are no plan's, whatever the worker runs.
+        let running = if state.api_version != API_VERSION || state.applied_plan.is_none() {
             None
         } else if state.running_plan == state.applied_plan {
             applied_document.clone()

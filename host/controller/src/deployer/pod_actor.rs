@@ -12,7 +12,7 @@ use tokio::{
 use tracing::Instrument as _;
 
 use crate::{
-    agent_port::{Agent, AgentError, ApplyAnswer, PlanDocument},
+    agent_port::{Agent, AgentError, ApplyAnswer, StateQuery},
     clock::until,
     deployer::{
         inbox::{Assignment, Inbox, Validated, Waiting},
@@ -46,6 +46,8 @@ pub(super) struct PodActor {
     upload: PlanUpload,
     /// `None` = to be read from the agent.
     known: Option<Known>,
+    /// The agent is to verify its state before the next diff.
+    doubted: bool,
     /// Documents at hand, which spare reading them from the agent.
     remembered: Vec<Arc<Plan>>,
     /// The newest plan that the gate passed.
@@ -99,6 +101,7 @@ impl PodActor {
             inbox,
             results,
             known: None,
+            doubted: false,
             remembered: Vec::new(),
             validated: None,
             last: None,
@@ -137,6 +140,7 @@ impl PodActor {
     }
 
     async fn work(&mut self, waiting: Waiting) -> Result<(), String> {
+        self.doubted |= waiting.doubted;
         if let Some(validated) = waiting.validated {
             self.validated = Some(validated);
             self.plan_promotion();
@@ -240,9 +244,6 @@ impl PodActor {
         let Assignment { render, token, .. } = assignment;
         let plan = &render.output.rendered.plan;
         let mut report = self.blank(render);
-        if render.trigger.verify {
-            self.forget();
-        }
         let (mut missing, mut refreshed) = (Vec::new(), false);
         for _ in 0..ATTEMPTS {
             self.read_state().await.map_err(|error| failed(&report, &error))?;
@@ -382,7 +383,7 @@ impl PodActor {
     /// Asks how a scheduled reload went and which removals are done.
     async fn follow_up(&mut self) {
         let pending = self.known.as_ref().is_some_and(|known| known.reload_pending);
-        let Ok(state) = self.agent.state(PlanDocument::Without).await else {
+        let Ok(state) = self.agent.state(StateQuery::Recorded).await else {
             self.poll = Some(Instant::now() + POLL);
             return;
         };
@@ -445,13 +446,15 @@ impl PodActor {
     }
 
     async fn read_state(&mut self) -> Result<(), AgentError> {
-        if self.known.is_some() {
+        if self.known.is_some() && !self.doubted {
             return Ok(());
         }
-        let mut state = self.agent.state(PlanDocument::Without).await?;
+        let query = if self.doubted { StateQuery::Verified } else { StateQuery::Recorded };
+        let mut state = self.agent.state(query).await?;
+        self.doubted = false;
         let at_hand = |id: PlanId| self.remembered.iter().any(|plan| plan.id == id);
         if state.applied_plan.is_some_and(|applied| !at_hand(applied)) {
-            state = self.agent.state(PlanDocument::With).await?;
+            state = self.agent.state(StateQuery::WithPlan).await?;
         }
         self.known = Some(Known::from_state(state, &self.remembered));
         Ok(())

@@ -28,14 +28,13 @@ async fn triggers_at_once_for_everything_but_the_initial_sync() {
     let first = next(&mut triggers).await;
     assert_eq!(first.correlation(), Correlation(2), "the initial sync triggers nothing of its own");
 
-    for (correlation, verify) in [(3, false), (4, true), (5, true)] {
+    for correlation in 3..=5 {
         bus.publish(match correlation {
             3 => index_updated(3, "services", "b"),
             4 => Event::DriftPreventionTriggered { correlation: Correlation(4) },
             _ => Event::BecameLeader { correlation: Correlation(5), epoch: 1 },
         });
-        let Event::ReconciliationTriggered { correlation: of, trigger } = next(&mut triggers).await else { panic!() };
-        assert_eq!((of, trigger.verify), (Correlation(correlation), verify));
+        assert_eq!(next(&mut triggers).await.correlation(), Correlation(correlation));
     }
     assert_eq!(began.elapsed(), Duration::ZERO, "there is no second debounce");
     bus.close();

@@ -15,7 +15,7 @@ use haptic_wire::{
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
-use crate::agent_port::{Agent, AgentError, ApplyAnswer, BoxFuture, Connect, PlanDocument, PlanStored};
+use crate::agent_port::{Agent, AgentError, ApplyAnswer, BoxFuture, Connect, PlanStored, StateQuery};
 
 /// What goes wrong with the next apply.
 #[derive(Clone, Debug)]
@@ -181,7 +181,7 @@ impl FakeAgent {
 }
 
 impl Agent for FakeAgent {
-    fn state(&self, document: PlanDocument) -> BoxFuture<'_, Result<AgentState, AgentError>> {
+    fn state(&self, query: StateQuery) -> BoxFuture<'_, Result<AgentState, AgentError>> {
         Box::pin(async move {
             let answering = {
                 let mut inner = self.inner.lock();
@@ -195,7 +195,7 @@ impl Agent for FakeAgent {
             }
             let inner = self.inner.lock();
             let mut state = inner.state.clone();
-            if document == PlanDocument::With {
+            if query == StateQuery::WithPlan {
                 state.plan = inner.document.as_ref().and_then(|plan| serde_json::to_value(&**plan).ok());
             }
             Ok(state)

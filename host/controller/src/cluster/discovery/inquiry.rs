@@ -8,7 +8,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::agent_port::{Agent, AgentError, PlanDocument};
+use crate::agent_port::{Agent, AgentError, StateQuery};
 
 /// How long one question may take, connecting included.
 pub(super) const ASK_LIMIT: Duration = Duration::from_secs(5);
@@ -93,7 +93,7 @@ impl Inquiry {
     }
 
     async fn ask(&self) -> Result<Said, Silence> {
-        let state = timeout(ASK_LIMIT, self.agent.state(PlanDocument::Without)).await;
+        let state = timeout(ASK_LIMIT, self.agent.state(StateQuery::Recorded)).await;
         let state = state.map_err(|_| Silence::TimedOut)?.map_err(Silence::Failed)?;
         Ok(Said {
             api_version: state.api_version,
