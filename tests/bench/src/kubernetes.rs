@@ -6,12 +6,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{
-    cluster::{
-        DEPLOYMENT, ENDPOINT_SLICE, POD, PodState,
-        served::{AGENT, HAPROXY, HAPTIC, Served, route},
-    },
-    tls,
+use haptic_e2e::cluster::{
+    DEPLOYMENT, ENDPOINT_SLICE, POD, PodState,
+    served::{HAPROXY, HAPTIC, Served, route},
 };
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -193,10 +190,7 @@ async fn running(served: &Served, labels: &str) -> Result<PodState> {
 }
 
 async fn reloads(served: &Served, pod: &PodState) -> Result<u64> {
-    let agent = served.room.passage(pod, AGENT).await?;
-    let state = tls::get_as(agent.address(), &served.credentials.controller, "/v1/state?plan=0").await?;
-    let state: Value = serde_json::from_str(&state.body).context("read the agent's state")?;
-    state["reloads"].as_u64().context("the agent counts reloads")
+    served.agent_state(pod).await?["reloads"].as_u64().context("the agent counts reloads")
 }
 
 /// In MiB.

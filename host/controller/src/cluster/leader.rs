@@ -161,10 +161,7 @@ impl LeaderElection {
                     }
                     return ended.map(|_| ()).map_err(LeaderError::Election);
                 }
-                changed = leadership.changed() => {
-                    if changed.is_err() {
-                        std::future::pending::<()>().await;
-                    }
+                Ok(()) = leadership.changed() => {
                     let now = leadership.borrow_and_update().clone();
                     term = self.follow(now, term).await;
                 }
@@ -172,6 +169,9 @@ impl LeaderElection {
                     let stood_down = stood_down(&ended);
                     self.finish(term.take()).await;
                     if !stood_down {
+                        // Another replica is not to wait until the Lease expires.
+                        self.candidate.end(Ending::Release);
+                        (&mut self.election).await.map_err(LeaderError::Election)?;
                         return Err(LeaderError::Term(Box::new(ended)));
                     }
                     tracing::warn!("{ended}: asking the agents for their epochs");

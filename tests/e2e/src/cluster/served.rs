@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     Answer, Certificate, Target, binary,
     cluster::{Credentials, LeaseHistory, Passage, PodState, Room, TEMPLATE_CONFIG, condition, reason_of},
-    eventually, get, ingress,
+    eventually, get, ingress, tls,
 };
 
 pub const HAPTIC: &str = "app.kubernetes.io/name=haptic";
@@ -20,6 +20,8 @@ pub const HTTPS: u16 = 8443;
 pub const AGENT: u16 = 5555;
 /// Of the controller.
 pub const PROBES: u16 = 8080;
+/// Of the controller, on its loopback.
+pub const DEBUG: u16 = 8081;
 
 /// Host and the beginning of the names of the pods that answer for it.
 pub const HOSTS: [(&str, &str); 2] = [("shop.localhost", "web-"), ("api.shop.localhost", "api-")];
@@ -202,6 +204,20 @@ impl Served {
     pub async fn probe(&self, pod: &PodState, path: &str) -> Result<Answer> {
         let door = self.room.passage(pod, PROBES).await?;
         get(door.address(), "probe", path).await
+    }
+
+    /// What the agent of an HAProxy pod says of itself, without the plan document.
+    pub async fn agent_state(&self, pod: &PodState) -> Result<Value> {
+        let agent = self.room.passage(pod, AGENT).await?;
+        let state = tls::get_as(agent.address(), &self.credentials.controller, "/v1/state?plan=0").await?;
+        serde_json::from_str(&state.body).context("read the agent's state")
+    }
+
+    /// Waits for a condition of the configuration whose text holds all of the words.
+    pub async fn told(&self, kind: &str, words: &[&str]) -> Result<()> {
+        let told = |config: &Value| words.iter().all(|word| reason_of(config, kind).contains(word)).then_some(());
+        let what = format!("{kind} to say {words:?}");
+        self.room.objects.until((TEMPLATE_CONFIG, self.room.system(), "shop"), &what, told).await
     }
 
     /// Waits until every HAProxy pod answers with this header.

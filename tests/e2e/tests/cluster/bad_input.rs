@@ -3,7 +3,7 @@
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    cluster::{CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, HAPROXY_PLUGIN, Objects, Room, TEMPLATE_CONFIG, reason_of},
+    cluster::{CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, HAPROXY_PLUGIN, Room, reason_of},
     eventually, exclusive, get, ingress,
 };
 use serde_json::{Value, json};
@@ -31,15 +31,6 @@ async fn event(room: &Room, kind: &str, name: &str, words: &[&str]) {
         events.into_iter().find(|text| words.iter().all(|word| text.contains(word)))
     })
     .await;
-}
-
-/// Waits for a condition of the configuration whose text holds all of the words.
-async fn told(objects: &Objects, namespace: &str, kind: &str, words: &[&str]) -> Result<String> {
-    let told = |config: &Value| {
-        let text = reason_of(config, kind);
-        words.iter().all(|word| text.contains(word)).then_some(text)
-    };
-    objects.until((TEMPLATE_CONFIG, namespace, "shop"), &format!("{kind} to say {words:?}"), told).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,7 +99,7 @@ async fn wrong_digest(served: &Served) -> Result<()> {
         { "name": "error-file" }, { "name": "policy" }, { "name": "network" }, { "name": "tampered" },
     ] } });
     served.configure(&with).await?;
-    told(&room.objects, room.system(), "Accepted", &["False", "tampered"]).await?;
+    served.told("Accepted", &["False", "tampered"]).await?;
     let named = |plugin: &Value| {
         let text = ["Fetched", "Verified", "Ready"].map(|kind| reason_of(plugin, kind)).join(" ");
         text.contains(&digest).then_some(())
@@ -164,7 +155,7 @@ async fn pod_that_never_answers(served: &Served) -> Result<()> {
         .await?;
     let pods = room.ready_pods("mute=yes", 1).await?;
     let name = pods.first().context("it was waited for")?.name.clone();
-    told(objects, room.system(), "Degraded", &["True", &name]).await?;
+    served.told("Degraded", &["True", &name]).await?;
     // The others still get what is new.
     room.apply_text(&ingress("beside-mute", "beside-mute.localhost", "/", &[], "web")).await?;
     for (pod, door) in served.doors(HTTP).await?.into_iter().filter(|(pod, _)| pod.name != name) {
@@ -172,6 +163,6 @@ async fn pod_that_never_answers(served: &Served) -> Result<()> {
         eventually(&what, async || get(door.address(), "beside-mute.localhost", "/").await.ok()?.pod()).await;
     }
     objects.delete(DEPLOYMENT, room.system(), "mute").await?;
-    told(objects, room.system(), "Degraded", &["False"]).await?;
+    served.told("Degraded", &["False"]).await?;
     Ok(())
 }

@@ -3,11 +3,11 @@
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     cluster::{DEPLOYMENT, POD},
-    exclusive, get, tls,
+    exclusive, get,
 };
 use serde_json::Value;
 
-use haptic_e2e::cluster::served::{AGENT, HAPROXY, HAPTIC, HTTP, Served, route};
+use haptic_e2e::cluster::served::{HAPROXY, HAPTIC, HTTP, Served, route};
 
 const ROUTES: usize = 5_000;
 
@@ -55,9 +55,7 @@ async fn five_thousand_routes_at_the_start_are_one_deployment() -> Result<()> {
         deployments.extend(lines.filter(|line| !line.contains(r#""mode":"noop""#)).map(str::to_owned));
     }
     assert_eq!(deployments.len(), 1, "{deployments:#?}");
-    let agent = room.passage(pod, AGENT).await?;
-    let state = tls::get_as(agent.address(), &served.credentials.controller, "/v1/state?plan=0").await?;
-    let state: Value = serde_json::from_str(&state.body).context("read the agent's state")?;
+    let state = served.agent_state(pod).await?;
     assert_eq!(state["reloads"], 0, "HAProxy was started with all of it: {state}");
     served.room.close().await
 }

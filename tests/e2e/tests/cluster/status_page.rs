@@ -4,13 +4,10 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    cluster::served::{HAPROXY, HAPTIC, LEASE_NAME, Served},
+    cluster::served::{DEBUG, HAPROXY, HAPTIC, LEASE_NAME, Served},
     eventually, exclusive, get, ingress,
 };
 use serde_json::Value;
-
-/// Of the controller, on the loopback of its pod.
-const DEBUG: u16 = 8081;
 
 async fn json(address: SocketAddr, path: &str) -> Option<Value> {
     serde_json::from_str(&get(address, "localhost", path).await.ok()?.body).ok()

@@ -3,12 +3,12 @@
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
-    cluster::{DEPLOYMENT, POD, PodState, TEMPLATE_CONFIG, reason_of},
-    eventually, exclusive, tls,
+    cluster::{DEPLOYMENT, POD, PodState},
+    eventually, exclusive,
 };
 use serde_json::{Value, json};
 
-use haptic_e2e::cluster::served::{AGENT, HAPROXY, Served};
+use haptic_e2e::cluster::served::{HAPROXY, Served};
 
 const OLD: &str = "haptic-haproxy:3.0";
 const NEW: &str = "haptic-haproxy:3.4";
@@ -50,11 +50,13 @@ async fn each_pod_of_a_mixed_fleet_gets_what_its_version_can_do() -> Result<()> 
     }
     assert_eq!(seen, [2, 1]);
     // Both versions were asked, so it is no verdict of one of them.
-    let validated = |config: &Value| {
-        let told = reason_of(config, "Validated");
-        (told.starts_with("True ") && told.contains("3.0.") && told.contains("3.4.")).then_some(())
-    };
-    room.objects.until((TEMPLATE_CONFIG, room.system(), "shop"), "the verdict of both versions", validated).await?;
+    served.told("Validated", &["True ", "3.0.", "3.4."]).await?;
+    // What only the newer one knows is refused as long as the older one serves.
+    let snippet = |snippet: Value| json!({ "spec": { "templateSnippets": { "frontend/90-newer": snippet } } });
+    let newer = snippet(json!({ "template": "http-request pause 1ms if { path /slow }\n" }));
+    let verdict = served.judged(served.configure(&newer).await?).await?;
+    assert!(verdict.starts_with("False HAProxyValidationFailed"), "{verdict}");
+    served.judged(served.configure(&snippet(Value::Null)).await?).await?;
 
     let service = room.service("haproxy", 80).await?;
     let load = Load::start(service.address(), &Served::targets());
@@ -78,6 +80,8 @@ async fn each_pod_of_a_mixed_fleet_gets_what_its_version_can_do() -> Result<()> 
     load.flow(200).await;
     let report = load.finish().await;
     assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    let verdict = served.judged(served.configure(&newer).await?).await?;
+    assert!(verdict.starts_with("True "), "{verdict}");
     served.add_route("after", "after.localhost").await?;
     served.room.close().await
 }
@@ -96,10 +100,8 @@ fn another_deployment(served: &Served) -> Result<Value> {
 
 /// Version of a pod's HAProxy and how often it was reloaded.
 async fn haproxy(served: &Served, pod: &PodState) -> Result<((u64, u64), u64)> {
-    let agent = served.room.passage(pod, AGENT).await?;
     let state = eventually(&format!("the state of {}", pod.name), async || {
-        let answer = tls::get_as(agent.address(), &served.credentials.controller, "/v1/state?plan=0").await.ok()?;
-        let state: Value = serde_json::from_str(&answer.body).ok()?;
+        let state = served.agent_state(pod).await.ok()?;
         (!state["haproxy"].is_null() && state["reload_pending"] == false).then_some(state)
     })
     .await;
