@@ -17,6 +17,7 @@ use crate::{
     cluster::{
         config_watch::{ConfigName, ConfigPicture, CredentialsSecret},
         credentials::AgentCredentials,
+        objects::LEASE,
         schema::{Resolution, Unresolved},
     },
     config::{Candidate, ConfigObjects},
@@ -107,7 +108,22 @@ impl Loader {
             Err(Unresolved::Refused(findings)) => return Err(NotAccepted::Refused { findings, waits: true }),
             Err(Unresolved::Trouble(trouble)) => return Err(NotAccepted::Unresolved(trouble)),
         };
+        self.lease(&candidate.cluster.leader_election.lease_name).await?;
         Ok(AcceptedSnapshot { picture, candidate, vetted, resolution, credentials, warnings, waits })
+    }
+
+    /// Permissions name the Lease. With one that may not be read nobody would lead, and so nobody would say why.
+    async fn lease(&self, name: &str) -> Result<(), NotAccepted> {
+        match LEASE.objects(&self.api, &self.config.namespace).get(name).await {
+            Err(trouble) if trouble.is_forbidden() => {
+                let message = format!("{}: spec.controller.leaderElection.leaseName: {trouble}", self.config);
+                let finding = Finding::error(FindingCode::ConfigInvalid, message)
+                    .hint("apply what `haptic rbac` says for this configuration");
+                Err(NotAccepted::Refused { findings: vec![finding], waits: true })
+            }
+            // The election waits out all else.
+            _ => Ok(()),
+        }
     }
 
     /// Without credentials no agent can be asked.

@@ -8,7 +8,7 @@ use haptic_e2e::{
 };
 use serde_json::{Value, json};
 
-use haptic_e2e::cluster::served::{HTTP, Served};
+use haptic_e2e::cluster::served::{HTTP, LEASE_NAME, Served};
 
 /// Lets the controllers read widgets.
 const WIDGETS: &str = "apiVersion: rbac.authorization.k8s.io/v1
@@ -50,6 +50,7 @@ async fn bad_input_is_named_and_harms_nothing_else() -> Result<()> {
     room.apply_text(WIDGETS).await?;
     unknown_field(room).await?;
     wrong_digest(&served).await?;
+    forbidden_lease(&served).await?;
 
     // A Secret that is no certificate: its Ingress is told, and others go on with theirs.
     let broken = json!({ "data": { "tls.crt": "bm8gY2VydGlmaWNhdGU=" } });
@@ -111,6 +112,15 @@ async fn wrong_digest(served: &Served) -> Result<()> {
     let accepted = served.judged(served.configure(&without).await?).await?;
     assert!(accepted.starts_with("True "), "{accepted}");
     Ok(())
+}
+
+async fn forbidden_lease(served: &Served) -> Result<()> {
+    let lease = |name: &str| json!({ "spec": { "controller": { "leaderElection": { "leaseName": name } } } });
+    served.configure(&lease("not-granted")).await?;
+    served.told("Accepted", &["False", "leaseName", "not-granted", "haptic rbac"]).await?;
+    served.add_route("same-lease", "same-lease.localhost").await?;
+    served.configure(&lease(LEASE_NAME)).await?;
+    served.told("Accepted", &["True "]).await
 }
 
 async fn definition_goes(served: &Served) -> Result<()> {
