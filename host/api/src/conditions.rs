@@ -11,7 +11,7 @@ pub enum ConfigConditionType {
     Validated,
     /// Every HAProxy pod serves the newest render.
     Deployed,
-    /// Pods fail again and again, or never answered.
+    /// Pods fail again and again, or never answered; or a watched resource cannot be read any more.
     Degraded,
 }
 
@@ -58,6 +58,8 @@ pub enum ConfigReason {
     PodNeverAnswered,
     /// Pods fail again and again.
     PodFailing,
+    /// A watched resource cannot be read any more, and waiting does not mend that.
+    WatchFailing,
     /// Every pod answers.
     AllPodsAnswer,
 }
@@ -103,7 +105,7 @@ impl fmt::Display for ConfigConditionType {
 
 impl ConfigReason {
     /// All, in the order of the documentation.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::Accepted,
         Self::AcceptedWithWarnings,
         Self::Pending,
@@ -124,6 +126,7 @@ impl ConfigReason {
         Self::PodRejected,
         Self::PodNeverAnswered,
         Self::PodFailing,
+        Self::WatchFailing,
         Self::AllPodsAnswer,
     ];
 }

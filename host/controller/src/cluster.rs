@@ -33,6 +33,7 @@ mod revise;
 mod schema;
 pub mod standing;
 pub mod status_applier;
+mod watch_trouble;
 mod webhook;
 mod writers;
 
@@ -69,7 +70,6 @@ use crate::{
         iteration::{Attempt, Iteration, StartError},
         metrics::{ClusterMetrics, Reinitialized},
         reload_authority::Reload,
-        writers::Writers,
     },
     commentator::History,
     feed::{GateParts, ManifestFindings},
@@ -589,10 +589,6 @@ impl Shared {
     /// The configuration object that is there now.
     fn owner(&self) -> Option<ConfigOwner> {
         self.pictures.borrow().as_ref()?.owner.clone()
-    }
-
-    fn writers(&self) -> Writers {
-        Writers::of(self)
     }
 }
 

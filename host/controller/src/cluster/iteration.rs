@@ -39,6 +39,7 @@ use crate::{
         schema::SchemaWatch,
         standing::{ConfigStanding, Refused, Served},
         webhook::{self, Judge},
+        writers::Writers,
     },
     commentator::Commentator,
     config::Candidate,
@@ -335,7 +336,7 @@ impl Iteration {
             gate: made.gate.clone(),
             connect: made.connect.clone(),
             fleet: made.fleet.clone(),
-            writers: self.shared.writers(),
+            writers: Writers::of(&self.shared, made.states.clone()),
             metrics: self.shared.cluster_metrics.clone(),
         };
         self.shared.cluster_metrics.serves(self.number, made.core.clone());

@@ -232,7 +232,7 @@ impl LeaderElection {
             RenderGate::new(&scope, core.clone(), gate.check.clone(), quarantine.clone(), haproxy, stop.clone());
         supervisor.spawn("RenderGate", render_gate.run());
         supervisor.spawn_fallible("Deployer", Deployer::new(&scope, connect.clone()).run());
-        writers.spawn(&scope, core, fleet, &mut supervisor);
+        writers.spawn(&scope, core, fleet, &stop, &mut supervisor);
 
         let term = Term { scope, supervisor, stop, epoch };
         self.lead(&term);

@@ -25,6 +25,8 @@ pub struct ConfigStanding {
     pub credentials: Arc<[Finding]>,
     /// What keeps the controller from issuing certificates, if it is to do that.
     pub certificates: Arc<[Finding]>,
+    /// Watched resources that the leader cannot read any more, while what it read last goes on serving.
+    pub watches: Arc<[Finding]>,
 }
 
 /// What passed the load gate and serves.

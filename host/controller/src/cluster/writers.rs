@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use haptic_kubernetes::{Api, Jitter};
+use haptic_kubernetes::{Api, Jitter, States};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     bus::EventBus,
@@ -14,6 +15,7 @@ use crate::{
         publisher::{ConfigPublisher, PublisherSettings},
         standing::ConfigStanding,
         status_applier::{ClusterStatusApplier, Reporter, WriteSettings},
+        watch_trouble,
     },
     core::ActiveCore,
     feed::ManifestFindings,
@@ -25,7 +27,8 @@ use crate::{
 pub(crate) struct Writers {
     api: Api,
     identity: Arc<str>,
-    standing: watch::Receiver<Arc<ConfigStanding>>,
+    standing: Arc<watch::Sender<Arc<ConfigStanding>>>,
+    states: watch::Receiver<States>,
     manifests: watch::Receiver<ManifestFindings>,
     plugins: watch::Receiver<Arc<Vec<PluginState>>>,
     own_writes: OwnWrites,
@@ -35,11 +38,12 @@ pub(crate) struct Writers {
 // === impl Writers ===
 
 impl Writers {
-    pub(super) fn of(shared: &Shared) -> Self {
+    pub(super) fn of(shared: &Shared, states: watch::Receiver<States>) -> Self {
         Self {
             api: shared.api.clone(),
             identity: shared.identity.clone(),
-            standing: shared.standing.subscribe(),
+            standing: shared.standing.clone(),
+            states,
             manifests: shared.findings.clone(),
             plugins: shared.gate.plugins.subscribe(),
             own_writes: shared.own_writes.clone(),
@@ -48,17 +52,34 @@ impl Writers {
     }
 
     /// Makes each stage, subscribed to its events, and hands its task to the supervisor.
-    pub(crate) fn spawn(&self, bus: &Arc<EventBus>, core: &ActiveCore, fleet: &Fleet, supervisor: &mut Supervisor) {
+    pub(crate) fn spawn(
+        &self,
+        bus: &Arc<EventBus>,
+        core: &ActiveCore,
+        fleet: &Fleet,
+        stop: &CancellationToken,
+        supervisor: &mut Supervisor,
+    ) {
+        let (states, standing, stop) = (self.states.clone(), self.standing.clone(), stop.clone());
+        supervisor.spawn("WatchTrouble", async move {
+            stop.run_until_cancelled(watch_trouble::follow(states, &standing)).await;
+        });
         let jitter = Jitter::random();
         let settings = PublisherSettings::new(&core.get().reporting, jitter.clone());
-        let publisher =
-            ConfigPublisher::new(bus, &self.api, self.standing.clone(), fleet.rejected(), self.clock.clone(), settings);
+        let publisher = ConfigPublisher::new(
+            bus,
+            &self.api,
+            self.standing.subscribe(),
+            fleet.rejected(),
+            self.clock.clone(),
+            settings,
+        );
         supervisor.spawn("ConfigPublisher", publisher.run());
         let status = ClusterStatusApplier::new(
             bus,
             &self.api,
             core.clone(),
-            self.standing.clone(),
+            self.standing.subscribe(),
             self.manifests.clone(),
             self.plugins.clone(),
             fleet.rejected(),

@@ -105,8 +105,7 @@ impl Scene {
             owner: Some(owner.clone()),
             serving: Some(Served { generation: 1, warnings: Arc::new([]) }),
             refused: None,
-            credentials: Arc::default(),
-            certificates: Arc::default(),
+            ..ConfigStanding::default()
         };
         let mut settings = PublisherSettings::new(&core.reporting, Jitter::random());
         settings.pace = Duration::from_millis(20);

@@ -142,7 +142,20 @@ async fn definition_goes(served: &Served) -> Result<()> {
         objects.until((CUSTOM_RESOURCE_DEFINITION, "", DEFINITION), "it to be gone", gone).await?;
         served.check_web().await?;
     }
-    served.add_route("without-widgets", "without-widgets.localhost").await
+    served.told("Degraded", &["False"]).await?;
+
+    // One that the configuration does not do without is missed aloud, until it is back.
+    objects.apply(&definition).await?;
+    let required =
+        served.configure(&json!({ "spec": { "watchedResources": { "widgets": { "optional": false } } } })).await?;
+    served.judged(required).await?;
+    served.told("Accepted", &["True "]).await?;
+    objects.delete(CUSTOM_RESOURCE_DEFINITION, "", DEFINITION).await?;
+    served.told("Degraded", &["True WatchFailing", "watchedResources.widgets", "install its CRD"]).await?;
+    event(&served.room, "HAProxyTemplateConfig", "shop", &["watchedResources.widgets stays", "install its CRD"]).await;
+    served.add_route("without-widgets", "without-widgets.localhost").await?;
+    objects.apply(&definition).await?;
+    served.told("Degraded", &["False"]).await
 }
 
 /// A pod with the label of HAProxy pods that is none.

@@ -132,6 +132,9 @@ pub(super) fn deployed(picture: &Picture, generation: Option<i64>) -> Draft {
 pub(super) fn degraded(picture: &Picture, generation: Option<i64>) -> Draft {
     let troubled = picture.deployed.troubled();
     let Some(first) = troubled.iter().find(|pod| !pod.answered).or(troubled.first()) else {
+        if !picture.standing.watches.is_empty() {
+            return Draft::new(Kind::Degraded, True, Reason::WatchFailing, told(&picture.standing.watches), generation);
+        }
         if !picture.deployed.is_known() {
             return Draft::pending(Kind::Degraded, Reason::Pending, "pods are being looked for", generation);
         }

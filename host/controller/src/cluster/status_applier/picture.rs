@@ -82,8 +82,9 @@ impl Picture {
             _ => &[],
         });
         let refused = self.standing.refused.iter().flat_map(|refused| refused.findings.iter());
-        let credentials = self.standing.credentials.iter().chain(self.standing.certificates.iter());
-        self.manifests.all().chain(rendered).chain(failed).chain(refusal).chain(refused).chain(credentials)
+        let ConfigStanding { credentials, certificates, watches, .. } = &*self.standing;
+        let standing = credentials.iter().chain(certificates.iter()).chain(watches.iter());
+        self.manifests.all().chain(rendered).chain(failed).chain(refusal).chain(refused).chain(standing)
     }
 
     /// Since when some pod has been behind; `None` = every pod serves the newest render. Where renders follow each other
