@@ -431,10 +431,18 @@ impl Reinitialization {
         }
     }
 
-    /// The newest configuration. Where something must be built although that one is refused, what served last is taken.
+    /// The newest configuration. Where something must be built although that one is refused or has just failed, what
+    /// served last is taken; if that fails too, they take turns.
     fn live(&self) -> Attempt {
         let must = self.serving.is_none() || self.pending.contains(&ReloadReason::Schema);
-        Attempt::Live { last_good: self.served.as_ref().filter(|_| must).map(|(picture, _)| picture.clone()) }
+        let last_good = self.served.as_ref().filter(|_| must).map(|(picture, _)| picture.clone());
+        let newest = self.shared.pictures.borrow().clone();
+        let failed = self.failed.as_ref().filter(|_| self.failures > 0);
+        let in_vain = newest.filter(|newest| failed.is_some_and(|failed| !newest.differs(failed)));
+        match (last_good, in_vain) {
+            (Some(last_good), Some(newest)) if !newest.makes_the_same(&last_good) => Attempt::LastGood(last_good),
+            (last_good, _) => Attempt::Live { last_good },
+        }
     }
 
     async fn build(&mut self, attempt: Attempt) -> Built {
@@ -445,10 +453,10 @@ impl Reinitialization {
         self.drop_successor().await;
         let judged = match &attempt {
             Attempt::Snapshot(snapshot) => Some(snapshot.picture.clone()),
-            Attempt::Live { .. } => None,
+            Attempt::Live { .. } | Attempt::LastGood(_) => None,
         };
         let successor = self.successor.insert(next);
-        let Some(serving) = &self.serving else {
+        let Some(serving) = &mut self.serving else {
             // What is accepted meanwhile cancels the waits of the start-up.
             return tokio::select! {
                 biased;
@@ -464,7 +472,15 @@ impl Reinitialization {
         news.mark_unchanged();
         tokio::select! {
             biased;
-            made = successor.make(attempt, Some(serving)) => made.map_or_else(Built::Failed, |()| Built::Made),
+            made = successor.make(attempt, serving.as_predecessor()) => made.map_or_else(Built::Failed, |()| Built::Made),
+            ended = serving.ended_early() => {
+                tracing::error!(iteration = serving.number, "{}", Chain(&ended));
+                // The successor may wait for long, and nobody deploys meanwhile: it counts as failed, and comes again when
+                // what served is back.
+                self.failures = self.failures.saturating_add(1);
+                self.lost().await;
+                Built::GivenUp
+            }
             Ok(()) = news.changed() => {
                 tracing::info!("a newer configuration came: the successor is given up");
                 // Its own reason is retired; the others stay.

@@ -75,6 +75,16 @@ pub(crate) enum Attempt {
     Live {
         last_good: Option<Arc<ConfigPicture>>,
     },
+    /// The configuration that served last, because nothing came of the newest.
+    LastGood(Arc<ConfigPicture>),
+}
+
+/// What a successor is held against.
+pub(crate) struct Predecessor {
+    core: ActiveCore,
+    quarantine: Arc<Quarantine>,
+    /// The lowest version of its fleet.
+    haproxy: Option<(u16, u16)>,
 }
 
 /// What Stages 2 to 5 made.
@@ -150,9 +160,9 @@ impl Iteration {
     ///
     /// # Errors
     /// When the configuration does not pass or a stage ends. What serves is not touched.
-    pub(crate) async fn make(&mut self, attempt: Attempt, serving: Option<&Self>) -> Result<(), StartError> {
+    pub(crate) async fn make(&mut self, attempt: Attempt, serving: Option<Predecessor>) -> Result<(), StartError> {
         let mut loader = self.shared.loader();
-        if let Some(version) = serving.and_then(|serving| lowest_version(&serving.made.as_ref()?.fleet)) {
+        if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
             loader.gate.haproxy = version;
         }
 
@@ -160,6 +170,7 @@ impl Iteration {
         let snapshot = match attempt {
             Attempt::Snapshot(snapshot) => *snapshot,
             Attempt::Live { last_good } => self.load(&loader, last_good).await?,
+            Attempt::LastGood(picture) => loader.load(self.picture.insert(picture).clone()).await?,
         };
         self.picture = Some(snapshot.picture.clone());
         let AcceptedSnapshot { picture, candidate, vetted, resolution, credentials, mut warnings, waits } = snapshot;
@@ -175,8 +186,9 @@ impl Iteration {
         let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
         let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
         let states = feed.states();
-        // A first start has nothing better to do; a successor that waits keeps a dead predecessor from being noticed.
-        let patience = serving.map(|_| patience(states.clone()));
+        // A first start has nothing better to do than to wait.
+        let has_served = self.shared.standing.borrow().serving.is_some();
+        let patience = has_served.then(|| patience(states.clone()));
         tokio::select! {
             synced = feed.wait_for_all_sync(&mut store) => synced?,
             never = tell_what_is_waited_for(WATCHERS, states.clone(), &self.health) => match never {},
@@ -411,6 +423,11 @@ impl Iteration {
         Ok(())
     }
 
+    pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {
+        let Made { core, quarantine, fleet, .. } = self.made.as_ref()?;
+        Some(Predecessor { core: core.clone(), quarantine: quarantine.clone(), haproxy: lowest_version(fleet) })
+    }
+
     /// Why it is to be replaced, or why it ended. Safe to cancel.
     pub(crate) async fn ended_early(&mut self) -> IterationError {
         tokio::select! {
@@ -473,12 +490,12 @@ impl Iteration {
         candidate: &Candidate,
         vetted: Vetted,
         store: Store,
-        serving: Option<&Self>,
+        serving: Option<Predecessor>,
     ) -> Result<Accepted, StartError> {
         let gate = loader.gate.clone();
-        let serving = serving.and_then(|serving| serving.made.as_ref()).map(|made| Serving {
-            quarantined: made.quarantine.all(),
-            core: made.core.get(),
+        let serving = serving.map(|serving| Serving {
+            quarantined: serving.quarantine.all(),
+            core: serving.core.get(),
             haproxy: gate.haproxy,
         });
         let candidate = candidate.clone();

@@ -4,14 +4,17 @@ use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
     cluster::{
-        CUSTOM_RESOURCE_DEFINITION, SECRET, TEMPLATE_CONFIG, condition, reason_of,
-        served::{HAPROXY, HAPTIC, LEASE_NAME, Served},
+        CUSTOM_RESOURCE_DEFINITION, LEASE, Room, SECRET, TEMPLATE_CONFIG, condition, reason_of,
+        served::{DEBUG, HAPROXY, HAPTIC, LEASE_NAME, Served},
     },
-    eventually, exclusive,
+    eventually, exclusive, get,
 };
 use serde_json::{Value, json};
 
 const WIDGETS: &str = "widgets.lifecycle.example.com";
+const SHOWS_WIDGET: &str = "{% for widget in resources.widgets.list() %}http-response set-header X-Widget {{ widget.apiVersion }}\n{% endfor %}";
+/// Passes every validator, but HAProxy refuses what it makes of the objects that are there.
+const UNPROVED: &str = "{% for service in resources.services.list() %}http-request nonsense\n{% endfor %}";
 
 /// A resource that the controller may not list, so that a start waits for it.
 fn forbidden() -> Value {
@@ -49,6 +52,10 @@ async fn a_start_answers_probes_from_the_beginning_and_waits_for_what_is_accepte
     assert_eq!(answer.status, 200, "a start is healthy: {answer:?}");
     assert_eq!(served.probe(&pod, "/readyz").await?.status, 503, "and not ready");
     assert_eq!(served.probe(&pod, "/livez").await?.status, 200);
+    let debug = served.room.forward(&pod.name, DEBUG).await?;
+    for path in ["/debug/vars", "/debug/events", "/debug/status"] {
+        assert_eq!(get(debug.address(), "localhost", path).await?.status, 200, "{path}");
+    }
 
     // Stage 3: it waits for a resource that it may not read.
     let mut config = served.room.example("cluster/config.yaml")?.remove(0);
@@ -126,15 +133,7 @@ async fn a_successor_that_fails_after_the_hand_over_takes_its_predecessor_with_i
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_successor_takes_over_or_leaves_what_serves_alone() -> Result<()> {
     let _turn = exclusive().await;
-    let widgets = |object: &mut Value| {
-        if object["kind"] == "HAProxyTemplateConfig" {
-            object["spec"]["watchedResources"]["widgets"] = json!({
-                "apiVersions": ["lifecycle.example.com/v1", "lifecycle.example.com/v1beta1"], "resources": "widgets",
-                "indexBy": ["metadata.name"], "optional": true,
-            });
-        }
-    };
-    let served = Served::start("successor", &widgets).await?;
+    let served = Served::start("successor", &watch_widgets).await?;
     served.room.apply_text(MAY_WATCH_WIDGETS).await?;
     let (room, objects) = (&served.room, &served.room.objects);
     let lease = room.watch_lease(LEASE_NAME);
@@ -150,9 +149,8 @@ async fn a_successor_takes_over_or_leaves_what_serves_alone() -> Result<()> {
     served.answers_with("x-version", "one").await?;
     let one = lease.until("a higher epoch", |state| (state.epoch > before).then_some(state.epoch)).await?;
 
-    // Passes every validator, but HAProxy refuses what it makes of the objects that are there.
-    let unproved = "{% for service in resources.services.list() %}http-request nonsense\n{% endfor %}";
-    let verdict = served.judged(served.configure(&header_snippet(unproved)).await?).await?;
+    // One that fails before the hand-over.
+    let verdict = served.judged(served.configure(&header_snippet(UNPROVED)).await?).await?;
     assert!(verdict.starts_with("False ") && verdict.contains("nonsense"), "{verdict}");
     served.answers_with("x-version", "one").await?;
     assert!(served.leader_log(&lease).await?.contains("the iteration was not made"));
@@ -184,18 +182,8 @@ async fn a_successor_takes_over_or_leaves_what_serves_alone() -> Result<()> {
     assert!(verdict.starts_with("True "), "{verdict}");
 
     // A watched kind is served in another version: resolved anew, and only then the objects are others.
-    objects.apply(&definition(&["v1beta1"])).await?;
-    let file = tempfile::NamedTempFile::new()?;
-    let place = room.shop();
-    let widget = format!(
-        "{{apiVersion: lifecycle.example.com/v1beta1, kind: Widget, metadata: {{name: w, namespace: {place}}}}}"
-    );
-    std::fs::write(file.path(), widget)?;
-    let path = file.path().to_str().context("a path is text")?;
-    eventually("the kind to be served", async || room.cluster().kubectl(&["create", "-f", path]).await.ok()).await;
-    let shown = "{% for widget in resources.widgets.list() %}http-response set-header X-Widget {{ widget.apiVersion }}\n\
-                 {% endfor %}";
-    served.configure(&header_snippet(shown)).await?;
+    make_widget(room).await?;
+    served.configure(&header_snippet(SHOWS_WIDGET)).await?;
     served.answers_with("x-widget", "lifecycle.example.com/v1beta1").await?;
     objects.apply(&definition(&["v1", "v1beta1"])).await?;
     served.answers_with("x-widget", "lifecycle.example.com/v1").await?;
@@ -246,8 +234,104 @@ async fn a_successor_takes_over_or_leaves_what_serves_alone() -> Result<()> {
     let states = lease.states();
     assert!(states.iter().all(|state| state.holder.as_deref() == Some(&*holder)), "no vacancy: {states:?}");
     lease.check_epochs()?;
-    objects.delete(CUSTOM_RESOURCE_DEFINITION, "", WIDGETS).await?;
+    remove_widgets(room).await?;
     served.room.close().await
+}
+
+/// One controller, so that no other one does what this one fails to.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_happens_while_an_iteration_is_built_is_not_lost() -> Result<()> {
+    let _turn = exclusive().await;
+    let watches = |object: &mut Value| {
+        watch_widgets(object);
+        if object["kind"] == "HAProxyTemplateConfig" {
+            object["spec"]["watchedResources"]["quotas"] = json!({ "apiVersion": "v1", "resources": "resourcequotas", "kind": "ResourceQuota", "indexBy": ["metadata.name"] });
+            object["spec"]["templateSnippets"]["frontend/80-widget"]["template"] = SHOWS_WIDGET.into();
+        }
+        if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
+            object["spec"]["replicas"] = 1.into();
+        }
+    };
+    let served = Served::prepare("meanwhile").await?;
+    let (room, objects) = (&served.room, &served.room.objects);
+    make_widget(room).await?;
+    served.finish(&watches).await?;
+    let pod =
+        eventually("a controller", async || room.pods(HAPTIC).await.ok()?.pop().filter(|pod| pod.ip.is_some())).await;
+    let waits_for = async |resource: &str| {
+        let named = |body: &str| body.contains(&format!("{resource} is forbidden")).then_some(());
+        eventually(&format!("a wait for {resource}"), async || named(&served.probe(&pod, "/healthz").await.ok()?.body))
+            .await;
+    };
+    let schema_changes = || room.log(&pod.name, "haptic").matches("it is served otherwise than before").count();
+
+    // Discovery is compared once more after the sync.
+    waits_for("resourcequotas").await;
+    objects.apply(&definition(&["v1", "v1beta1"])).await?;
+    served.permit_changed(&watches).await?;
+    room.ready_pods(HAPROXY, 2).await?;
+    served.answers_with("x-widget", "lifecycle.example.com/v1").await?;
+
+    // The reason of the schema stays when the configuration that its successor waits with is taken back.
+    let nodes = |nodes: Value| json!({ "spec": { "watchedResources": { "nodes": nodes } } });
+    served.configure(&nodes(forbidden())).await?;
+    waits_for("nodes").await;
+    let before = schema_changes();
+    objects.apply(&definition(&["v1beta1"])).await?;
+    eventually("the change of the schema to be seen", async || (schema_changes() > before).then_some(())).await;
+    served.configure(&nodes(Value::Null)).await?;
+    served.answers_with("x-widget", "lifecycle.example.com/v1beta1").await?;
+
+    // What serves ends while a successor waits in vain.
+    let lease = room.watch_lease(LEASE_NAME);
+    served.configure(&nodes(forbidden())).await?;
+    waits_for("nodes").await;
+    let epoch = lease.until("an epoch", |state| Some(state.epoch)).await?;
+    let taken = json!({ "spec": { "acquireTime": "2020-01-01T00:00:00.000000Z" } });
+    objects.merge(LEASE, room.system(), LEASE_NAME, &taken).await?;
+    lease.until("another term", |state| (state.epoch > epoch).then_some(())).await?;
+    served.add_route("again", "again.localhost").await?;
+    served.configure(&nodes(Value::Null)).await?;
+
+    // A newest configuration that cannot be proved does not keep the one that serves from another schema.
+    served.configure(&header_snippet(UNPROVED)).await?;
+    served.told("Accepted", &["False", "nonsense"]).await?;
+    objects.apply(&definition(&["v1", "v1beta1"])).await?;
+    served.answers_with("x-widget", "lifecycle.example.com/v1").await?;
+    served.told("Accepted", &["False", "nonsense"]).await?;
+
+    remove_widgets(room).await?;
+    served.room.close().await
+}
+
+fn watch_widgets(object: &mut Value) {
+    if object["kind"] == "HAProxyTemplateConfig" {
+        object["spec"]["watchedResources"]["widgets"] = json!({
+            "apiVersions": ["lifecycle.example.com/v1", "lifecycle.example.com/v1beta1"], "resources": "widgets",
+            "indexBy": ["metadata.name"], "optional": true,
+        });
+    }
+}
+
+/// The kind in its first version, and one object of it.
+async fn make_widget(room: &Room) -> Result<()> {
+    room.objects.apply(&definition(&["v1beta1"])).await?;
+    let file = tempfile::NamedTempFile::new()?;
+    let place = room.shop();
+    let widget = format!(
+        "{{apiVersion: lifecycle.example.com/v1beta1, kind: Widget, metadata: {{name: w, namespace: {place}}}}}"
+    );
+    std::fs::write(file.path(), widget)?;
+    let path = file.path().to_str().context("a path is text")?;
+    eventually("the kind to be served", async || room.cluster().kubectl(&["create", "-f", path]).await.ok()).await;
+    Ok(())
+}
+
+/// The next test defines them anew.
+async fn remove_widgets(room: &Room) -> Result<()> {
+    room.objects.delete(CUSTOM_RESOURCE_DEFINITION, "", WIDGETS).await?;
+    let gone = |found: &Value| found.is_null().then_some(());
+    room.objects.until((CUSTOM_RESOURCE_DEFINITION, "", WIDGETS), "it to be gone", gone).await
 }
 
 /// What the generated permissions would have for `widgets`.
