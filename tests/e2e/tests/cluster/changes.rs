@@ -1,8 +1,11 @@
 //! A hundred changes of the configuration, thirty of them invalid.
 
+use std::{net::SocketAddr, time::Duration};
+
 use anyhow::{Context as _, Result};
 use haptic_e2e::{eventually, exclusive, get};
 use serde_json::{Value, json};
+use tokio::{sync::watch, task::JoinSet, time::interval};
 
 use haptic_e2e::cluster::served::{HOSTS, HTTP, LEASE_NAME, Served, header};
 
@@ -75,9 +78,12 @@ async fn what_serves_is_always_the_last_accepted_one_and_the_lease_never_moves()
         }
     };
     let served = Served::start("changes", &numbered).await?;
+    served.answers_with("x-revision", "0").await?;
     let doors = served.doors(HTTP).await?;
     let lease = served.room.watch_lease(LEASE_NAME);
     let holder = lease.until("a leader", |state| state.holder.clone()).await?;
+    let (go_on, stop) = watch::channel(());
+    let witnesses: JoinSet<_> = doors.iter().map(|(_, door)| revisions(door.address(), stop.clone())).collect();
     let mut accepted = 0;
     let mut refused: Vec<Invalid> = Vec::new();
     for number in 1..=CHANGES {
@@ -85,7 +91,7 @@ async fn what_serves_is_always_the_last_accepted_one_and_the_lease_never_moves()
         if let Some(last) = refused.last() {
             merge(&mut spec, last.patches().1);
         }
-        let invalid = (number % 10 < 3).then(|| INVALID[refused.len() % INVALID.len()]);
+        let invalid = is_invalid(number).then(|| INVALID[refused.len() % INVALID.len()]);
         if let Some(invalid) = invalid {
             merge(&mut spec, invalid.patches().0);
         }
@@ -111,6 +117,16 @@ async fn what_serves_is_always_the_last_accepted_one_and_the_lease_never_moves()
             .await;
         }
     }
+    drop(go_on);
+    for seen in witnesses.join_all().await {
+        let seen = seen?;
+        // During a reload two workers answer, so that neighbours may take turns.
+        assert!(
+            seen.len() > 2 && seen.windows(3).all(|three| three[0] <= three[2]),
+            "an older revision served again: {seen:?}"
+        );
+        assert!(!seen.iter().any(|number| is_invalid(*number)), "a refused revision served: {seen:?}");
+    }
     for invalid in INVALID {
         let count = refused.iter().filter(|one| **one == invalid).count();
         assert!(count >= 7, "{invalid:?} was refused {count} times only");
@@ -124,6 +140,22 @@ async fn what_serves_is_always_the_last_accepted_one_and_the_lease_never_moves()
     lease.check_epochs().context("of one holder")?;
     served.check_routes().await?;
     served.room.close().await
+}
+
+fn is_invalid(number: u32) -> bool {
+    number > 0 && number % 10 < 3
+}
+
+/// Asks until it is told to stop; the revisions in the order in which they answered.
+async fn revisions(address: SocketAddr, stop: watch::Receiver<()>) -> Result<Vec<u32>> {
+    let (mut seen, mut ticks) = (Vec::new(), interval(Duration::from_millis(20)));
+    while stop.has_changed().is_ok() {
+        ticks.tick().await;
+        let answer = get(address, HOSTS[0].0, "/").await?;
+        seen.push(header(&answer, "x-revision").with_context(|| format!("{answer:?} has a revision"))?.parse()?);
+    }
+    seen.dedup();
+    Ok(seen)
 }
 
 /// Adds the fields of one specification to another.
