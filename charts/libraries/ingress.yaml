@@ -60,8 +60,12 @@ spec:
           {%- endif %}
         {%- endmacro %}
 
-        {% macro endpoint_servers(ref, service_port) %}
+        {% macro endpoint_servers(ref, service, service_port) %}
           {% set slices = resources.endpointslices.fetch(namespace_name, ref.name) %}
+          {% if slices | length > 1 %}
+            {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
+            {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
+          {% endif %}
           {% set seen = namespace(ready=false) %}
           {% for slice in slices %}
             {% for endpoint in slice | dig("endpoints") or [] %}
@@ -80,13 +84,13 @@ spec:
                 {% set address = endpoint.addresses[0] %}
                 {% set name = endpoint | dig("targetRef", "name") or (address ~ "-" ~ port.port) %}
                 {% if ready %}
-                  {{ server(name, address, port.port, weight=server_weight, check=check) }}
+                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true) }}
                 {% elif terminating and serving and not seen.ready %}
                   {# Nothing else is left: an endpoint that still serves is better than none. #}
-                  {{ server(name, address, port.port, weight=server_weight, check=check) }}
+                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true) }}
                 {% elif terminating %}
                   {# Its connections may end; it gets no new ones. #}
-                  {{ server(name, address, port.port, weight=server_weight, check=check, disabled=true) }}
+                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true, disabled=true) }}
                 {% endif %}
               {% endfor %}
             {% endfor %}
@@ -119,7 +123,7 @@ spec:
               {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " has no port " ~ wanted, reason="UnresolvedReference",
                   hint="name a port of the Service; until then clients get 503") }}
             {% else %}
-              {{ endpoint_servers(ref, matching.port) }}
+              {{ endpoint_servers(ref, service, matching.port) }}
             {% endif %}
           {% endif %}
         {% endmacro %}

@@ -118,14 +118,16 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
     Ok(safe(""))
 }
 
-/// `server(name, address, port, weight=1, disabled=false, resolvers="haptic", keyword=value …)` inside a `backend`.
-/// `_` in a keyword stands for `-`; `true` writes the keyword alone, `none` and `false` leave it out.
+/// `server(name, address, port, weight=1, disabled=false, merge=false, resolvers="haptic", keyword=value …)` inside a `backend`.
+/// `_` in a keyword stands for `-`; `true` writes the keyword alone, `none` and `false` leave it out. A name that the
+/// backend has with other settings is an error; with `merge` the first that is not disabled stays.
 pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
     sink::name(name).map_err(Cause::unsafe_value)?;
     let weight: Option<u16> = kwargs.get("weight")?;
     let disabled: Option<bool> = kwargs.get("disabled")?;
+    let merge = kwargs.get::<Option<bool>>("merge")?.unwrap_or(false);
     let resolvers: Option<String> = kwargs.get("resolvers")?;
-    let mut keywords = keywords(&kwargs, &["weight", "disabled", "resolvers"])?;
+    let mut keywords = keywords(&kwargs, &["weight", "disabled", "merge", "resolvers"])?;
     let address = match address.parse::<IpAddr>() {
         Ok(ip) => ServerAddress::Ip(ip),
         Err(_) => {
@@ -152,9 +154,15 @@ pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) ->
         let Some(open) = session.frame().backend.as_mut() else {
             return Err(Cause::usage("`server` works only inside `{% call backend(…) %}`"));
         };
-        match open.servers.iter().find(|known| known.name == record.name) {
+        match open.servers.iter_mut().find(|known| known.name == record.name) {
             // Two slices may list one endpoint while it moves between them.
             Some(known) if *known == record => Ok(()),
+            Some(known) if merge => {
+                if known.disabled && !record.disabled {
+                    *known = record;
+                }
+                Ok(())
+            }
             Some(known) => Err(Cause::data(
                 FindingCode::InvalidValue,
                 format!("server `{}` is declared twice, for {} and {}", known.name, known.address, record.address),

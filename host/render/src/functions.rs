@@ -32,7 +32,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("map_file", "map_file(name, ordered=false): declares a map, gives its path"),
     ("profile", "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a loaded profile"),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, each on its own"),
-    ("server", "server(name, address, port, weight=1, disabled=false, keyword=value …): a server of the backend"),
+    (
+        "server",
+        "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): a server of the backend",
+    ),
     ("warn", "warn(message, reason=, hint=): reports a warning about the unit's object"),
 ];
 

@@ -47,6 +47,31 @@ fn an_ingress_becomes_a_backend_servers_and_map_entries() {
 }
 
 #[test]
+fn a_pod_that_several_slices_list_is_one_server() {
+    let slice = |name: &str, family: &str, address: &str, conditions: &str| {
+        format!(
+            "- {{metadata: {{name: {name}, namespace: shop, labels: {{kubernetes.io/service-name: web}}}}, \
+             addressType: {family}, ports: [{{name: http, port: 9001}}], \
+             endpoints: [{{addresses: ['{address}'], conditions: {{{conditions}}}, targetRef: {{name: pod-a}}}}]}}\n"
+        )
+    };
+    for (families, other, address) in [
+        ("IPv4, IPv6", slice("web-0", "IPv6", "fd00::1", "ready: true"), "10.0.0.1"),
+        ("IPv6, IPv4", slice("web-2", "IPv6", "fd00::1", "ready: true"), "[fd00::1]"),
+        // The one before it in a StatefulSet.
+        ("IPv4", slice("web-0", "IPv4", "10.0.0.9", "ready: false, terminating: true"), "10.0.0.1"),
+    ] {
+        let shop = SHOP.replace("spec: {ports:", &format!("spec: {{ipFamilies: [{families}], ports:"));
+        let web = ingress("web", &rule("a.b", "/", "Prefix"));
+        let rendered = Fixture::libraries().render(&format!("{shop}{other}ingresses:\n{web}"));
+        assert_eq!(findings(&rendered), [] as [&str; 0]);
+        let config = text(&rendered, "haproxy.cfg");
+        let servers: Vec<_> = config.lines().filter(|line| line.contains("pod-a")).map(str::trim).collect();
+        assert_eq!(servers, [format!("server pod-a {address}:9001 weight 100")], "{families}");
+    }
+}
+
+#[test]
 fn a_backend_without_annotations_uses_the_profile_that_is_always_loaded() {
     let empty = Fixture::libraries().render(SHOP);
     let full =
