@@ -6,7 +6,7 @@ mod plan_build;
 
 use std::collections::BTreeSet;
 
-use haptic_haproxy::plan::{Baseline, Diff, Inventory, MAX_REASONS, diff};
+use haptic_haproxy::plan::{Baseline, Diff, Inventory, MAX_OPERATIONS, MAX_REASONS, diff};
 use haptic_model::{Op, Plan, ReasonCode, ServerState, Verdict};
 
 use crate::plan_build::{Build, backend, inventory, path, server};
@@ -529,6 +529,34 @@ fn what_runs_in_place_while_a_reload_is_pending_starts_from_what_the_worker_took
         let baseline = Baseline { pending: Some(&pending), ..baseline };
         assert!(diff(&next.plan(), &baseline).in_place_ops.is_empty());
     }
+}
+
+#[test]
+fn nothing_goes_in_place_whose_replacement_an_earlier_apply_left_for_the_reload() {
+    let mut build = Build::sample();
+    let old = build.plan();
+    build.backends.push(backend("b3", "fast", vec![]));
+    build.map("maps/path.map").push(("/", "b3"));
+    build.backends[1].body = "  timeout server 5s\n".into();
+    let pending = build.plan();
+    build.map("maps/path.map").remove(0);
+    build.backends[1].servers[0] = server("s5", 5);
+    let baseline = Baseline {
+        plan: Some(&old),
+        haproxy: (3, 0),
+        inventory: &inventory(&old),
+        pending_deletes: &BTreeSet::new(),
+        reload_pending: true,
+        pending: Some(&pending),
+    };
+    assert_eq!(diff(&build.plan(), &baseline).in_place_ops, []);
+}
+
+#[test]
+fn what_is_too_much_to_run_is_too_much_to_run_in_place() {
+    let decided = after(|b| b.backends[0].servers.extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1))));
+    reload(&decided, ReasonCode::TooManyOperations, "slower than a reload");
+    assert!(decided.in_place_ops.is_empty());
 }
 
 #[test]

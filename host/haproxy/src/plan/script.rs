@@ -49,10 +49,8 @@ impl Script {
     /// `since` = what brings the pending plan to the next one. The worker has taken the rest in place already.
     pub(super) fn finish(mut self, sides: Sides<'_>, since: Option<Self>) -> Diff {
         self.bound(sides);
-        let in_place_ops = match since {
-            Some(since) => Self { core_changed: self.core_changed, ..since }.in_place(sides),
-            None => self.in_place(sides),
-        };
+        let since = since.map(|since| Self { core_changed: self.core_changed, ..since });
+        let in_place_ops = since.as_ref().unwrap_or(&self).in_place(sides, &self);
         let ops = if self.reasons.is_empty() { self.ops() } else { Vec::new() };
         let verdict = if !self.reasons.is_empty() {
             Verdict::Reload
@@ -117,8 +115,9 @@ impl Script {
     }
 
     /// What the worker can take at once while it waits for a reload: nothing here needs what only the reload brings,
-    /// and nothing takes away what only the reload replaces.
-    fn in_place(&self, sides: Sides<'_>) -> Vec<Op> {
+    /// and nothing takes away what only the reload replaces. `whole` = all that the reload brings, of which
+    /// earlier applies may have held parts back.
+    fn in_place(&self, sides: Sides<'_>, whole: &Self) -> Vec<Op> {
         let mut ops: Vec<Op> = self
             .credentials
             .iter()
@@ -137,16 +136,18 @@ impl Script {
         let is_there = |backend: &str| sides.old.backends.contains_key(backend);
         let runs = |op: &&Op| server_of(op).is_none_or(|server| is_there(server.0) && !waiting.contains(&server));
         ops.extend(self.server_updates.iter().filter(runs).cloned());
-        let retired = self.retirable.iter().filter(|(backend, _)| is_there(backend));
+        // Where new servers wait for the settings around them, the old ones are all there is.
+        let retired = self.retirable.iter().filter(|(backend, _)| sides.same_settings(backend));
         ops.extend(retired.map(|(backend, server)| Op::ServerSetState {
             backend: backend.clone(),
             server: server.clone(),
             state: haptic_model::ServerState::Maint,
         }));
-        if !self.maps_wait(sides) {
+        if !self.maps_wait(sides) && !whole.maps_wait(sides) {
             ops.extend(self.map_upserts.iter().chain(&self.map_deletes).cloned());
         }
-        ops
+        // An agent refuses the whole apply with more, and a part of them is not safe.
+        if ops.len() > MAX_OPERATIONS { Vec::new() } else { ops }
     }
 
     /// Map operations go together: one that must wait for the reload holds all of them.
