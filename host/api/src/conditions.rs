@@ -38,6 +38,8 @@ pub enum ConfigReason {
     ValidationSucceeded,
     /// There is no HAProxy of the pods' version to ask.
     NoCheckerForVersion,
+    /// HAProxy's check ended without an answer, and is repeated.
+    CheckUnfinished,
     /// The check of the output is switched off.
     CheckDisabled,
     /// The newest input cannot be rendered.
@@ -105,7 +107,7 @@ impl fmt::Display for ConfigConditionType {
 
 impl ConfigReason {
     /// All, in the order of the documentation.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::Accepted,
         Self::AcceptedWithWarnings,
         Self::Pending,
@@ -116,6 +118,7 @@ impl ConfigReason {
         Self::PluginFailed,
         Self::ValidationSucceeded,
         Self::NoCheckerForVersion,
+        Self::CheckUnfinished,
         Self::CheckDisabled,
         Self::RenderFailed,
         Self::AllPodsServe,

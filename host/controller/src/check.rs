@@ -13,7 +13,7 @@ pub(crate) struct CancelOnDrop(Cancellation);
 
 /// Runs `haproxy -c` in a fresh jail on every call. Blocks: call it on a blocking thread.
 pub trait ConfigCheck: Send + Sync {
-    /// A check that was cancelled is [`Answer::Unavailable`], never a pass.
+    /// A check that was cancelled is [`Answer::Unfinished`], never a pass.
     fn check(&self, files: &FileSet, ask: CheckAsk, cancelled: &Cancellation) -> Answer;
 }
 
@@ -58,6 +58,10 @@ pub enum Answer {
     Unavailable {
         reason: Reason,
     },
+    /// HAProxy was asked and did not answer: it took too long, was killed, or did not start.
+    Unfinished {
+        reason: Reason,
+    },
 }
 
 /// One line of HAProxy's output.
@@ -97,7 +101,7 @@ impl ConfigCheck for Checkers {
         };
         match checker.clone().with_limits(ask.bounds.limits()).check(files, mode, cancelled) {
             Ok(verdict) => verdict.into(),
-            Err(error) => Answer::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) },
+            Err(error) => Answer::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
         }
     }
 }

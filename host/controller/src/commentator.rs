@@ -103,7 +103,7 @@ impl Commentator {
                         quarantined = outcome.quarantined, "haproxy -c refuses the render: {words}"
                     );
                 }
-                GateVerdict::Unknown { reason } => {
+                GateVerdict::Unknown { reason } | GateVerdict::Unfinished { reason } => {
                     tracing::warn!(%correlation, plan = %outcome.plan.0.short(), %reason, "the render was not checked");
                 }
             },

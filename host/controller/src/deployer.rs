@@ -143,7 +143,7 @@ impl Deployer {
                             actor.inbox.validated(Validated { plan: outcome.plan, versions });
                         }
                         GateVerdict::Refused { .. } => actor.inbox.refused(outcome.plan),
-                        GateVerdict::Unknown { .. } => {}
+                        GateVerdict::Unknown { .. } | GateVerdict::Unfinished { .. } => {}
                     }
                 }
             }

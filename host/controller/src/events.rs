@@ -209,6 +209,8 @@ pub enum GateVerdict {
     Refused { findings: Vec<Finding> },
     /// It could not be asked; nothing is promoted.
     Unknown { reason: Reason },
+    /// A check ended without an answer: what is held stays held, and HAProxy is asked again.
+    Unfinished { reason: Reason },
 }
 
 // === impl Event ===
@@ -464,6 +466,7 @@ impl GateVerdict {
             Self::Passed => "passed",
             Self::Refused { .. } => "refused",
             Self::Unknown { .. } => "unknown",
+            Self::Unfinished { .. } => "unfinished",
         }
     }
 }

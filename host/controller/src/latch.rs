@@ -53,6 +53,7 @@ impl Latch {
             }
             // No binary of the pods' version is here to ask: their own HAProxy decides when it loads the file.
             GateVerdict::Unknown { .. } => self.release(plan),
+            GateVerdict::Unfinished { .. } => {}
         }
     }
 

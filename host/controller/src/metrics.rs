@@ -241,7 +241,7 @@ impl Metrics {
         for code in ReasonCode::ALL {
             drop(self.reloads.get_or_create(&ReasonLabel { reason: code.label() }));
         }
-        for verdict in ["passed", "refused", "unknown"] {
+        for verdict in ["passed", "refused", "unknown", "unfinished"] {
             drop(self.checks.get_or_create(&VerdictLabel { verdict }));
         }
         for result in ["accepted", "rejected"] {

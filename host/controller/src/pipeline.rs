@@ -183,6 +183,11 @@ impl Pipeline {
                     }
                     continue;
                 }
+                Answer::Unfinished { reason } => {
+                    let finding = Finding::error(FindingCode::ConfigInvalid, reason.message)
+                        .hint("see that renderGate.timeout and renderGate.memory are enough for this configuration");
+                    return Err(PipelineError { phase: Phase::Semantic, findings: vec![finding] });
+                }
                 Answer::Unavailable { reason } => {
                     let finding = Finding::error(FindingCode::ConfigInvalid, reason.message)
                         .hint("install a HAProxy of that version or name one with --haproxy");

@@ -7,6 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use haptic_model::{Finding, Reason, ReasonCode};
@@ -26,6 +27,9 @@ use crate::{
     reports::{Refusal, refusal},
 };
 
+/// After a check that ended without an answer.
+const AGAIN: Duration = Duration::from_secs(2);
+
 pub struct RenderGate {
     bus: Arc<EventBus>,
     events: Subscription,
@@ -42,6 +46,8 @@ pub struct RenderGate {
     /// As the scheduler has it: while it holds renders there is no pause before the next verdict.
     latch: Latch,
     last_check: Option<Instant>,
+    /// When a check that did not finish is repeated.
+    again: Option<Instant>,
 }
 
 // === impl RenderGate ===
@@ -72,6 +78,7 @@ impl RenderGate {
             unjudged: false,
             latch: Latch::of_a_new_term(),
             last_check: None,
+            again: None,
         }
     }
 
@@ -109,7 +116,7 @@ impl RenderGate {
 
     fn due(&self) -> Option<Instant> {
         if !self.unjudged {
-            return None;
+            return self.again;
         }
         let now = Instant::now();
         match self.last_check {
@@ -129,6 +136,7 @@ impl RenderGate {
             return;
         }
         let judged = Judged::from_answers(&answers, &render, &core);
+        self.again = matches!(judged.verdict, GateVerdict::Unfinished { .. }).then(|| Instant::now() + AGAIN);
         let quarantined = match &judged.refusal {
             Some(refusal) => {
                 self.quarantine.add(refusal.units.iter().cloned(), |object| fingerprint(&render.snapshot, object))
@@ -179,7 +187,7 @@ impl RenderGate {
             Ok(answers) => answers,
             Err(error) => {
                 let reason = Reason::new(ReasonCode::Note, format!("the check of the render ended early: {error}"));
-                BTreeMap::from([(self.fallback, Answer::Unavailable { reason })])
+                BTreeMap::from([(self.fallback, Answer::Unfinished { reason })])
             }
         }
     }
@@ -201,6 +209,7 @@ impl Judged {
         let mut open = answers
             .is_empty()
             .then(|| Reason::new(ReasonCode::Note, "renderGate.enabled is false: HAProxy's check is switched off"));
+        let mut unfinished = None;
         for (version, answer) in answers {
             match answer {
                 Answer::Passed { build, .. } => {
@@ -219,12 +228,14 @@ impl Judged {
                     all.units.extend(other.units);
                 }
                 Answer::Unavailable { reason } => open = Some(reason.clone()),
+                Answer::Unfinished { reason } => unfinished = Some(reason.clone()),
             }
         }
-        judged.verdict = match (&judged.refusal, open) {
-            (Some(refusal), _) => GateVerdict::Refused { findings: distinct(&refusal.findings) },
-            (None, Some(reason)) => GateVerdict::Unknown { reason },
-            (None, None) => GateVerdict::Passed,
+        judged.verdict = match (&judged.refusal, unfinished, open) {
+            (Some(refusal), ..) => GateVerdict::Refused { findings: distinct(&refusal.findings) },
+            (None, Some(reason), _) => GateVerdict::Unfinished { reason },
+            (None, None, Some(reason)) => GateVerdict::Unknown { reason },
+            (None, None, None) => GateVerdict::Passed,
         };
         judged
     }

@@ -83,6 +83,9 @@ impl DeploymentScheduler {
     }
 
     fn judged(&mut self, render: Arc<Render>, verdict: &GateVerdict) {
+        if matches!(verdict, GateVerdict::Unfinished { .. }) {
+            return;
+        }
         let waited = self.latch.is_closed();
         self.latch.judge(render.plan(), verdict);
         if matches!(verdict, GateVerdict::Refused { .. }) {

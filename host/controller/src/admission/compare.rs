@@ -184,7 +184,9 @@ impl Admission {
                 return Ok(Checked::Passed(told.filter(own).collect()));
             }
             Answer::Refused { messages, .. } => messages,
-            Answer::Unavailable { reason } => return Err(unavailable(&reason.message, cancelled)),
+            Answer::Unavailable { reason } | Answer::Unfinished { reason } => {
+                return Err(unavailable(&reason.message, cancelled));
+            }
         };
         let known = match before.map(|before| judging.before(before.plan.id, || check(before))) {
             None | Some(Answer::Passed { .. }) => Vec::new(),
@@ -192,7 +194,9 @@ impl Admission {
                 let before = before.expect("it was checked");
                 telling(&messages, before).iter().map(|message| of_haproxy(message, before)).collect()
             }
-            Some(Answer::Unavailable { reason }) => return Err(unavailable(&reason.message, cancelled)),
+            Some(Answer::Unavailable { reason } | Answer::Unfinished { reason }) => {
+                return Err(unavailable(&reason.message, cancelled));
+            }
         };
         let complaints = telling(&messages, after).into_iter().map(|message| (of_haproxy(&message, after), message));
         let new = new_ones(complaints.collect(), known);

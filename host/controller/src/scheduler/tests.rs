@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use haptic_model::{CONFIG_PATH, FileSet};
+use haptic_model::{CONFIG_PATH, FileSet, Reason, ReasonCode};
 use parking_lot::Mutex;
 use tokio::{sync::mpsc, task::yield_now, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -17,7 +17,7 @@ use crate::{
     pod::PodOutcome,
     render_gate::RenderGate,
     scheduler::DeploymentScheduler,
-    testing::{core, next, passed, pod, pod_report, refused, render},
+    testing::{ScriptedCheck, core, next, passed, pod, pod_report, refused, render},
 };
 
 #[tokio::test(start_paused = true)]
@@ -122,6 +122,22 @@ async fn a_render_that_came_during_the_check_of_its_own_content_goes_out_with_th
     judged(&bus, &same, GateVerdict::Passed);
     settle().await;
     assert_eq!(scheduled.depth(), 0, "it is out already");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_check_that_does_not_finish_releases_nothing_and_is_repeated() {
+    let (bus, mut scheduled) = scene();
+    let mut verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
+    let check =
+        ScriptedCheck::new([Answer::Unfinished { reason: Reason::new(ReasonCode::Note, "too long") }, passed()]);
+    let core = ActiveCore::new(Arc::new(core("global\n")));
+    tokio::spawn(RenderGate::new(&bus, core, check, Arc::default(), (3, 2), CancellationToken::new()).run());
+    discovered(&bus, &["a"]);
+    rendered(&bus, &render(1, "a"));
+    next(&mut verdicts).await;
+    settle().await;
+    assert_eq!(scheduled.depth(), 0);
+    assert_eq!(next_out(&mut scheduled).await.0, 1);
 }
 
 /// Says what it is asked about, and answers when it is told to.

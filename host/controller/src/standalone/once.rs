@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_model::{Finding, PlanId};
+use haptic_model::{Finding, PlanId, Reason};
 use thiserror::Error;
 
 use crate::{
@@ -27,6 +27,8 @@ pub enum OnceError {
     Pipeline(#[source] Arc<PipelineError>),
     #[error("HAProxy refuses the render: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Refused(Vec<Finding>),
+    #[error("HAProxy's check of the render did not finish: {0}")]
+    Unfinished(Reason),
     #[error("the deployment to pod {pod} failed: {message}")]
     Deployment { pod: Arc<str>, message: String },
     #[error("the event bus was closed before the pass was complete")]
@@ -58,6 +60,7 @@ impl OncePass {
                     // The render that follows leaves the refused units out.
                     GateVerdict::Refused { .. } if outcome.quarantined > 0 => {}
                     GateVerdict::Refused { findings } => return Err(OnceError::Refused(findings.clone())),
+                    GateVerdict::Unfinished { reason } => return Err(OnceError::Unfinished(reason.clone())),
                     GateVerdict::Passed | GateVerdict::Unknown { .. } => self.judged = Some(outcome.plan),
                 },
                 Event::DeploymentCompleted { render, reports, .. } => self.deployed(render, &reports)?,

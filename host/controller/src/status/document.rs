@@ -54,6 +54,7 @@ enum ConditionReason {
     ValidationSucceeded,
     HAProxyValidationFailed,
     NoCheckerForVersion,
+    CheckUnfinished,
     LoadGatePassed,
     LoadGateFailed,
     Pending,
@@ -185,6 +186,9 @@ impl Condition {
             GateVerdict::Refused { .. } => {
                 let message = format!("HAProxy refuses plan {plan}: {}", joined(refusal));
                 (ConditionStatus::False, ConditionReason::HAProxyValidationFailed, message)
+            }
+            GateVerdict::Unfinished { reason } => {
+                (ConditionStatus::Unknown, ConditionReason::CheckUnfinished, reason.to_string())
             }
             GateVerdict::Unknown { reason } => {
                 (ConditionStatus::Unknown, ConditionReason::NoCheckerForVersion, reason.to_string())

@@ -78,6 +78,7 @@ pub(super) fn validated(picture: &Picture, gate: Gate, generation: Option<i64>) 
             let message = format!("HAProxy refuses the newest output, which no pod loads: {}", told(findings));
             draft(False, Reason::HAProxyValidationFailed, message)
         }
+        Some((_, GateVerdict::Unfinished { reason })) => draft(Unknown, Reason::CheckUnfinished, reason.to_string()),
         Some((_, GateVerdict::Unknown { reason })) => draft(Unknown, Reason::NoCheckerForVersion, reason.to_string()),
     }
 }
