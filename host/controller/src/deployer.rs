@@ -135,12 +135,12 @@ impl Deployer {
             Event::DriftPreventionTriggered { .. } => self.doubt_all(),
             Event::HAProxyPodsDiscovered { pods, .. } => self.retire_all_but(&pods),
             Event::DeploymentScheduled { render, pods, .. } => self.deploy(&render, &pods),
-            Event::RenderGateCompleted { outcome, .. } => {
+            Event::RenderGateCompleted { outcome, render, .. } => {
                 for actor in self.actors.values() {
                     match outcome.verdict {
                         GateVerdict::Passed => {
                             let versions = outcome.passed_by.clone();
-                            actor.inbox.validated(Validated { plan: outcome.plan, versions });
+                            actor.inbox.validated(Validated { render: render.clone(), versions });
                         }
                         GateVerdict::Refused { .. } => actor.inbox.refused(outcome.plan),
                         GateVerdict::Unknown { .. } | GateVerdict::Unfinished { .. } => {}

@@ -44,10 +44,10 @@ pub(super) struct Waiting {
     pub(super) closed: bool,
 }
 
-/// A plan that the gate passed, and for which HAProxy versions.
+/// A render that the gate passed, and for which HAProxy versions.
 #[derive(Clone, Debug)]
 pub(super) struct Validated {
-    pub(super) plan: PlanId,
+    pub(super) render: Arc<Render>,
     pub(super) versions: BTreeSet<(u16, u16)>,
 }
 
@@ -67,7 +67,7 @@ impl Inbox {
 
     pub(super) fn validated(&self, validated: Validated) {
         let mut waiting = self.waiting.lock();
-        waiting.refused.retain(|refused| *refused != validated.plan);
+        waiting.refused.retain(|refused| *refused != validated.render.plan());
         waiting.validated = Some(validated);
         drop(waiting);
         self.arrived.notify_one();

@@ -53,6 +53,8 @@ pub(super) struct PodActor {
     /// The newest plan that the gate passed.
     validated: Option<Validated>,
     last: Option<Assignment>,
+    /// The number of the last render that the pod's own HAProxy loaded: its last known good is not older.
+    loaded: u64,
     retry: Option<(Instant, Assignment)>,
     failures: u32,
     poll: Option<Instant>,
@@ -105,6 +107,7 @@ impl PodActor {
             remembered: Vec::new(),
             validated: None,
             last: None,
+            loaded: 0,
             retry: None,
             failures: 0,
             poll: None,
@@ -146,7 +149,7 @@ impl PodActor {
             self.plan_promotion();
         }
         for plan in &waiting.refused {
-            self.validated.take_if(|validated| validated.plan == *plan);
+            self.validated.take_if(|validated| validated.render.plan() == *plan);
             self.retry.take_if(|(_, assignment)| assignment.render.plan() == *plan);
             self.revert(*plan).await;
         }
@@ -154,13 +157,13 @@ impl PodActor {
             self.retry = None;
         }
         if let Some(assignment) = waiting.assignment {
-            self.retry = None;
             if waiting.refused.contains(&assignment.render.plan()) {
                 let mut report = self.blank(&assignment.render);
                 report.error = Some("haproxy -c refuses this render, so it was not sent".to_owned());
                 self.report(&assignment, report).await;
                 return Ok(());
             }
+            self.retry = None;
             return self.assignment(assignment).await;
         }
         let now = Instant::now();
@@ -378,6 +381,12 @@ impl PodActor {
             }
         }
         self.forget();
+        // A plan is promoted only while it is the applied one. Under steady change no verdict comes in time for that, and
+        // the pod's last known good may have the endpoints of hours ago.
+        let passed = self.validated.as_ref().filter(|validated| validated.render.seq >= self.loaded);
+        if let (Some(validated), Some(last)) = (passed, &self.last) {
+            self.retry = Some((Instant::now(), Assignment { render: validated.render.clone(), ..last.clone() }));
+        }
     }
 
     /// Asks how a scheduled reload went and which removals are done.
@@ -483,7 +492,10 @@ impl PodActor {
         }
     }
 
-    async fn report(&self, assignment: &Assignment, mut report: PodReport) {
+    async fn report(&mut self, assignment: &Assignment, mut report: PodReport) {
+        if (report.mode, report.outcome) == (Some(Mode::Reload), PodOutcome::Serving) {
+            self.loaded = assignment.render.seq;
+        }
         // HAProxy quotes the line that it does not load, and everybody reads what is reported.
         report.error = report.error.map(|error| redacted(&error).into_owned());
         let done = PodDone { deployment: assignment.deployment, render: assignment.render.clone(), report };
@@ -494,7 +506,7 @@ impl PodActor {
 
 /// A pod is promoted only by its own version's pass.
 fn validated_plan(validated: Option<&Validated>, known: &Known) -> Option<PlanId> {
-    validated.filter(|validated| validated.versions.contains(&known.haproxy)).map(|validated| validated.plan)
+    validated.filter(|validated| validated.versions.contains(&known.haproxy)).map(|validated| validated.render.plan())
 }
 
 fn failed(report: &PodReport, error: &AgentError) -> Setback {

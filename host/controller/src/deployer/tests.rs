@@ -261,6 +261,32 @@ async fn a_refusal_reverts_what_was_taken_without_a_reload_and_leaves_the_rest_a
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pod_that_was_reverted_gets_the_newest_render_that_passed() {
+    let mut scene = Scene::new();
+    let (good, bad) = (runtime_render(2, "a"), crate::testing::with_note(3, "a", "bad"));
+    for one in [&render(1, "a"), &good, &bad] {
+        scene.schedule(one);
+        scene.report().await;
+    }
+    // Too late for a promotion.
+    scene.judge(&good, GateVerdict::Passed, (3, 2));
+    scene.judge(&bad, refused(), (3, 2));
+    assert_eq!(scene.report().await.running_plan, Some(good.plan()));
+    assert_eq!(scene.agent.state_now().applied_plan, Some(good.plan()));
+
+    // Not one that is older than what its own HAProxy has loaded since.
+    let (loaded, bad) = (render(4, "b"), runtime_render(5, "b"));
+    for one in [&loaded, &bad] {
+        scene.schedule(one);
+        scene.report().await;
+    }
+    let reverted = scene.agent.applies().len() + 1;
+    scene.judge(&bad, refused(), (3, 2));
+    assert!(scene.nothing_after(reverted).await);
+    assert_eq!(scene.agent.state_now().applied_plan, Some(loaded.plan()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn renders_that_come_while_a_pod_is_busy_are_superseded_by_the_newest() {
     let mut scene = Scene::new();
     let busy = scene.agent.gate.clone().acquire_owned().await.unwrap();
