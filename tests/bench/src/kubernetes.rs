@@ -19,7 +19,8 @@ use crate::{
     stats::{self, Samples},
 };
 
-const CHANGES: usize = 100;
+/// Enough to last for several rounds of what goes on beside them: checks, publications, the API server's garbage collector.
+const CHANGES: usize = 1_000;
 const NEW_ROUTES: usize = 100;
 /// Between two changes that are measured one by one: each meets quiet debounce windows, of 100 ms by default, and what
 /// follows the last one off its path is done.
@@ -40,7 +41,7 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
 }
 
 async fn measured(routes: usize) -> Result<()> {
-    ensure!(routes >= CHANGES, "the number of routes must be at least {CHANGES}");
+    ensure!(routes > 0, "the number of routes must be at least 1");
     let served = Served::apply("bench", &asleep).await?;
     let (room, objects) = (&served.room, &served.room.objects);
     let steady = |deployment: &Value| (deployment["status"]["readyReplicas"] == 2).then_some(());
@@ -73,7 +74,7 @@ async fn measured(routes: usize) -> Result<()> {
         let reloads = reloads(&served, &pod).await?;
         let load = inside.load(&Served::targets());
         load.flow(100).await;
-        endpoints(&served, &client, &backends, with).await?;
+        endpoints(&served, &client, &backends, routes, with).await?;
         let first = routes + if debounce.is_some() { 2 * NEW_ROUTES } else { 0 };
         for (first, rhythm) in [(first, Rhythm::Apart), (first + NEW_ROUTES, Rhythm::InARow)] {
             new_routes(&served, &client, &backends[0].1, first, rhythm, with).await?;
@@ -83,9 +84,11 @@ async fn measured(routes: usize) -> Result<()> {
         stats::print(&format!("reloads{with}"), &(now - reloads).to_string(), "0");
         let failed = format!("{} of {}", report.failed, report.requests);
         stats::print(&format!("failed requests under load{with}"), &failed, "0");
+        // Another debounce is another configuration, and DESIGN §13 counts a hand-over apart.
+        let (when, goal) = if debounce.is_some() { (", after a hand-over", "") } else { ("", "120 MiB") };
+        let memory = memory(&served, &controller).await?;
+        stats::print(&format!("memory of the controller (RSS){when}"), &format!("{memory} MiB"), goal);
     }
-    let memory = memory(&served, &controller).await?;
-    stats::print("memory of the controller (RSS)", &format!("{memory} MiB"), "120 MiB");
     room.scale("haptic", 0).await?;
     served.room.close().await
 }
@@ -103,12 +106,17 @@ pub(crate) fn asleep(object: &mut Value) {
     }
 }
 
-/// A patch of an EndpointSlice that moves a route to the other pod. Wants as many routes as there are changes.
-async fn endpoints(served: &Served, client: &Client, backends: &[(String, String)], with: &str) -> Result<()> {
+/// A patch of an EndpointSlice that moves a route to the other pod.
+async fn endpoints(
+    served: &Served,
+    client: &Client,
+    backends: &[(String, String)],
+    routes: usize,
+    with: &str,
+) -> Result<()> {
     let (mut samples, mut written) = (Samples::default(), Samples::default());
     for round in 0..CHANGES {
-        // Another route each time: an address that comes back while a client still uses its old server is a reload.
-        let (name, host) = names(round);
+        let (name, host) = names(round % routes);
         let now = client.ask(&host).await?.context("the route answers")?;
         let (_, address) = backends.iter().find(|(name, _)| *name != now).context("there are two backends")?;
         let patch = json!({ "endpoints": [{ "addresses": [address], "conditions": { "ready": true } }] });
