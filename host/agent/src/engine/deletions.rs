@@ -3,7 +3,7 @@
 //! A pod that is not ready for a moment comes back under the name that its old server still has, as long as one long
 //! connection holds that. HAProxy refuses a second server of the name, so the old one serves again.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Duration};
 
 use haptic_haproxy::runtime::{Deletion, DeletionState};
 use haptic_model::{Keyword, Op, Reason, ReasonCode};
@@ -15,6 +15,9 @@ use crate::{
     metrics::Deferred,
 };
 
+/// Under steady change deletions are gathered for so long: each round costs the worker two connections.
+const GATHER: Duration = Duration::from_millis(200);
+
 // === impl AgentTask ===
 
 impl AgentTask {
@@ -24,6 +27,7 @@ impl AgentTask {
         if self.deletions.is_empty() {
             return;
         }
+        self.last_delete = Some(Instant::now());
         match self.runtime.try_delete(&self.deletions).await {
             Ok(states) => {
                 let mut states = states.into_iter();
@@ -55,7 +59,10 @@ impl AgentTask {
             self.deletions.extend(deletions);
             self.config.metrics.waiting_deletes(self.deletions.len());
             self.delete_pause = DELETE_PAUSE.0;
-            self.delete_at = Some(Instant::now() + self.delete_pause);
+            let soon = Instant::now() + self.delete_pause;
+            let due = self.last_delete.map_or(soon, |last| soon.max(last + GATHER));
+            // Never later than it was, or changes that keep coming would put it off for ever.
+            self.delete_at = Some(self.delete_at.map_or(due, |earlier| earlier.min(due)));
         }
     }
 

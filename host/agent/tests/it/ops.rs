@@ -1,5 +1,6 @@
 //! Runtime operations are effective, in the very same worker.
 
+use haptic_haproxy::plan::MAX_PENDING_SERVERS;
 use haptic_model::{CrtListEntry, FileKind, Keyword, Mode, Op, ReasonCode, ServerState};
 use haptic_wire::{ApplyMode, WorkerIdentity};
 use tokio::{
@@ -67,6 +68,24 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
         assert_eq!(pod.state().await.reloads, 0, "{version}: the first load is a start");
         pod.assert_on_disk(&set);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn servers_are_deleted_while_changes_keep_coming() {
+    let (mut pod, set, _) = serving("3.4").await;
+    for number in 1..MAX_PENDING_SERVERS {
+        let (old, new) = (name(&format!("s{number}")), name(&format!("s{}", number + 1)));
+        let address = [127, 0, 0, 1].into();
+        let ops = vec![
+            Op::ServerAdd { backend: name("be_one"), server: new, address, port: 1, weight: 1, keywords: Vec::new() },
+            Op::ServerDel { backend: name("be_one"), server: old, keywords: None },
+        ];
+        assert_eq!(pod.run(&set, ops).await.mode, Mode::Runtime);
+        if pod.state().await.pending_deletes.len() < number {
+            return;
+        }
+    }
+    panic!("none was deleted, and the next change would be a reload");
 }
 
 /// A pod whose only server was removed in the middle of a request.
