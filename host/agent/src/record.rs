@@ -12,7 +12,7 @@ use haptic_model::{Digest, FilePath, Framer, PlanId};
 use haptic_wire::{Token, WorkerIdentity};
 use serde::{Deserialize, Serialize};
 
-use crate::AgentError;
+use crate::{AgentError, tree::replace};
 
 /// Raised when a field changes its meaning; a record of another format means that the plan is unknown.
 const FORMAT: u32 = 1;
@@ -90,9 +90,10 @@ impl RecordFile {
         Self { path: state_dir.join("agent.json"), temporary: state_dir.join("agent.json.new") }
     }
 
-    /// `None` = there is none, or it is of another format.
+    /// `None` = there is none, a power loss took its content, or it is of another format.
     pub(crate) fn read(&self) -> Result<Option<Record>, AgentError> {
         let text = match std::fs::read(&self.path) {
+            Ok(text) if text.iter().all(|byte| *byte == 0) => return Ok(None),
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(AgentError::File { action: "read", path: self.path.clone(), source }),
@@ -108,7 +109,7 @@ impl RecordFile {
         let failed = |source| AgentError::File { action: "write", path: self.path.clone(), source };
         // No fsync: what must survive is a killed process, not a power loss.
         std::fs::write(&self.temporary, text).map_err(failed)?;
-        std::fs::rename(&self.temporary, &self.path).map_err(failed)
+        replace(&self.temporary, &self.path).map_err(failed)
     }
 }
 

@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 use haptic_model::{CONFIG_PATH, Digest, FileKind, FilePath};
 use haptic_wire::{FilePatch, ManifestFile};
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::{
     AgentError,
@@ -281,7 +282,11 @@ impl Tree {
     pub(crate) fn put(&mut self, number: usize, written: &Written) -> Result<(), AgentError> {
         let target = self.base.join(written.path.as_str());
         make_parent(&target)?;
-        fs::rename(self.staged(number), &target).map_err(file_error("replace", &target))?;
+        let staged = self.staged(number);
+        // HAProxy does not start with an empty configuration, but would with an empty list of whom to deny.
+        let moved =
+            if written.path.as_str() == CONFIG_PATH { replace(&staged, &target) } else { fs::rename(&staged, &target) };
+        moved.map_err(file_error("replace", &target))?;
         self.files.insert(written.path.clone(), written.digest);
         Ok(())
     }
@@ -381,6 +386,17 @@ impl Changes {
             files.insert(written.path.clone(), written.digest);
         }
         tree_digest(&files)
+    }
+}
+
+/// As a rename, for files that every apply replaces. After a rename over a file ext4 sends the content to the disk at once
+/// (`auto_da_alloc`): 75 MB a second under steady change with 5,000 routes. An exchange is as atomic and leaves it in
+/// memory, so that the file may be empty after a power loss.
+pub(crate) fn replace(new: &Path, target: &Path) -> io::Result<()> {
+    match renameat_with(CWD, new, CWD, target, RenameFlags::EXCHANGE) {
+        Ok(()) => fs::remove_file(new),
+        // There is none yet, or the file system knows no exchange.
+        Err(_) => fs::rename(new, target),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whatever dies at whatever step: afterwards the old or the new set is on disk, and HAProxy serves that set.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
 use haptic_haproxy::process::ProcessIdentity;
@@ -164,4 +164,20 @@ async fn a_tree_that_was_changed_while_the_agent_was_away_has_no_known_plan() {
     manifest.expected_plan = None;
     assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
     pod.assert_on_disk(&old);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_power_loss_that_emptied_its_files_the_agent_waits_for_a_whole_set() {
+    let mut pod = Pod::new("3.4").await;
+    let (old, new) = sets(&pod).await;
+    assert!(pod.reload(&old).await.ok && pod.run(&new, ops()).await.ok);
+    pod.close().await;
+    pod.launch().stop(Duration::ZERO).await.unwrap();
+    for file in ["state/agent.json", "base/haproxy.cfg"] {
+        std::fs::write(pod.path(file), "").unwrap();
+    }
+    pod.open(None).await;
+    assert!(!pod.client().ready().await.unwrap());
+    assert!(pod.reload(&new).await.ok);
+    assert_settled(&pod, &new, &new, "the whole set").await;
 }
