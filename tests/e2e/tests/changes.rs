@@ -166,8 +166,11 @@ async fn wrong_key(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::start(&shop, &haproxy, Run::default())?;
     shows(&shop, Sni::Name("shop.localhost"), &web).await;
     haptic.said(0, &["ssl/shop_api-tls.pem", "next step"]).await;
-    let objects = haptic.status_text("objects");
-    assert!(objects.contains("api") && !objects.contains(web.key()), "{objects}");
+    let objects = eventually("the Ingress in the status", async || {
+        Some(haptic.status_text("objects")).filter(|text| text.contains("api"))
+    })
+    .await;
+    assert!(!objects.contains(web.key()), "{objects}");
 
     // Only the Secret is mended, and its Ingress is served again.
     let api = shop.issue("api-tls", "api.shop.localhost")?;
