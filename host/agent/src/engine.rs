@@ -317,14 +317,8 @@ impl AgentTask {
     /// Looks which worker answers. What one has read that the agent did not load is not known, so the set on disk is
     /// loaded again.
     async fn observe_worker(&mut self) -> Option<WorkerIdentity> {
-        let seen = self.runtime.worker_pid().await.ok();
-        self.judge_worker(seen).await
-    }
-
-    /// Who answered at the runtime socket, `seen`, as a worker of ours.
-    async fn judge_worker(&mut self, seen: Option<u32>) -> Option<WorkerIdentity> {
         let known = self.running?;
-        let seen = seen.and_then(ProcessIdentity::of);
+        let seen = self.runtime.worker_pid().await.ok().and_then(ProcessIdentity::of);
         if seen == Some(known.worker) {
             return Some(identity(known.worker));
         }
@@ -364,7 +358,7 @@ impl AgentTask {
             self.inventory = Inventory::default();
             self.binds = None;
         }
-        self.runtime.bind_to(running.map(|running| running.worker.pid));
+        self.runtime.bind_to(running);
         self.running = running;
         self.tell();
     }

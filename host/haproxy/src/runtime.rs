@@ -3,7 +3,8 @@
 //! Every batch is one line (`set severity-output number;a;b;c`) of at most [`BATCH_BYTES`] on a fresh connection, so
 //! a reload between two batches can never leave commands with the old worker (haproxy-facts §0 trap 2). The old worker
 //! shares the listening socket and, on a busy machine, takes a connection or two after the master has called the reload
-//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it. A payload stands last
+//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it, unless there is no
+//! other: `show info` costs a worker more than a change of servers does. A payload stands last
 //! on its line with a mark of its own. Answers come in order, each ended by an empty line. An answer that is not the
 //! known success text of its command is a failure: the caller then falls back to a reload.
 //!
@@ -27,10 +28,10 @@ use thiserror::Error;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::UnixStream,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout},
 };
 
-use crate::version::MinorVersion;
+use crate::{process::Running, version::MinorVersion};
 
 pub use answer::Answer;
 pub use token::{UnsafeToken, check_token};
@@ -50,24 +51,8 @@ pub struct RuntimeClient {
     socket: PathBuf,
     version: MinorVersion,
     timeout: Duration,
-    /// The pid of the worker that is meant; `None` = whichever answers.
-    worker: Option<u32>,
-}
-
-/// A worker that was asked who it is.
-#[derive(Debug)]
-pub struct AskedPid(Sent);
-
-/// Commands on their way.
-#[derive(Debug)]
-struct Sent {
-    client: RuntimeClient,
-    stream: UnixStream,
-    /// How many answers must come.
-    expected: usize,
-    /// The first command.
-    first: String,
-    deadline: Instant,
+    /// Whose worker is meant; `None` = whichever answers.
+    running: Option<Running>,
 }
 
 /// What [`RuntimeClient::execute`] did.
@@ -124,6 +109,8 @@ pub enum RuntimeError {
     Timeout { socket: PathBuf, limit: Duration },
     #[error("worker {got} answered at HAProxy's runtime socket {socket} where worker {expected} is meant")]
     OtherWorker { socket: PathBuf, expected: u32, got: u32 },
+    #[error("HAProxy was reloaded or ended while commands were sent to worker {expected}")]
+    Replaced { expected: u32 },
     #[error("HAProxy refused `{command}`: {answer}")]
     Refused { command: String, answer: String },
     #[error("HAProxy answered {got} of {expected} commands, the first being `{first}`")]
@@ -146,14 +133,14 @@ pub enum RuntimeError {
 
 impl RuntimeClient {
     pub fn new(socket: &Path, version: MinorVersion, timeout: Duration) -> Self {
-        Self { socket: socket.to_owned(), version, timeout, worker: None }
+        Self { socket: socket.to_owned(), version, timeout, running: None }
     }
 
-    /// Binds this client to the worker with this pid. A batch that another one took is sent again, until the timeout.
+    /// Binds this client to a worker. A batch that another one took is sent again, until the timeout.
     /// The other one is ending as a rule, and what it did is lost with it; if it is a newer one, the caller gets
     /// [`RuntimeError::OtherWorker`] and must load what is on disk.
-    pub fn bind_to(&mut self, worker: Option<u32>) {
-        self.worker = worker;
+    pub fn bind_to(&mut self, running: Option<Running>) {
+        self.running = running;
     }
 
     pub fn socket(&self) -> &Path {
@@ -174,12 +161,10 @@ impl RuntimeClient {
 
     /// The pid of the worker that answers, whether or not it is the one that this client is bound to.
     pub async fn worker_pid(&self) -> Result<u32, RuntimeError> {
-        self.ask_worker_pid().await?.answer().await
-    }
-
-    /// As [`Self::worker_pid`], for who has something else to do until the answer is there.
-    pub async fn ask_worker_pid(&self) -> Result<AskedPid, RuntimeError> {
-        Ok(AskedPid(self.send(&["show info".to_owned()], None).await?))
+        match self.running.filter(Running::is_only_worker) {
+            Some(running) => Ok(running.worker.pid),
+            None => pid(&self.ask_any(&["show info".to_owned()], None).await?[0]),
+        }
     }
 
     /// What the worker has loaded.
@@ -206,7 +191,12 @@ impl RuntimeClient {
 
     /// Sends commands as one line, with a payload for the last one, and returns one answer for each.
     pub(crate) async fn ask(&self, commands: &[String], payload: Option<&str>) -> Result<Vec<Answer>, RuntimeError> {
-        let Some(expected) = self.worker else { return self.ask_any(commands, payload).await };
+        let Some(running) = self.running else { return self.ask_any(commands, payload).await };
+        let expected = running.worker.pid;
+        if running.is_only_worker() {
+            let answers = self.ask_any(commands, payload).await?;
+            return if running.is_only_worker() { Ok(answers) } else { Err(RuntimeError::Replaced { expected }) };
+        }
         let mut bound = Vec::with_capacity(commands.len() + 1);
         bound.push("show info".to_owned());
         bound.extend_from_slice(commands);
@@ -226,10 +216,6 @@ impl RuntimeClient {
 
     /// As [`RuntimeClient::ask`], of whichever worker answers.
     async fn ask_any(&self, commands: &[String], payload: Option<&str>) -> Result<Vec<Answer>, RuntimeError> {
-        self.send(commands, payload).await?.answers().await
-    }
-
-    async fn send(&self, commands: &[String], payload: Option<&str>) -> Result<Sent, RuntimeError> {
         let first = commands.first().cloned().unwrap_or_default();
         let mut line = String::with_capacity(SEVERITY.len() + 64 * commands.len() + payload.map_or(0, str::len));
         line.push_str(SEVERITY);
@@ -250,33 +236,17 @@ impl RuntimeClient {
         if line.len() > BATCH_BYTES + 1024 {
             return Err(RuntimeError::TooLong { command: first, bytes: line.len() });
         }
-        let client = self.clone();
-        let deadline = Instant::now() + self.timeout;
-        let connected = async {
+        let mut text = Vec::with_capacity(1024);
+        let talk = async {
             let mut stream = UnixStream::connect(&self.socket).await?;
             stream.write_all(line.as_bytes()).await?;
-            Ok(stream)
+            stream.take(ANSWER_BYTES).read_to_end(&mut text).await
         };
-        let stream = self.until(deadline, connected).await?;
-        Ok(Sent { client, stream, expected: commands.len(), first, deadline })
-    }
-
-    async fn until<T>(&self, deadline: Instant, doing: impl Future<Output = io::Result<T>>) -> Result<T, RuntimeError> {
-        let socket = || self.socket.clone();
-        timeout_at(deadline, doing)
+        timeout(self.timeout, talk)
             .await
-            .map_err(|_| RuntimeError::Timeout { socket: socket(), limit: self.timeout })?
-            .map_err(|source| RuntimeError::Socket { socket: socket(), source })
-    }
-}
-
-// === impl Sent ===
-
-impl Sent {
-    async fn answers(self) -> Result<Vec<Answer>, RuntimeError> {
-        let Self { client, stream, expected, first, deadline } = self;
-        let mut text = Vec::with_capacity(1024);
-        client.until(deadline, stream.take(ANSWER_BYTES).read_to_end(&mut text)).await?;
+            .map_err(|_| RuntimeError::Timeout { socket: self.socket.clone(), limit: self.timeout })?
+            .map_err(|source| RuntimeError::Socket { socket: self.socket.clone(), source })?;
+        let expected = commands.len();
         let mut answers = answer::frames(&String::from_utf8_lossy(&text));
         // The first frame belongs to `set severity-output`.
         if answers.len() != expected + 1 {
@@ -285,14 +255,6 @@ impl Sent {
         }
         answers.remove(0);
         Ok(answers)
-    }
-}
-
-// === impl AskedPid ===
-
-impl AskedPid {
-    pub async fn answer(self) -> Result<u32, RuntimeError> {
-        pid(&self.0.answers().await?[0])
     }
 }
 
@@ -314,14 +276,25 @@ impl std::fmt::Display for Deletion {
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        io::{BufRead as _, Write as _},
+        process::Stdio,
+    };
+
     use tokio::{io::AsyncBufReadExt as _, io::BufReader, net::UnixListener};
 
     use super::*;
-    use crate::version::OLDEST;
+    use crate::{process::ProcessIdentity, version::OLDEST};
+
+    /// Of a master that the kernel knows nothing about.
+    const SECOND: Running = Running {
+        master: ProcessIdentity { pid: 0, start_ticks: 0 },
+        worker: ProcessIdentity { pid: 2, start_ticks: 0 },
+    };
 
     /// A fake for a moment that a real HAProxy shows only on a busy machine: the old worker takes the first connections
     /// after a reload. Returns the lines that each worker was sent.
-    async fn fake_workers(listener: UnixListener, pids: &[u32]) -> Vec<(u32, String)> {
+    async fn fake_workers(listener: &UnixListener, pids: &[u32]) -> Vec<(u32, String)> {
         let mut sent = Vec::new();
         for pid in pids {
             let mut stream = BufReader::new(listener.accept().await.unwrap().0);
@@ -341,9 +314,10 @@ mod tests {
     async fn a_batch_that_the_old_worker_took_is_sent_again() {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join("worker.sock");
-        let workers = fake_workers(UnixListener::bind(&socket).unwrap(), &[1, 1, 2]);
+        let listener = UnixListener::bind(&socket).unwrap();
+        let workers = fake_workers(&listener, &[1, 1, 2]);
         let mut client = RuntimeClient::new(&socket, OLDEST, Duration::from_secs(10));
-        client.bind_to(Some(2));
+        client.bind_to(Some(SECOND));
         let (answer, sent) = tokio::join!(client.ask_one("set server b/s weight 1"), async {
             tokio::time::timeout(Duration::from_secs(10), workers).await.unwrap()
         });
@@ -353,12 +327,42 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn an_only_worker_is_not_asked_who_it_is_and_one_that_comes_meanwhile_is_noticed() {
+        // A fake master, for the moment between two system calls: one more child for each line, and its pid.
+        let mut master = std::process::Command::new("sh");
+        master.args(["-c", "while read line; do tail -f /dev/null & all=\"$all $!\"; echo $!; done; kill $all"]);
+        let mut master = master.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let identity = ProcessIdentity::of(master.id()).unwrap();
+        let mut pids = io::BufReader::new(master.stdout.take().unwrap()).lines();
+        let mut fork = || {
+            writeln!(master.stdin.as_ref().unwrap()).unwrap();
+            ProcessIdentity::of(pids.next().unwrap().unwrap().parse().unwrap()).unwrap()
+        };
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("worker.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let mut client = RuntimeClient::new(&socket, OLDEST, Duration::from_secs(10));
+        client.bind_to(Some(Running { master: identity, worker: fork() }));
+
+        let (answer, sent) = tokio::join!(client.ask_one("show map"), fake_workers(&listener, &[1]));
+        assert!(answer.is_ok(), "{answer:?}");
+        assert_eq!(sent[0].1, "set severity-output number;show map\n");
+        let (answer, _) = tokio::join!(client.ask_one("show map"), async {
+            fake_workers(&listener, &[1]).await;
+            fork()
+        });
+        assert!(matches!(answer, Err(RuntimeError::Replaced { .. })), "{answer:?}");
+        master.wait().unwrap();
+    }
+
+    #[tokio::test]
     async fn another_worker_that_stays_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join("worker.sock");
-        let workers = fake_workers(UnixListener::bind(&socket).unwrap(), &[1; 1000]);
+        let listener = UnixListener::bind(&socket).unwrap();
+        let workers = fake_workers(&listener, &[1; 1000]);
         let mut client = RuntimeClient::new(&socket, OLDEST, Duration::from_millis(100));
-        client.bind_to(Some(2));
+        client.bind_to(Some(SECOND));
         let answer = tokio::select! {
             answer = client.ask_one("show map") => answer,
             sent = workers => panic!("asked {} times", sent.len()),

@@ -88,23 +88,13 @@ impl AgentTask {
             return self.revert_to_lkg(&manifest).await;
         }
 
-        // The worker says who it is while the new content is put together and proved; nothing is written before both are
-        // done. Where operations will run, the configuration is left for after them.
-        let asked = match self.running {
-            Some(_) if mode == ApplyMode::Auto => self.runtime.ask_worker_pid().await.ok(),
-            _ => None,
-        };
+        if mode == ApplyMode::Auto {
+            self.fence_worker(&manifest).await?;
+        }
+        // Where operations will run, the configuration is left for after them.
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
         let config = if has_ops && !self.is_in_doubt() { Proof::Later } else { Proof::Now };
-        let compared = self.tree.compare(&manifest.files, &parts, config);
-        if mode == ApplyMode::Auto {
-            let seen = match asked {
-                Some(asked) => asked.answer().await.ok(),
-                None => None,
-            };
-            self.fence_worker(&manifest, seen).await?;
-        }
-        let changes = compared.map_err(|unfit| self.unfit(unfit))?;
+        let changes = self.tree.compare(&manifest.files, &parts, config).map_err(|unfit| self.unfit(unfit))?;
         let target = KnownSet { plan: manifest.plan_id, tree: changes.resulting_digest(&self.tree.files) };
         let mut result = self.result(&manifest);
         let obstacle = self.make_room(&manifest.ops).await;

@@ -71,13 +71,9 @@ impl AgentTask {
         Ok(())
     }
 
-    /// Whether the expected worker runs, if `seen` is who answered at the runtime socket.
-    pub(crate) async fn fence_worker(
-        &mut self,
-        manifest: &ApplyManifest,
-        seen: Option<u32>,
-    ) -> Result<(), ApplyRefusal> {
-        let worker = self.judge_worker(seen).await;
+    /// Whether the expected worker runs.
+    pub(crate) async fn fence_worker(&mut self, manifest: &ApplyManifest) -> Result<(), ApplyRefusal> {
+        let worker = self.observe_worker().await;
         if manifest.expected_worker.is_some() && manifest.expected_worker == worker {
             return Ok(());
         }

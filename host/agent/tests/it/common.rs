@@ -177,7 +177,7 @@ impl Pod {
     pub(crate) async fn ask(&self, command: &str) -> String {
         let serving = self.launch().adopt().await.expect("HAProxy runs");
         let mut runtime = RuntimeClient::new(&self.launch().worker_socket(), self.binary.minor, Duration::from_secs(5));
-        runtime.bind_to(Some(serving.worker.pid));
+        runtime.bind_to(Some(serving));
         runtime.ask_one(command).await.unwrap().text
     }
 
