@@ -1,10 +1,13 @@
-//! What the agent knows beyond its own life: one small JSON file, replaced whole before each step.
+//! What the agent knows beyond its own life: a line of JSON that is appended to a file before each step. The last
+//! whole line counts.
 //!
 //! The list of files is not in it: the tree itself is the authority, and the record holds one digest of it. So an
 //! apply writes a few hundred bytes, however many files the set has.
 
 use std::{
     collections::BTreeMap,
+    fs::OpenOptions,
+    io::Write as _,
     path::{Path, PathBuf},
 };
 
@@ -16,6 +19,8 @@ use crate::{AgentError, tree::replace};
 
 /// Raised when a field changes its meaning; a record of another format means that the plan is unknown.
 const FORMAT: u32 = 1;
+/// Bytes that are appended before the file is begun anew, which costs many times as much as a line.
+const ROOM: usize = 64 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -81,13 +86,15 @@ pub(crate) enum Before {
 pub(crate) struct RecordFile {
     path: PathBuf,
     temporary: PathBuf,
+    /// Bytes that may still be appended; none to a file that may end in half a line.
+    room: usize,
 }
 
 // === impl RecordFile ===
 
 impl RecordFile {
     pub(crate) fn new(state_dir: &Path) -> Self {
-        Self { path: state_dir.join("agent.json"), temporary: state_dir.join("agent.json.new") }
+        Self { path: state_dir.join("agent.json"), temporary: state_dir.join("agent.json.new"), room: 0 }
     }
 
     /// `None` = there is none, a power loss took its content, or it is of another format.
@@ -98,18 +105,29 @@ impl RecordFile {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(AgentError::File { action: "read", path: self.path.clone(), source }),
         };
-        let record: Record =
-            serde_json::from_slice(&text).map_err(|source| AgentError::Record { path: self.path.clone(), source })?;
+        let mut lines = text.split(|byte| *byte == b'\n').map(serde_json::from_slice::<Record>);
+        let first = lines.next().expect("a split has a first part");
+        let first = first.map_err(|source| AgentError::Record { path: self.path.clone(), source })?;
+        let record = lines.rev().find_map(Result::ok).unwrap_or(first);
         Ok((record.format == FORMAT).then_some(record))
     }
 
-    pub(crate) fn write(&self, record: &mut Record) -> Result<(), AgentError> {
+    pub(crate) fn write(&mut self, record: &mut Record) -> Result<(), AgentError> {
         record.format = FORMAT;
-        let text = serde_json::to_vec(record).expect("a record has only string keys");
-        let failed = |source| AgentError::File { action: "write", path: self.path.clone(), source };
+        let mut line = serde_json::to_vec(record).expect("a record has only string keys");
+        line.push(b'\n');
         // No fsync: what must survive is a killed process, not a power loss.
-        std::fs::write(&self.temporary, text).map_err(failed)?;
-        replace(&self.temporary, &self.path).map_err(failed)
+        if let Some(left) = std::mem::take(&mut self.room).checked_sub(line.len())
+            && OpenOptions::new().append(true).open(&self.path).and_then(|mut file| file.write_all(&line)).is_ok()
+        {
+            self.room = left;
+            return Ok(());
+        }
+        let failed = |source| AgentError::File { action: "write", path: self.path.clone(), source };
+        std::fs::write(&self.temporary, line).map_err(failed)?;
+        replace(&self.temporary, &self.path).map_err(failed)?;
+        self.room = ROOM;
+        Ok(())
     }
 }
 
@@ -164,6 +182,38 @@ mod tests {
     fn journal(entries: &[(&str, Before)]) -> Journal {
         let entries = entries.iter().map(|(path, before)| (FilePath::new(path).expect("a path"), *before)).collect();
         Journal { base: None, entries }
+    }
+
+    fn record(render_seq: u64) -> Record {
+        Record { format: FORMAT, token: Token { leader_epoch: 1, render_seq }, ..Record::default() }
+    }
+
+    #[test]
+    fn the_last_record_counts_and_the_file_stays_small() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut file = RecordFile::new(folder.path());
+        for seq in 0..1_000 {
+            file.write(&mut record(seq)).unwrap();
+            assert_eq!(file.read().unwrap(), Some(record(seq)));
+        }
+        assert!(std::fs::read(&file.path).unwrap().len() < 2 * ROOM);
+    }
+
+    #[test]
+    fn a_line_that_was_cut_short_spoils_neither_the_one_before_nor_the_next() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut file = RecordFile::new(folder.path());
+        for seq in 1..=3 {
+            file.write(&mut record(seq)).unwrap();
+        }
+        let text = std::fs::read(&file.path).unwrap();
+        for length in text.len() / 3 * 2..text.len() - 1 {
+            std::fs::write(&file.path, &text[..length]).unwrap();
+            let mut next = RecordFile::new(folder.path());
+            assert_eq!(next.read().unwrap(), Some(record(2)));
+            next.write(&mut record(4)).unwrap();
+            assert_eq!(next.read().unwrap(), Some(record(4)));
+        }
     }
 
     #[test]

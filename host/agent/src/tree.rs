@@ -389,7 +389,7 @@ impl Changes {
     }
 }
 
-/// As a rename, for files that every apply replaces. After a rename over a file ext4 sends the content to the disk at once
+/// As a rename, for files that are replaced all the time. After a rename over a file ext4 sends the content to the disk at once
 /// (`auto_da_alloc`): 75 MB a second under steady change with 5,000 routes. An exchange is as atomic and leaves it in
 /// memory, so that the file may be empty after a power loss.
 pub(crate) fn replace(new: &Path, target: &Path) -> io::Result<()> {
