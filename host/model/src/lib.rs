@@ -7,6 +7,7 @@
 
 pub mod ports;
 
+mod alike;
 mod digest;
 mod file;
 mod finding;
@@ -15,6 +16,7 @@ mod op;
 mod plan;
 mod rendered;
 
+pub use alike::alike_ends;
 pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};

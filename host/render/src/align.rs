@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use haptic_model::alike_ends;
 use imbl::Vector;
 
 /// A place where the old and the new list differ.
@@ -51,18 +52,17 @@ pub(crate) fn align<'a, T: Clone>(
 ) -> Option<Vec<Step>> {
     let same = |(old, new): &(&'a T, &'a T)| is(old, new) || key(old) == key(new);
     let mut steps = Vec::new();
-    let mut both = old.iter().zip(new).take_while(same).enumerate();
-    let mut front = 0;
-    for (index, (before, now)) in &mut both {
+    let (mut front, mut back) = alike_ends(old, new, &is);
+    let middle = |list: &'a Vector<T>, front, back: usize| list.focus().narrow(front..list.len() - back).into_iter();
+    for (index, (before, now)) in (front..).zip(middle(old, front, back).zip(middle(new, front, back)).take_while(same))
+    {
         front = index + 1;
         if !is(before, now) {
             steps.push(Step::Changed(index, index));
         }
     }
-    let (old_rest, new_rest) = (old.len() - front, new.len() - front);
     let mut changed_back = Vec::new();
-    let mut back = 0;
-    for (before, now) in old.iter().rev().zip(new.iter().rev()).take(old_rest.min(new_rest)).take_while(same) {
+    for (before, now) in middle(old, front, back).rev().zip(middle(new, front, back).rev()).take_while(same) {
         back += 1;
         if !is(before, now) {
             changed_back.push(Step::Changed(old.len() - back, new.len() - back));
@@ -70,8 +70,8 @@ pub(crate) fn align<'a, T: Clone>(
     }
 
     let (old_end, new_end) = (old.len() - back, new.len() - back);
-    let earlier: HashSet<&str> = old.focus().narrow(front..old_end).into_iter().map(&key).collect();
-    let later: HashSet<&str> = new.focus().narrow(front..new_end).into_iter().map(&key).collect();
+    let earlier: HashSet<&str> = middle(old, front, back).map(&key).collect();
+    let later: HashSet<&str> = middle(new, front, back).map(&key).collect();
     let (mut gone, mut came) = (front, front);
     while gone < old_end || came < new_end {
         let before = (gone < old_end).then(|| &old[gone]);

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{CONFIG_PATH, Digest, ReasonCode, SectionKind, SectionRecord};
+use haptic_model::{CONFIG_PATH, Digest, ReasonCode, SectionKind, SectionRecord, alike_ends};
 use imbl::Vector;
 
 use crate::plan::{Sides, script::Script};
@@ -34,11 +34,7 @@ pub(super) fn compare(sides: Sides<'_>, script: &mut Script) -> ChangedBackends 
 
 /// What is left when the same start and the same end are taken away.
 fn differing<'a>(old: &'a Vector<SectionRecord>, next: &'a Vector<SectionRecord>) -> (Sections<'a>, Sections<'a>) {
-    // Most records are shared, and then nothing of them is read.
-    let same = |(a, b): &(&SectionRecord, &SectionRecord)| std::ptr::eq(*a, *b) || a == b;
-    let start = old.iter().zip(next).take_while(same).count();
-    let most = old.len().min(next.len()) - start;
-    let end = old.iter().rev().zip(next.iter().rev()).take(most).take_while(same).count();
+    let (start, end) = alike_ends(old, next, SectionRecord::eq);
     let middle = |sections: &'a Vector<SectionRecord>| {
         sections.focus().narrow(start..sections.len() - end).into_iter().collect()
     };

@@ -1,0 +1,55 @@
+//! Where two versions of a long list differ, without reading the leaves that they share.
+
+use imbl::Vector;
+
+/// How many items are alike at the start of both lists, and how many of the others at the end. An item is like itself.
+pub fn alike_ends<T>(old: &Vector<T>, new: &Vector<T>, alike: impl Fn(&T, &T) -> bool) -> (usize, usize) {
+    let most = old.len().min(new.len());
+    let (mut before, mut now) = (old.focus(), new.focus());
+    let alike = |(a, b): &(&T, &T)| alike(a, b);
+    let (mut start, mut end) = (0, 0);
+    while start < most {
+        let [a, b] = [before.chunk_at(start), now.chunk_at(start)].map(|(range, leaf)| &leaf[start - range.start..]);
+        match if std::ptr::eq(a, b) { a.len() } else { a.iter().zip(b).take_while(alike).count() } {
+            0 => break,
+            count => start += count,
+        }
+    }
+    while start + end < most {
+        let [a, b] = [&mut before, &mut now].map(|list| {
+            let last = list.len() - end - 1;
+            let (range, leaf) = list.chunk_at(last);
+            &leaf[..=last - range.start]
+        });
+        match if std::ptr::eq(a, b) { a.len() } else { a.iter().rev().zip(b.iter().rev()).take_while(alike).count() } {
+            0 => break,
+            count => end += count,
+        }
+    }
+    (start, end.min(most - start))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_what_a_look_at_every_item_finds() {
+        for (length, kinds) in [(1, 9), (70, 1), (70, 9), (5_000, 1), (5_000, 9)] {
+            let mut old: Vector<usize> = (0..length).map(|item| item % kinds).collect();
+            for round in 0..120 {
+                let (mut new, place) = (old.clone(), round * 617 % old.len().max(1));
+                match round % 3 {
+                    0 => drop(new.remove(place)),
+                    1 => new.insert(place, 0),
+                    _ => new[place] = round % 2,
+                }
+                let start = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
+                let rest = old.iter().rev().zip(new.iter().rev()).take(old.len().min(new.len()) - start);
+                let end = rest.take_while(|(a, b)| a == b).count();
+                assert_eq!(alike_ends(&old, &new, usize::eq), (start, end), "{length} {kinds} {round}");
+                old = new;
+            }
+        }
+    }
+}
