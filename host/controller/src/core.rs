@@ -63,19 +63,9 @@ pub fn fingerprint(snapshot: &Snapshot, object: &ObjectRef) -> Option<Fingerprin
     find(snapshot, object).map(|found| found.serial())
 }
 
-/// The object in a snapshot.
+/// The object as a snapshot keeps it.
 pub(crate) fn find(snapshot: &Snapshot, object: &ObjectRef) -> Option<Arc<Object>> {
-    for resource in snapshot.resources() {
-        let Ok(objects) = snapshot.list(resource) else { continue };
-        // All objects of a resource have one kind, which spares looking through the others.
-        if objects.first().is_none_or(|first| first.reference().kind != object.kind) {
-            continue;
-        }
-        if let Some(found) = objects.iter().find(|candidate| candidate.reference() == object) {
-            return Some(found.clone());
-        }
-    }
-    None
+    snapshot.of_kind(&object.kind).find(|candidate| candidate.reference() == object).cloned()
 }
 
 // === impl ActiveCore ===

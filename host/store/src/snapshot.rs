@@ -219,6 +219,14 @@ impl Snapshot {
         self.len() == 0
     }
 
+    /// The objects of a kind in all resources, as they are kept: mere metadata with `store: on-demand`. Unlike the reads of
+    /// templates it asks nobody and never blocks.
+    pub fn of_kind(&self, kind: &str) -> impl Iterator<Item = &Arc<Object>> {
+        // All objects of a resource have one kind, which spares looking through the others.
+        let is_wanted = move |object: &&Arc<Object>| &*object.reference().kind == kind;
+        self.resources.values().flat_map(move |state| state.objects.values().take_while(is_wanted))
+    }
+
     /// All objects by key, then namespace and name.
     pub fn list(&self, resource: &str) -> Result<Arc<[Arc<Object>]>, ReadError> {
         let state = self.state(resource)?;

@@ -3,11 +3,16 @@
 use anyhow::Result;
 use haptic_e2e::{
     Certificate,
-    cluster::served::{HAPTIC, HOSTS, HTTPS, Served},
+    cluster::{
+        INGRESS,
+        served::{HAPTIC, HOSTS, HTTPS, Served},
+    },
     eventually, exclusive,
     tls::{self, Sni},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
+
+const ADDRESS: &str = "192.0.2.7";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_that_are_read_on_demand_are_served_and_renewed() -> Result<()> {
@@ -16,8 +21,13 @@ async fn certificates_that_are_read_on_demand_are_served_and_renewed() -> Result
         if let Some(secrets) = object.pointer_mut("/spec/watchedResources/secrets") {
             secrets["store"] = "on-demand".into();
         }
+        if object["kind"] == "HAProxyTemplateConfig" {
+            object["spec"]["controller"]["ingressStatus"] = json!({ "addresses": [ADDRESS] });
+        }
     };
     let served = Served::prepare("on-demand").await?;
+    // No template reads it, and who writes status must not either.
+    served.room.apply_text(&Certificate::issue("unused.localhost")?.manifest("unused")).await?;
     served.finish(&on_demand).await?;
     // Single Secrets are read, which what is kept whole does not need.
     served.permit_changed(&on_demand).await?;
@@ -29,9 +39,11 @@ async fn certificates_that_are_read_on_demand_are_served_and_renewed() -> Result
     served.room.apply_text(&renewed.manifest("shop-tls")).await?;
     shows(&served, &renewed).await?;
     served.add_route("more", "more.localhost").await?;
+    let told = |ingress: &Value| (ingress["status"]["loadBalancer"]["ingress"][0]["ip"] == ADDRESS).then_some(());
+    served.room.objects.until((INGRESS, served.room.shop(), "more"), "its address", told).await?;
 
     // What metadata cannot answer is refused with its place, and what serves goes on.
-    let patch = serde_json::json!({ "spec": { "watchedResources": { "secrets": {
+    let patch = json!({ "spec": { "watchedResources": { "secrets": {
         "apiVersion": "v1", "resources": "secrets", "store": "on-demand", "fieldSelector": "type=kubernetes.io/tls",
     } } } });
     let refused = served.judged(served.configure(&patch).await?).await?;

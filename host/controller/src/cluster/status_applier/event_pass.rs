@@ -17,6 +17,7 @@ use crate::{
         objects::{EVENT, EVENTS_ABOUT_CLUSTER},
         status_applier::{Reporter, pass::Pass, picture::Picture},
     },
+    core::find,
     reports::without_numbers,
 };
 
@@ -198,14 +199,7 @@ impl Regarding {
             });
             return Self { api_version, uid: owner.map(|owner| owner.uid.to_string()) };
         }
-        let found = picture.newest.as_ref().and_then(|newest| {
-            let snapshot = &newest.snapshot;
-            let lists = snapshot.resources().filter_map(|resource| snapshot.list(resource).ok());
-            // All objects of a resource have one kind.
-            let mut lists =
-                lists.filter(|list| list.first().is_some_and(|first| first.reference().kind == object.kind));
-            lists.find_map(|list| list.iter().find(|candidate| candidate.reference() == object).cloned())
-        });
+        let found = picture.newest.as_ref().and_then(|newest| find(&newest.snapshot, object));
         let value = found.map(|found| found.as_value());
         let api_version = value.as_ref().and_then(|value| value.get_attr("apiVersion").ok());
         let uid = value.as_ref().and_then(|value| value.get_attr("metadata").and_then(|of| of.get_attr("uid")).ok());

@@ -93,7 +93,7 @@ impl IngressPass {
         let none: Arc<BTreeSet<Arc<str>>> = Arc::default();
         let mut tasks = Vec::new();
         let mut present = BTreeSet::new();
-        for object in ingresses(render) {
+        for object in render.snapshot.of_kind(INGRESS.name).filter(|object| is_of_group(object)) {
             let reference = object.reference();
             if !present.insert(reference.clone()) {
                 continue;
@@ -105,7 +105,7 @@ impl IngressPass {
                 continue;
             }
             let marked = known.is_some_and(|right| right.marked);
-            let entries = entries_of(&object);
+            let entries = entries_of(object);
             // Whoever hides the status from the store hides what we wrote, too.
             let hidden = entries.is_empty() && marked;
             if !hidden && next(&entries, own, addresses).is_none() {
@@ -285,19 +285,6 @@ fn served(render: &Render) -> HashSet<&ObjectRef> {
     // The lines of one unit have one origin.
     let objects = origins.filter(|origin| seen.insert(Arc::as_ptr(origin))).filter_map(|origin| origin.object.as_ref());
     objects.filter(|object| &*object.kind == INGRESS.name).collect()
-}
-
-/// All that the render was made from.
-fn ingresses(render: &Render) -> Vec<Arc<Object>> {
-    let mut all = Vec::new();
-    for resource in render.snapshot.resources() {
-        let Ok(objects) = render.snapshot.list(resource) else { continue };
-        // All objects of a resource have one kind.
-        if objects.first().is_some_and(|first| &*first.reference().kind == INGRESS.name && is_of_group(first)) {
-            all.extend(objects.iter().cloned());
-        }
-    }
-    all
 }
 
 fn is_of_group(object: &Arc<Object>) -> bool {
