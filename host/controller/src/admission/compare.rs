@@ -7,6 +7,7 @@ use haptic_model::{
 };
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::RawChange;
+use haptic_wire::MAX_FILES;
 
 use crate::{
     admission::{
@@ -22,6 +23,8 @@ use crate::{
 
 /// How often what HAProxy refuses in both states is left out and both are rendered again.
 const ROUNDS: usize = 8;
+/// How often the API server is asked for what is missing: an object that it has may name the next one.
+const DEPTH: usize = 3;
 
 /// A complaint as it can be found again in another output, where its line has another number.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,11 +82,12 @@ impl Admission {
         let mut question =
             Question { core, proposals, known, refused: Quarantined::default(), haproxy: (self.haproxy)() };
         let mut warnings = Vec::new();
-        for _ in 0..ROUNDS {
+        for round in 1..=ROUNDS {
             let Some((states, after)) = self.rendered(&mut question, judging.cancelled, &mut warnings)? else {
                 return Ok(warnings);
             };
             let before = states.before.as_ref().ok();
+            count_files(before, &after)?;
             self.ask(Asked::Auxiliary, &question, before, &after, &mut warnings)?;
             proceed(judging.cancelled)?;
             match self.check(&question, before, &after, judging)? {
@@ -95,7 +99,10 @@ impl Admission {
                     warnings.dedup();
                     return Ok(warnings);
                 }
-                Checked::RefusedBefore(units) if units.is_empty() => break,
+                Checked::RefusedBefore(units) if units.is_empty() || round == ROUNDS => {
+                    self.ask(Asked::Output, &question, before, &after, &mut warnings)?;
+                    break;
+                }
                 Checked::RefusedBefore(units) => units.iter().for_each(|unit| unit.add_to(&mut question.refused)),
             }
         }
@@ -111,18 +118,26 @@ impl Admission {
         warnings: &mut Vec<Finding>,
     ) -> Result<Option<(States, Rendered)>, Ended> {
         let Some(mut states) = self.states(question) else { return Ok(None) };
-        if !states.missing.is_empty() {
-            let found = self.fresh.read(&states.missing);
-            question.know(found);
-            if !question.known.is_empty() {
-                let Some(again) = self.states(question) else { return Ok(None) };
-                states = again;
+        let mut unanswered = None;
+        for _ in 0..DEPTH {
+            let known = question.known.len();
+            match self.fresh.read(&states.missing) {
+                Ok(found) => question.know(found),
+                Err(finding) => unanswered = Some(*finding),
             }
+            proceed(cancelled)?;
+            if question.known.len() == known {
+                break;
+            }
+            let Some(again) = self.states(question) else { return Ok(None) };
+            states = again;
         }
-        proceed(cancelled)?;
         let caused = states.caused();
+        if let Some(unread) = states.unread().filter(|_| !(caused.is_empty() && question.only_deletes())) {
+            return Err(Ended::unjudged(unread.clone()));
+        }
         if !caused.is_empty() {
-            return Err(Ended::refused(caused));
+            return Err(unanswered.map_or_else(|| Ended::refused(caused), Ended::unjudged));
         }
         *warnings = states.warnings(question.proposals);
         let Ok(after) = states.after.clone() else {
@@ -154,10 +169,17 @@ impl Admission {
             return Ok(());
         }
         let known = before.map(|before| of_reports(&reports(before), before, renderer)).unwrap_or_default();
+        let is_failure =
+            |finding: &&Finding| (finding.code, finding.severity) == (FindingCode::PluginFailed, Severity::Error);
+        let failure = complaints.iter().map(|(_, finding)| finding).find(is_failure).cloned();
         let new = new_ones(complaints, known.into_iter().map(|(complaint, _)| complaint).collect());
         let (caused, told): (Vec<_>, Vec<_>) = new.into_iter().partition(|finding| finding.severity == Severity::Error);
         if !caused.is_empty() {
             return Err(Ended::refused(caused));
+        }
+        // A validator that fails on both states has said nothing about the write.
+        if let Some(failure) = failure.filter(|_| !question.only_deletes()) {
+            return Err(Ended::unjudged(failure));
         }
         warnings.extend(told);
         Ok(())
@@ -207,6 +229,17 @@ impl Admission {
     }
 }
 
+/// Agents refuse a set with too many files, and with it every later change.
+fn count_files(before: Option<&Rendered>, after: &Rendered) -> Result<(), Ended> {
+    let count = after.files.len();
+    if count <= MAX_FILES.max(before.map_or(0, |before| before.files.len())) {
+        return Ok(());
+    }
+    let message = format!("the output would have {count} files, and a HAProxy pod takes {MAX_FILES}");
+    let hint = "let routes share a certificate, or give some of them to another installation";
+    Err(Ended::refused(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]))
+}
+
 /// What is nobody's text, such as a line that several units share, is the doing of a write that is judged alone.
 fn attributed(finding: Finding, proposals: &[&Proposal]) -> Finding {
     let [proposal] = proposals else { return finding };
@@ -245,6 +278,10 @@ impl<'a> Judging<'a> {
 // === impl Ended ===
 
 impl Ended {
+    fn unjudged(finding: Finding) -> Self {
+        Self(Box::new(Outcome::Unjudged(finding)))
+    }
+
     fn refused(caused: Vec<Finding>) -> Self {
         Self(Box::new(Outcome::Refused { caused }))
     }
@@ -357,5 +394,5 @@ fn unavailable(why: &str, cancelled: &Cancellation) -> Ended {
     } else {
         "look at the log of the controller, and see that it has a HAProxy of the pods' version"
     };
-    Ended(Box::new(Outcome::Unjudged(Finding::error(FindingCode::ConfigInvalid, why).hint(hint))))
+    Ended::unjudged(Finding::error(FindingCode::ConfigInvalid, why).hint(hint))
 }

@@ -3,19 +3,22 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use haptic_kubernetes::{Api, Objects};
-use haptic_model::SourceLocation;
+use haptic_model::{Finding, FindingCode, SourceLocation};
 use haptic_store::{RawChange, RawObject, Read, WatchedResource};
 use tokio::{runtime::Handle, task::JoinSet, time::timeout};
 
 /// More is not asked for one verdict.
 const MOST_READS: usize = 16;
-/// What is not answered by then is taken as not there.
+/// For one answer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Objects as they are now.
 pub(crate) trait FreshObjects: Send + Sync {
     /// Those that are there of what was not found, with the names of their resources. Blocks.
-    fn read(&self, missing: &[Read]) -> Vec<(Arc<str>, RawChange)>;
+    ///
+    /// # Errors
+    /// When it is not known of one whether it is there.
+    fn read(&self, missing: &[Read]) -> Result<Vec<(Arc<str>, RawChange)>, Box<Finding>>;
 }
 
 /// A watched resource as it is read.
@@ -56,7 +59,7 @@ impl ReadFromApi {
         let Read::Fetch { resource, keys } = read else { return None };
         let Pinned { resource: spec, api_version } = self.resources.get(resource)?;
         let [namespace, name] = &**keys else { return None };
-        if !spec.is_indexed_by_names() || namespace.is_empty() || name.is_empty() {
+        if !spec.is_indexed_by_names() || !is_name(namespace) || !is_name(name) {
             return None;
         }
         let objects = Objects::in_namespace(&self.api, api_version, &spec.resources, namespace);
@@ -65,26 +68,44 @@ impl ReadFromApi {
 }
 
 impl FreshObjects for ReadFromApi {
-    fn read(&self, missing: &[Read]) -> Vec<(Arc<str>, RawChange)> {
+    fn read(&self, missing: &[Read]) -> Result<Vec<(Arc<str>, RawChange)>, Box<Finding>> {
         let asked = missing.iter().filter_map(|read| self.address(read)).take(MOST_READS);
         let mut reads = JoinSet::new();
-        for Address { resource, objects, namespace, name } in asked {
-            reads.spawn_on(
-                async move {
-                    let found = timeout(PATIENCE, objects.get(&name)).await.ok()?;
-                    let found = found.inspect_err(|error| tracing::debug!(%resource, %error, "reading it anew failed"));
-                    let nowhere = SourceLocation { file: "".into(), line: 0, column: 0 };
-                    let object = RawObject::new(&found.ok()??, &namespace, nowhere)?;
-                    Some((resource, RawChange::Upsert(Arc::new(object))))
-                },
-                &self.runtime,
-            );
+        for address in asked {
+            reads.spawn_on(address.read(), &self.runtime);
         }
-        let mut found: Vec<_> = self.runtime.block_on(reads.join_all()).into_iter().flatten().collect();
+        let answers = self.runtime.block_on(reads.join_all());
+        let mut found = answers.into_iter().filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()?;
         found.sort_by_key(|(resource, change)| match change {
             RawChange::Upsert(object) => (resource.clone(), object.key()),
             RawChange::Delete(key) => (resource.clone(), key.clone()),
         });
-        found
+        Ok(found)
+    }
+}
+
+/// Whether an object of any kind can be called so: Kubernetes' rule for a segment of a path.
+fn is_name(text: &str) -> bool {
+    !matches!(text, "" | "." | "..") && text.len() <= 253 && !text.contains(['/', '%'])
+}
+
+// === impl Address ===
+
+impl Address {
+    async fn read(self) -> Result<Option<(Arc<str>, RawChange)>, Box<Finding>> {
+        let Self { resource, objects, namespace, name } = self;
+        let why = match timeout(PATIENCE, objects.get(&name)).await {
+            Ok(Ok(found)) => {
+                let nowhere = SourceLocation { file: "".into(), line: 0, column: 0 };
+                let object = found.and_then(|found| RawObject::new(&found, &namespace, nowhere));
+                return Ok(object.map(|object| (resource, RawChange::Upsert(Arc::new(object)))));
+            }
+            // The name is a user's text: what cannot be asked for must not be a way around the verdict.
+            Ok(Err(trouble)) if trouble.is_refused_for_good() => return Ok(None),
+            Ok(Err(trouble)) => trouble.to_string(),
+            Err(_) => format!("no answer within {PATIENCE:?}"),
+        };
+        let message = format!("the API server does not say whether {namespace}/{name} of `{resource}` is there: {why}");
+        Err(Box::new(Finding::error(FindingCode::ReadFailed, message).hint("try again in a moment")))
     }
 }

@@ -74,6 +74,12 @@ impl Admission {
 // === impl Question ===
 
 impl Question<'_> {
+    /// A deletion may be what mends a render or a plugin that cannot do its work, so it does not wait for them.
+    pub(super) fn only_deletes(&self) -> bool {
+        let mut changes = self.proposals.iter().flat_map(|proposal| &proposal.changes);
+        changes.all(|(_, change)| matches!(change, RawChange::Delete(_)))
+    }
+
     fn snapshots(&self) -> (Arc<Snapshot>, Arc<Snapshot>, Vec<Finding>) {
         let mut store = self.core.store.lock();
         let changes = self.proposals.iter().flat_map(|proposal| &proposal.changes);
@@ -88,6 +94,12 @@ impl Question<'_> {
 // === impl States ===
 
 impl States {
+    /// Why a state was not rendered, if the API server is the reason.
+    pub(super) fn unread(&self) -> Option<&Finding> {
+        let mut all = findings(&self.before).iter().chain(findings(&self.after));
+        all.find(|finding| finding.code == FindingCode::ReadFailed)
+    }
+
     /// What is wrong with the proposed state only.
     pub(super) fn caused(&self) -> Vec<Finding> {
         self.only_after(|finding| finding.severity == Severity::Error)

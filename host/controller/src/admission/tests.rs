@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod split;
+mod unjudged;
 
 use std::{
     path::PathBuf,
@@ -37,6 +38,8 @@ listen {{ item.metadata.name }}
   http-request {{ item.spec.action }}
   # {{ secret.spec.action }}
 {% if item.spec.note %}{{ warn(item.spec.note) }}{% endif %}
+{% if secret.spec.next %}# {{ resources.secrets.get_single('shop', secret.spec.next).spec.action }}{% endif %}
+{% for n in range((item.spec.files or 0) | int) %}{{ map_entry('m' ~ n ~ '.map', key='k', value='v') }}{% endfor %}
 ";
 
 /// A real HAProxy, and how often it was asked.
@@ -45,7 +48,7 @@ struct Counted {
     calls: AtomicUsize,
 }
 
-/// What the API server has and the store does not.
+/// What the API server has and the store does not. A fake, which has no answer about `throttled`.
 #[derive(Default)]
 struct Elsewhere(Vec<Arc<RawObject>>);
 
@@ -63,7 +66,10 @@ impl Scene {
     }
 
     fn with(objects: &[Value], elsewhere: Elsewhere, quarantined: &[&str]) -> Self {
-        let core = core(objects);
+        Self::of(core(objects), elsewhere, quarantined)
+    }
+
+    fn of(core: Core, elsewhere: Elsewhere, quarantined: &[&str]) -> Self {
         let (check, haproxy) = real();
         let check = Arc::new(Counted { check, calls: AtomicUsize::new(0) });
         let quarantine = Arc::new(Quarantine::default());
@@ -108,14 +114,17 @@ impl ConfigCheck for Counted {
 }
 
 impl FreshObjects for Elsewhere {
-    fn read(&self, missing: &[Read]) -> Vec<(Arc<str>, RawChange)> {
+    fn read(&self, missing: &[Read]) -> Result<Vec<(Arc<str>, RawChange)>, Box<Finding>> {
+        if missing.iter().any(|read| matches!(read, Read::Fetch { keys, .. } if *keys[1] == *"throttled")) {
+            return Err(Box::new(Finding::error(haptic_model::FindingCode::ReadFailed, "too many requests")));
+        }
         let asked = |object: &&Arc<RawObject>| {
             missing.iter().any(|read| {
                 let Read::Fetch { resource, keys } = read else { return false };
                 **resource == *"secrets" && keys[..] == [object.namespace.clone(), object.name.clone()]
             })
         };
-        self.0.iter().filter(asked).map(|object| ("secrets".into(), RawChange::Upsert(object.clone()))).collect()
+        Ok(self.0.iter().filter(asked).map(|object| ("secrets".into(), RawChange::Upsert(object.clone()))).collect())
     }
 }
 
@@ -215,7 +224,7 @@ fn a_unit_that_fails_is_denied_without_asking_haproxy() {
 
 #[test]
 fn what_is_missing_in_the_store_only_is_no_reason() {
-    let elsewhere = Elsewhere(vec![raw(&secret("late"))]);
+    let elsewhere = Elsewhere(vec![raw(&with(secret("late"), "/spec/next", "later")), raw(&secret("later"))]);
     let scene = Scene::with(&[secret("key"), service("web", "deny")], elsewhere, &[]);
     let late = with(service("bad", "deny"), "/spec/secret", "late");
     assert!(allowed(&scene.judge_one(write(&late))).is_empty());
@@ -354,4 +363,13 @@ fn two_of_one_name_are_the_fault_of_who_came_second() {
     allowed(&scene.judge_one(write(&service("a", "deny"))));
     allowed(&scene.judge_one(write(&service("z", "deny"))));
     denied(&scene.judge_one(write(&service("z", "nonsense"))));
+}
+
+#[test]
+fn more_files_than_a_pod_takes_are_denied() {
+    let scene = Scene::new(&[secret("key"), service("web", "deny")]);
+    let with_files = |count| scene.judge_one(write(&with(service("many", "deny"), "/spec/files", count)));
+    allowed(&with_files("4095"));
+    let reason = denied(&with_files("4096"));
+    assert!(reason.contains("Service shop/many") && reason.contains("4097 files"), "{reason}");
 }

@@ -1,0 +1,50 @@
+//! Who could not be asked has neither allowed nor denied.
+
+use haptic_model::{
+    FindingCode,
+    ports::{Contract, FailurePolicy, Now, OutputValidators, PluginFailure, PluginFailureKind, PluginReport},
+};
+
+use super::*;
+
+/// As a validator is on a machine that has no time for it.
+struct FakeStarved(FailurePolicy);
+
+impl OutputValidators for FakeStarved {
+    fn validate_auxiliary(&self, _: &FileSet, _: Now) -> Vec<PluginReport> {
+        Vec::new()
+    }
+
+    fn validate_output(&self, _: &FileSet, _: Now) -> Vec<PluginReport> {
+        vec![PluginReport {
+            plugin: "policy".into(),
+            contract: Contract::RenderedOutput,
+            path: "haproxy.cfg".to_owned(),
+            warnings: Vec::new(),
+            errors: Vec::new(),
+            failure: Some(PluginFailure { plugin: "policy".into(), kind: PluginFailureKind::Timeout { limit_ms: 5 } }),
+            failure_policy: self.0,
+            elapsed: std::time::Duration::ZERO,
+        }]
+    }
+}
+
+#[test]
+fn a_validator_that_fails_on_both_states_lets_no_write_in_but_a_deletion() {
+    let scene = |policy| {
+        let mut core = core(&[secret("key"), service("web", "deny")]);
+        core.pipeline.validators = Arc::new(FakeStarved(policy));
+        Scene::of(core, Elsewhere::default(), &[])
+    };
+    let opinion = scene(FailurePolicy::Fail).judge_one(write(&service("new", "deny")));
+    assert!(matches!(&opinion, Opinion::Unjudged(why) if why.code == FindingCode::PluginFailed), "{opinion:?}");
+    allowed(&scene(FailurePolicy::Fail).judge_one(delete(&service("web", "deny"))));
+    allowed(&scene(FailurePolicy::Ignore).judge_one(write(&service("new", "deny"))));
+}
+
+#[test]
+fn an_api_server_that_does_not_answer_is_not_the_fault_of_who_writes() {
+    let scene = Scene::new(&[secret("key"), service("web", "deny")]);
+    let opinion = scene.judge_one(write(&with(service("new", "deny"), "/spec/secret", "throttled")));
+    assert!(matches!(&opinion, Opinion::Unjudged(why) if why.code == FindingCode::ReadFailed), "{opinion:?}");
+}
