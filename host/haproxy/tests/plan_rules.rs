@@ -553,6 +553,18 @@ fn nothing_goes_in_place_whose_replacement_an_earlier_apply_left_for_the_reload(
 }
 
 #[test]
+fn a_server_that_ends_goes_on_until_the_reload_if_no_other_could_serve() {
+    let decided = after(|b| {
+        for backend in &mut b.backends[..2] {
+            backend.body = "  timeout server 5s\n".into();
+            backend.servers[0].disabled = true;
+            backend.servers.push(server("s5", 5));
+        }
+    });
+    assert_eq!(short(&decided.in_place_ops), ["state b1/s1 maint"], "b2 has only one");
+}
+
+#[test]
 fn what_is_too_much_to_run_is_too_much_to_run_in_place() {
     let decided = after(|b| b.backends[0].servers.extend((0..MAX_OPERATIONS).map(|n| server(&format!("n{n}"), 1))));
     reload(&decided, ReasonCode::TooManyOperations, "slower than a reload");

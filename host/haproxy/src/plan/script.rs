@@ -1,6 +1,6 @@
 //! Collects operations by phase, and gives the decision in the end.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_model::{FilePath, Op, Reason, ReasonCode, Verdict};
 
@@ -135,7 +135,9 @@ impl Script {
         let waiting: Vec<_> = waiting.filter_map(server_of).collect();
         let is_there = |backend: &str| sides.old.backends.contains_key(backend);
         let runs = |op: &&Op| server_of(op).is_none_or(|server| is_there(server.0) && !waiting.contains(&server));
-        ops.extend(self.server_updates.iter().filter(runs).cloned());
+        let empties =
+            |op: &&Op| matches!(op, Op::ServerSetState { backend, .. } if only_the_reload_fills(sides, backend));
+        ops.extend(self.server_updates.iter().filter(|op| runs(op) && !empties(op)).cloned());
         // Where new servers wait for the settings around them, the old ones are all there is.
         let retired = self.retirable.iter().filter(|(backend, _)| sides.same_settings(backend));
         ops.extend(retired.map(|(backend, server)| Op::ServerSetState {
@@ -166,6 +168,19 @@ impl Script {
         // An entry that denies something must stay until the text that takes its place is loaded.
         (self.core_changed && !self.map_deletes.is_empty()) || self.map_upserts.iter().any(upsert_waits)
     }
+}
+
+/// Whether all servers that are to take a backend's traffic wait for the settings around them.
+fn only_the_reload_fills(sides: Sides<'_>, backend: &str) -> bool {
+    let (Some(old), Some(next)) = (sides.old.backends.get(backend), sides.next.backends.get(backend)) else {
+        return false;
+    };
+    if sides.same_settings(backend) {
+        return false;
+    }
+    let loaded: BTreeSet<_> = old.servers.iter().map(|server| &server.name).collect();
+    let mut serving = next.servers.iter().filter(|server| !server.disabled).peekable();
+    serving.peek().is_some() && serving.all(|server| !loaded.contains(&server.name))
 }
 
 fn server_of(op: &Op) -> Option<(&str, &str)> {
