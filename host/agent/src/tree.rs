@@ -133,7 +133,11 @@ impl Tree {
         let mut files = BTreeMap::new();
         let mut directories = vec![(self.base.clone(), String::new())];
         while let Some((directory, prefix)) = directories.pop() {
-            for entry in fs::read_dir(&directory).map_err(file_error("list", &directory))? {
+            let entries = match fs::read_dir(&directory) {
+                Err(error) if directory != self.base && is_out_of_reach(&error) => continue,
+                listed => listed.map_err(file_error("list", &directory))?,
+            };
+            for entry in entries {
                 let entry = entry.map_err(file_error("list", &directory))?;
                 let kind = entry.file_type().map_err(file_error("look at", &entry.path()))?;
                 let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
@@ -143,7 +147,7 @@ impl Tree {
                     directories.push((entry.path(), format!("{name}/")));
                 } else if kind.is_file() {
                     let content = match fs::read(entry.path()) {
-                        Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                        Err(error) if is_out_of_reach(&error) => continue,
                         read => read.map_err(file_error("read", &entry.path()))?,
                     };
                     files.insert(path, Digest::of(&content));
@@ -400,6 +404,12 @@ pub(crate) fn replace(new: &Path, target: &Path) -> io::Result<()> {
     }
 }
 
+/// What the agent may not read, its HAProxy may not either. So it counts as absent: written anew if it is of the set, left
+/// alone if not.
+fn is_out_of_reach(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied)
+}
+
 fn make_parent(target: &Path) -> Result<(), AgentError> {
     match target.parent() {
         Some(parent) if !parent.is_dir() => fs::create_dir_all(parent).map_err(file_error("make", parent)),
@@ -417,4 +427,30 @@ fn remove_if_there(path: &Path) -> Result<(), AgentError> {
 pub(crate) fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> AgentError {
     let path = path.to_owned();
     move |source| AgentError::File { action, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use rustix::thread::{CapabilitySet, CapabilitySets, capabilities, set_capabilities};
+
+    use super::*;
+
+    #[test]
+    fn what_may_not_be_read_counts_as_absent() {
+        let base = tempfile::tempdir().unwrap();
+        fs::write(base.path().join(CONFIG_PATH), "global").unwrap();
+        fs::write(base.path().join("file"), "").unwrap();
+        fs::create_dir(base.path().join("folder")).unwrap();
+        for name in ["file", "folder"] {
+            fs::set_permissions(base.path().join(name), fs::Permissions::from_mode(0o000)).unwrap();
+        }
+        // Of this thread alone; root could read them.
+        let before = capabilities(None).unwrap();
+        set_capabilities(None, CapabilitySets { effective: CapabilitySet::empty(), ..before }).unwrap();
+        let tree = Tree::open(base.path());
+        set_capabilities(None, before).unwrap();
+        assert_eq!(tree.unwrap().files.keys().map(FilePath::as_str).collect::<Vec<_>>(), [CONFIG_PATH]);
+    }
 }
