@@ -141,13 +141,6 @@ impl Checker {
         self
     }
 
-    /// Makes the trees below `directory` instead.
-    #[must_use]
-    pub fn with_scratch(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.scratch = directory.into();
-        self
-    }
-
     /// Allows this much instead.
     #[must_use]
     pub fn with_limits(mut self, limits: CheckLimits) -> Self {
