@@ -1,23 +1,28 @@
-//! The API server goes away for two minutes, and endpoints go with it.
+//! The API server goes away for two minutes, and endpoints go with it; or only the controllers lose it.
 
-use std::time::Duration;
+use std::{process::Command, time::Duration};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     Load,
-    cluster::{Component, DEPLOYMENT, LEASE, POD},
+    cluster::{Component, DEPLOYMENT, ENDPOINT_SLICE, LEASE, POD},
     eventually, exclusive, get, within,
 };
 use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use haptic_e2e::cluster::served::{HAPTIC, HOSTS, HTTP, LEASE_NAME, Served};
+use haptic_e2e::cluster::served::{HAPTIC, HOSTS, HTTP, LEASE_NAME, Served, route};
 
 const OUTAGE: Duration = Duration::from_mins(2);
 /// From the return of the API server until what changed is served.
 const CONVERGED: Duration = Duration::from_secs(30);
 /// Lists and watches of a kind that only haptic asks for, of both controllers together, for a while after the return.
 const MOST_REQUESTS: u64 = 40;
+/// Long enough for the Lease to end, and for every pause between two tries to have grown to its longest.
+const CUT_OFF: Duration = Duration::from_secs(30);
+/// Connections that one controller tries a second, for all its watches and the election together.
+const MOST_TRIES: u64 = 15;
+const ROUTES: usize = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_withdrawn_while_the_api_server_is_away() -> Result<()> {
@@ -80,6 +85,78 @@ async fn nothing_is_withdrawn_while_the_api_server_is_away() -> Result<()> {
     })
     .await;
     served.room.close().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn controllers_that_were_cut_off_catch_up_with_the_churn_that_they_missed() -> Result<()> {
+    let _turn = exclusive().await;
+    let served = Served::start("cut-off", &|_| {}).await?;
+    let room = &served.room;
+    served.check_routes().await?;
+    let both = |deployment: &serde_json::Value| (deployment["status"]["readyReplicas"] == 2).then_some(());
+    room.objects.until((DEPLOYMENT, room.shop(), "web"), "two pods of web", both).await?;
+    let web = room.objects.list(POD, room.shop(), "app=web").await?;
+    let address = |pod: usize| web[pod]["status"]["podIP"].as_str().expect("a ready pod has an address");
+    let names: Vec<_> = (0..ROUTES).map(|number| format!("churn-{number}")).collect();
+    let routes = names.iter().flat_map(|name| route(name, name, room.shop(), room.ingress_class(), address(0)));
+    room.objects.create_all(routes.collect()).await?;
+    let doors = served.doors(HTTP).await?;
+    let all_lead_to = async |pod: usize| {
+        for (_, door) in &doors {
+            for name in &names {
+                get(door.address(), name, "/").await.ok()?.pod().filter(|it| web[pod]["metadata"]["name"] == *it)?;
+            }
+        }
+        Some(())
+    };
+    eventually("all routes", async || all_lead_to(0).await).await;
+    let load = Load::start(doors[0].1.address(), &Served::targets());
+
+    let cut = "add table ip cut; add chain ip cut in { type filter hook input priority 0; }; \
+        add chain ip cut out { type filter hook output priority 0; }; \
+        add rule ip cut in iif != lo tcp sport 443 drop; \
+        add rule ip cut out tcp dport 443 tcp flags syn counter; \
+        add rule ip cut out tcp dport 443 reject with tcp reset";
+    nft_in_controllers(&served, cut).await?;
+    let mut ticks = interval(Duration::from_secs(1));
+    let begun = Instant::now();
+    while begun.elapsed() < CUT_OFF {
+        for pod in [0, 1] {
+            ticks.tick().await;
+            let patch = json!({ "endpoints": [{ "addresses": [address(pod)], "conditions": { "ready": true } }] });
+            for name in &names {
+                room.objects.merge(ENDPOINT_SLICE, room.shop(), name, &patch).await?;
+            }
+        }
+        all_lead_to(0).await.context("every route serves as it did")?;
+    }
+    for rules in nft_in_controllers(&served, "list table ip cut").await? {
+        let count = rules.split_whitespace().skip_while(|word| *word != "packets").nth(1);
+        let tries: u64 = count.context("the rule counts")?.parse()?;
+        assert!((1..=MOST_TRIES * begun.elapsed().as_secs()).contains(&tries), "{tries} tries to connect");
+    }
+    nft_in_controllers(&served, "delete table ip cut").await?;
+    within(CONVERGED, "all routes to follow, in both pods", async || all_lead_to(1).await).await;
+    let report = load.finish().await;
+    assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
+    served.room.close().await
+}
+
+/// Runs commands of nftables in the network of each controller, and returns what they print.
+async fn nft_in_controllers(served: &Served, commands: &str) -> Result<Vec<String>> {
+    let mut printed = Vec::new();
+    for pod in served.room.pods(HAPTIC).await? {
+        let processes = served.room.cluster().processes(served.room.system(), &pod.name).await?;
+        let network = format!("--net=/proc/{}/ns/net", processes["haptic"]);
+        let output = Command::new("nsenter")
+            .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+            .args([&network, "nft", commands])
+            .output()
+            .context("run nsenter")?;
+        ensure!(output.status.success(), "nft: {}", String::from_utf8_lossy(&output.stderr));
+        printed.push(String::from_utf8(output.stdout)?);
+    }
+    Ok(printed)
 }
 
 /// Lists and watches of a resource that the API server counted since it started.
