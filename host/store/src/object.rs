@@ -45,6 +45,11 @@ impl Object {
         Self { partial: Some(version.into()), ..Self::new(reference, serial, None, fields) }
     }
 
+    /// Whether this is mere metadata, as `store: on-demand` keeps it.
+    pub fn is_partial(&self) -> bool {
+        self.partial.is_some()
+    }
+
     /// The version that the rest must have, if this is mere metadata.
     pub(crate) fn wanted_version(&self) -> Option<&str> {
         self.partial.as_deref()

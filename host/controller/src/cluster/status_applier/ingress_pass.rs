@@ -106,8 +106,8 @@ impl IngressPass {
             }
             let marked = known.is_some_and(|right| right.marked);
             let entries = entries_of(object);
-            // Whoever hides the status from the store hides what we wrote, too.
-            let hidden = entries.is_empty() && marked;
+            // Whoever hides the status from the store hides what we wrote, too, and what an earlier leader did.
+            let hidden = entries.is_empty() && (marked || (known.is_none() && object.is_partial()));
             if !hidden && next(&entries, own, addresses).is_none() {
                 let right = Right { serial, addresses: addresses.clone(), marked: !addresses.is_empty() };
                 self.right.insert(reference.clone(), right);
