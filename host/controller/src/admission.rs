@@ -2,7 +2,8 @@
 //!
 //! Proposals are laid over the store, and the strict path is run on both states: render, auxiliary-file validators,
 //! `haproxy -c`, rendered-output validators. What is wrong with the proposed state and was not wrong before denies.
-//! What was wrong before, and is the same byte for byte, never does: one bad object must not lock the cluster.
+//! What was wrong before, and is the same byte for byte, never does: one bad object must not lock the cluster. Where a
+//! validator or the API server gives no answer there is no verdict.
 //!
 //! Proposals that wait together are judged together. If something is wrong, they are split until each has a verdict of
 //! its own. Blocks: call it on a blocking thread.
@@ -66,6 +67,14 @@ pub(crate) struct Admission {
     fresh: Arc<dyn FreshObjects>,
     /// One render at a time.
     memo: Mutex<Memo>,
+}
+
+// === impl Proposal ===
+
+impl Proposal {
+    fn is_deletion(&self) -> bool {
+        self.changes.iter().all(|(_, change)| matches!(change, RawChange::Delete(_)))
+    }
 }
 
 // === impl Admission ===

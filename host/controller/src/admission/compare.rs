@@ -133,11 +133,14 @@ impl Admission {
             states = again;
         }
         let caused = states.caused();
-        if let Some(unread) = states.unread().filter(|_| !(caused.is_empty() && question.only_deletes())) {
-            return Err(Ended::unjudged(unread.clone()));
-        }
+        let unread = states.unread().cloned();
         if !caused.is_empty() {
-            return Err(unanswered.map_or_else(|| Ended::refused(caused), Ended::unjudged));
+            // Several are split first, so that the others get their verdicts.
+            let excuse = unread.or(unanswered).filter(|_| question.proposals.len() == 1);
+            return Err(excuse.map_or_else(|| Ended::refused(caused), Ended::unjudged));
+        }
+        if let Some(unread) = unread.filter(|_| states.after.is_err() && !question.only_deletes()) {
+            return Err(Ended::unjudged(unread));
         }
         *warnings = states.warnings(question.proposals);
         let Ok(after) = states.after.clone() else {
@@ -232,7 +235,7 @@ impl Admission {
 /// Agents refuse a set with too many files, and with it every later change.
 fn count_files(before: Option<&Rendered>, after: &Rendered) -> Result<(), Ended> {
     let count = after.files.len();
-    if count <= MAX_FILES.max(before.map_or(0, |before| before.files.len())) {
+    if before.is_none_or(|before| count <= MAX_FILES.max(before.files.len())) {
         return Ok(());
     }
     let message = format!("the output would have {count} files, and a HAProxy pod takes {MAX_FILES}");

@@ -76,8 +76,7 @@ impl Admission {
 impl Question<'_> {
     /// A deletion may be what mends a render or a plugin that cannot do its work, so it does not wait for them.
     pub(super) fn only_deletes(&self) -> bool {
-        let mut changes = self.proposals.iter().flat_map(|proposal| &proposal.changes);
-        changes.all(|(_, change)| matches!(change, RawChange::Delete(_)))
+        self.proposals.iter().all(|proposal| proposal.is_deletion())
     }
 
     fn snapshots(&self) -> (Arc<Snapshot>, Arc<Snapshot>, Vec<Finding>) {

@@ -1,6 +1,6 @@
 //! From what is said about several proposals together to a verdict about each.
 
-use haptic_model::{Finding, ObjectRef};
+use haptic_model::{Finding, FindingCode, ObjectRef};
 
 use crate::admission::{Opinion, Proposal};
 
@@ -35,6 +35,13 @@ pub(super) fn decide(proposals: &[Proposal], mut attempt: impl FnMut(&[usize]) -
             Outcome::Accepted { .. } => pending.extend(halves(&chosen)),
             Outcome::Refused { caused } => pending.extend(parts(&chosen, &caused, proposals)),
             Outcome::Unjudged(finding) => {
+                let (deletions, writes): (Vec<_>, Vec<_>) =
+                    chosen.iter().partition(|index| proposals[**index].is_deletion());
+                let spares_deletions = matches!(finding.code, FindingCode::ReadFailed | FindingCode::PluginFailed);
+                if spares_deletions && !deletions.is_empty() && !writes.is_empty() {
+                    pending.extend([writes, deletions]);
+                    continue;
+                }
                 for index in chosen {
                     opinions[index] = Some(Opinion::Unjudged(finding.clone()));
                 }

@@ -36,15 +36,21 @@ fn a_validator_that_fails_on_both_states_lets_no_write_in_but_a_deletion() {
         core.pipeline.validators = Arc::new(FakeStarved(policy));
         Scene::of(core, Elsewhere::default(), &[])
     };
-    let opinion = scene(FailurePolicy::Fail).judge_one(write(&service("new", "deny")));
-    assert!(matches!(&opinion, Opinion::Unjudged(why) if why.code == FindingCode::PluginFailed), "{opinion:?}");
-    allowed(&scene(FailurePolicy::Fail).judge_one(delete(&service("web", "deny"))));
+    let opinions = scene(FailurePolicy::Fail).judge(&[write(&service("new", "deny")), delete(&service("web", "deny"))]);
+    assert!(matches!(&opinions[0], Opinion::Unjudged(why) if why.code == FindingCode::PluginFailed), "{opinions:?}");
+    allowed(&opinions[1]);
     allowed(&scene(FailurePolicy::Ignore).judge_one(write(&service("new", "deny"))));
 }
 
 #[test]
 fn an_api_server_that_does_not_answer_is_not_the_fault_of_who_writes() {
     let scene = Scene::new(&[secret("key"), service("web", "deny")]);
-    let opinion = scene.judge_one(write(&with(service("new", "deny"), "/spec/secret", "throttled")));
-    assert!(matches!(&opinion, Opinion::Unjudged(why) if why.code == FindingCode::ReadFailed), "{opinion:?}");
+    let opinions = scene.judge(&[
+        write(&with(service("new", "deny"), "/spec/secret", "throttled")),
+        write(&service("good", "deny")),
+        write(&service("bad", "nonsense")),
+    ]);
+    assert!(matches!(&opinions[0], Opinion::Unjudged(why) if why.code == FindingCode::ReadFailed), "{opinions:?}");
+    allowed(&opinions[1]);
+    denied(&opinions[2]);
 }
