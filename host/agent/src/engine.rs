@@ -314,7 +314,7 @@ impl AgentTask {
         self.config.state_dir.join("plans").join(format!("{plan}.json"))
     }
 
-    /// Looks which worker answers. What one has read that the agent did not load is not known, so the set on disk is
+    /// Looks which worker runs. What one has read that the agent did not load is not known, so the set on disk is
     /// loaded again.
     async fn observe_worker(&mut self) -> Option<WorkerIdentity> {
         let known = self.running?;

@@ -3,10 +3,10 @@
 //! Every batch is one line (`set severity-output number;a;b;c`) of at most [`BATCH_BYTES`] on a fresh connection, so
 //! a reload between two batches can never leave commands with the old worker (haproxy-facts §0 trap 2). The old worker
 //! shares the listening socket and, on a busy machine, takes a connection or two after the master has called the reload
-//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it, unless there is no
-//! other: `show info` costs a worker more than a change of servers does. A payload stands last
-//! on its line with a mark of its own. Answers come in order, each ended by an empty line. An answer that is not the
-//! known success text of its command is a failure: the caller then falls back to a reload.
+//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it, unless the master has
+//! no other, for `show info` costs a worker as much as a change of servers. A payload stands last on its line with a
+//! mark of its own. Answers come in order, each ended by an empty line. An answer that is not the known success text of
+//! its command is a failure: the caller then falls back to a reload.
 //!
 //! Names: with `default-path config` in `haproxy.cfg`, measured on 3.0, 3.2 and 3.4 after start and after reloads,
 //! HAProxy resolves every path relative to the configuration file that names it, and the runtime API knows each file by
@@ -159,7 +159,8 @@ impl RuntimeClient {
         execute::try_delete(self, deletions).await
     }
 
-    /// The pid of the worker that answers, whether or not it is the one that this client is bound to.
+    /// The pid of the worker that answers, whether or not it is the one that this client is bound to. An only worker
+    /// is not asked, so this is no sign of its health.
     pub async fn worker_pid(&self) -> Result<u32, RuntimeError> {
         match self.running.filter(Running::is_only_worker) {
             Some(running) => Ok(running.worker.pid),
