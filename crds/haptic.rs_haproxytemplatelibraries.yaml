@@ -54,7 +54,10 @@ spec:
                   description: The template of a general file.
                   properties:
                     reloadOnChange:
-                      description: 'HAProxy reads this file only when it loads, so a change of it needs a reload. Default: false.'
+                      description: |-
+                        Apply a change of this file to the running HAProxy: at run time if it is used only as ACL patterns (`-f`),
+                        otherwise by a reload. With false, the file is only written. Default: true.
+                      nullable: true
                       type: boolean
                     template:
                       description: Jinja text.

@@ -32,9 +32,10 @@ pub struct MapTemplate {
 pub struct FileTemplate {
     /// Jinja text.
     pub template: String,
-    /// HAProxy reads this file only when it loads, so a change of it needs a reload. Default: false.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub reload_on_change: bool,
+    /// Apply a change of this file to the running HAProxy: at run time if it is used only as ACL patterns (`-f`),
+    /// otherwise by a reload. With false, the file is only written. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reload_on_change: Option<bool>,
 }
 
 /// One kind of Kubernetes resource that templates read as `resources.NAME`.

@@ -234,7 +234,7 @@ impl Merged {
         for (name, file) in files {
             let label = format!("file {name}");
             let template = layer.template(file.template, &label, &["files", &name], &mut self.sources);
-            self.files.insert(name, FileTemplate { template, reload_on_change: file.reload_on_change });
+            self.files.insert(name, FileTemplate { template, reload_on_change: file.reload_on_change.unwrap_or(true) });
         }
     }
 
