@@ -6,6 +6,7 @@
 //! Every other room calls it; it calls none.
 
 pub mod ports;
+pub mod profile;
 
 mod alike;
 mod digest;

@@ -50,8 +50,8 @@ pub struct ProfileRecord {
     pub name: Arc<str>,
     pub text: Digest,
     pub mode: ProxyMode,
-    /// The lines that count for every server of its backends (`balance`, `hash-type`, `default-server`), after those of
-    /// the sections that it takes from.
+    /// The lines that decide how its backends and their servers are added at run time: `balance`, `hash-type`,
+    /// `default-server` and [load-only](crate::profile::is_load_only) lines. Those of its parent sections come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub server_lines: Vec<Arc<str>>,
 }

@@ -4,6 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use haptic_model::{
     BackendRecord, Digest, FindingCode, Keyword, ProfileRecord, ProxyMode, ServerAddress, ServerRecord,
+    profile::{is_hoistable, is_load_only},
 };
 use minijinja::{
     Error, State, Value,
@@ -16,40 +17,6 @@ use crate::{
     session::{safe, try_with, with},
     sink,
 };
-
-/// First words that may stand in a `defaults` section, so that a line of a backend's body can be hoisted into its
-/// profile. `default-server` is not among them: a backend made at run time does not take it from its profile
-/// (haproxy-facts §5).
-const HOISTABLE: &[&str] = &[
-    "balance",
-    "compression",
-    "cookie",
-    "errorfile",
-    "errorfiles",
-    "errorloc",
-    "errorloc302",
-    "errorloc303",
-    "fullconn",
-    "hash-balance-factor",
-    "hash-type",
-    "http-after-response",
-    "http-check",
-    "http-request",
-    "http-response",
-    "http-reuse",
-    "http-send-name-header",
-    "load-server-state-from-file",
-    "log",
-    "log-tag",
-    "max-keep-alive-queue",
-    "monitor-uri",
-    "option",
-    "retries",
-    "retry-on",
-    "source",
-    "tcp-check",
-    "timeout",
-];
 
 /// First words of the lines that count for every server of a backend.
 const OF_SERVERS: &[&str] = &["balance", "default-server", "hash-type"];
@@ -83,7 +50,7 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let open = with(|session| session.frame().backend.take())?.unwrap_or_default();
     let body = body?;
     let lines = body_lines(&body);
-    let hoistable = lines.iter().all(|line| HOISTABLE.contains(&first_word(line)));
+    let hoistable = lines.iter().all(|line| is_hoistable(line));
     let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
     let profile = profile_section(&options, profile_lines)?;
     let record = BackendRecord {
@@ -110,7 +77,7 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
     let options = ProfileOptions::take(&kwargs)?;
     let body = options.body(state)?;
     let lines = body_lines(&body);
-    if let Some(line) = lines.iter().find(|line| !HOISTABLE.contains(&first_word(line))) {
+    if let Some(line) = lines.iter().find(|line| !is_hoistable(line)) {
         return Err(Cause::usage(format!("`{line}` may not stand in a profile")).into());
     }
     let section = profile_section(&options, &lines)?;
@@ -293,9 +260,9 @@ fn backend_text(record: &BackendRecord) -> Result<String, Error> {
     Ok(text)
 }
 
-/// The line, if it counts for every server of a backend.
+/// Returns the line if it belongs in [`ProfileRecord::server_lines`].
 pub(crate) fn server_line(line: &str) -> Option<Arc<str>> {
-    OF_SERVERS.contains(&first_word(line)).then(|| line.trim().into())
+    (OF_SERVERS.contains(&first_word(line)) || is_load_only(line)).then(|| line.trim().into())
 }
 
 /// Lines with something in them, comments left out. Trailing white space stays: it may be an escaped space.

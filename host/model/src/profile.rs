@@ -1,0 +1,89 @@
+//! Classifies the lines of a profile: the named `defaults` section from which a backend takes its settings.
+//!
+//! `host/haproxy/tests/plan_worker/profiles.rs` compares each keyword on a backend added at run time with a loaded twin.
+
+/// Keywords of a backend's body that can move into its profile. `default-server` is missing because a server added at
+/// run time does not inherit it.
+pub const HOISTABLE: &[&str] = &[
+    "balance",
+    "compression",
+    "cookie",
+    "errorfile",
+    "errorfiles",
+    "errorloc",
+    "errorloc302",
+    "errorloc303",
+    "fullconn",
+    "hash-balance-factor",
+    "hash-type",
+    "http-after-response",
+    "http-check",
+    "http-request",
+    "http-response",
+    "http-reuse",
+    "http-send-name-header",
+    "load-server-state-from-file",
+    "log",
+    "log-tag",
+    "max-keep-alive-queue",
+    "monitor-uri",
+    "option",
+    "retries",
+    "retry-on",
+    "source",
+    "tcp-check",
+    "timeout",
+];
+
+/// Keywords that reach a profile only through its parent section, and that work on a backend added at run time.
+pub const INHERITABLE: &[&str] =
+    &["acl", "dynamic-cookie-key", "http-error", "mode", "no", "tcp-request", "tcp-response"];
+
+/// Keywords of a `defaults` section that do not configure the backend itself: they apply to frontends, or the plan
+/// repeats them in each `add server` command.
+const NOT_OF_BACKENDS: &[&str] = &[
+    "backlog",
+    "clitcpka-cnt",
+    "clitcpka-idle",
+    "clitcpka-intvl",
+    "default-server",
+    "default_backend",
+    "error-log-format",
+    "log-format",
+    "log-format-sd",
+    "log-steps",
+    "maxconn",
+    "quic-initial",
+    "rate-limit",
+    "unique-id-format",
+    "unique-id-header",
+];
+
+/// Returns whether this line of a backend's body can move into its profile.
+///
+/// A cache rule cannot: in a `defaults` section it crashes the worker of HAProxy 3.0 and 3.4 at the first request.
+pub fn is_hoistable(line: &str) -> bool {
+    HOISTABLE.contains(&keyword(line)) && !is_cache_rule(line)
+}
+
+/// Returns whether a backend gets this line of a `defaults` section only when HAProxy loads the configuration.
+///
+/// On HAProxy 3.4, a backend added at run time ignores `compression` and the server state file, and `errorfiles` crashes
+/// the worker. A keyword that no test covers also counts as load-only.
+pub fn is_load_only(line: &str) -> bool {
+    match keyword(line) {
+        "" => false,
+        comment if comment.starts_with('#') => false,
+        "compression" | "errorfiles" | "load-server-state-from-file" => true,
+        _ if is_cache_rule(line) => true,
+        keyword => ![HOISTABLE, INHERITABLE, NOT_OF_BACKENDS].iter().any(|known| known.contains(&keyword)),
+    }
+}
+
+fn is_cache_rule(line: &str) -> bool {
+    matches!(line.split_whitespace().nth(1), Some("cache-use" | "cache-store"))
+}
+
+fn keyword(line: &str) -> &str {
+    line.split_whitespace().next().unwrap_or_default()
+}
