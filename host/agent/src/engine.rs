@@ -240,7 +240,7 @@ impl AgentTask {
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-            features: vec![FEATURE_FILE_PATCH.to_owned()],
+            features: vec![FEATURE_FILE_PATCH.to_owned(), haptic_wire::FEATURE_CRT_LIST_DEL_ENTRY.to_owned()],
             haproxy,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),
@@ -455,6 +455,7 @@ fn inventory(loaded: LoadedFiles) -> Inventory {
     };
     Inventory {
         maps: sorted(loaded.maps),
+        patterns: sorted(loaded.patterns),
         certificates: sorted(loaded.certificates),
         ca_files: sorted(loaded.ca_files),
         crl_files: sorted(loaded.crl_files),

@@ -1,21 +1,25 @@
 //! The plan diff: what brings one HAProxy worker from what it runs to what was rendered.
 //!
-//! [`diff`] is a pure function of the next [`Plan`] and a [`Baseline`]. It reads records, never HAProxy text: text that
-//! no record explains means reload, and so does every doubt. Operations are ordered so that what is new exists before
-//! traffic is switched to it, and what is old goes last. Cost follows the change: equal digests are never looked into.
+//! [`diff`] is a pure function of the next [`Plan`], its files and a [`Baseline`]. It compares records, and searches the
+//! text only for references to changed files. Text that no record explains means reload, and so does every doubt.
+//! Operations are ordered so that what is new exists before traffic is switched to it, and what is old goes last.
+//! Cost follows the change: equal digests are never looked into.
 
 mod backends;
 mod certificates;
+mod crt_lists;
 mod defaults;
 mod files;
 mod keywords;
 mod maps;
+mod references;
 mod script;
 mod sections;
+mod sni;
 
 use std::collections::BTreeSet;
 
-use haptic_model::{FilePath, Op, PLAN_SCHEMA_VERSION, Plan, Reason, ReasonCode, Verdict};
+use haptic_model::{FilePath, FileSet, Op, PLAN_SCHEMA_VERSION, Plan, Reason, ReasonCode, Verdict};
 
 use crate::plan::script::Script;
 
@@ -47,12 +51,16 @@ pub struct Baseline<'a> {
     pub reload_pending: bool,
     /// What that reload will load. Of it the worker has taken what could run in place. `None` = not known.
     pub pending: Option<&'a Plan>,
+    /// The agent can run [`Op::CrtListDelEntry`].
+    pub deletes_crt_list_entries: bool,
 }
 
 /// What the worker has loaded, and can therefore change at run time, by its runtime names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
     pub maps: BTreeSet<FilePath>,
+    /// Files that are loaded as ACL patterns and not as maps.
+    pub patterns: BTreeSet<FilePath>,
     pub certificates: BTreeSet<FilePath>,
     pub ca_files: BTreeSet<FilePath>,
     pub crl_files: BTreeSet<FilePath>,
@@ -81,6 +89,8 @@ pub struct Diff {
 #[derive(Clone, Copy)]
 struct Sides<'a> {
     next: &'a Plan,
+    /// The content of the next plan's files.
+    files: &'a FileSet,
     old: &'a Plan,
     baseline: &'a Baseline<'a>,
 }
@@ -97,15 +107,15 @@ impl Sides<'_> {
     }
 }
 
-/// Decides how `next` reaches a worker in the state `baseline`.
-pub fn diff(next: &Plan, baseline: &Baseline<'_>) -> Diff {
+/// Decides how `next`, whose content is `files`, reaches a worker in the state `baseline`.
+pub fn diff(next: &Plan, files: &FileSet, baseline: &Baseline<'_>) -> Diff {
     let Some(old) = baseline.plan else {
         return whole_set(next, "it is not known what this HAProxy runs, so it loads the whole configuration");
     };
     if old.schema_version != next.schema_version || next.schema_version != PLAN_SCHEMA_VERSION {
         return whole_set(next, "what this HAProxy runs was recorded by another version of haptic");
     }
-    let sides = Sides { next, old, baseline };
+    let sides = Sides { next, files, old, baseline };
     let mut script = compare(sides);
     if baseline.reload_pending && script.reasons.is_empty() {
         let message = "a reload is already pending, and this change joins it";
@@ -122,6 +132,7 @@ fn compare(sides: Sides<'_>) -> Script {
         let sections = sections::compare(sides, &mut script);
         let backends = backends::compare(sides, &sections, &mut script);
         files::compare(sides, &backends, &mut script);
+        script.check_limits(sides.files);
     }
     script
 }

@@ -1,6 +1,6 @@
 //! The client of the worker's stats socket: runtime commands, each answer checked.
 //!
-//! Every batch is one line (`set severity-output number;a;b;c`) of at most [`BATCH_BYTES`] on a fresh connection, so
+//! Every batch is one line (`set severity-output number;a;b;c`) of at most [`REQUEST_BYTES`] on a fresh connection, so
 //! a reload between two batches can never leave commands with the old worker (haproxy-facts §0 trap 2). The old worker
 //! shares the listening socket and, on a busy machine, takes a connection or two after the master has called the reload
 //! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it, unless the master has
@@ -15,6 +15,8 @@
 mod answer;
 mod command;
 mod execute;
+mod limits;
+pub(crate) mod lines;
 mod token;
 
 use std::{
@@ -34,10 +36,9 @@ use tokio::{
 use crate::{process::Running, version::MinorVersion};
 
 pub use answer::Answer;
+pub use limits::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, REQUEST_BYTES, check_limits};
 pub use token::{UnsafeToken, check_token};
 
-/// Longest line, payload included; HAProxy's own limit is 16 KiB (haproxy-facts §4).
-pub const BATCH_BYTES: usize = 12 << 10;
 /// Longest answer that is read.
 const ANSWER_BYTES: u64 = 64 << 20;
 /// Opens every batch, so that a failure is recognised by number and not by its wording.
@@ -91,6 +92,8 @@ pub enum DeletionState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoadedFiles {
     pub maps: Vec<FilePath>,
+    /// Files that are loaded as ACL patterns and not as maps.
+    pub patterns: Vec<FilePath>,
     pub certificates: Vec<FilePath>,
     pub ca_files: Vec<FilePath>,
     pub crl_files: Vec<FilePath>,
@@ -123,8 +126,8 @@ pub enum RuntimeError {
         #[source]
         source: io::Error,
     },
-    #[error("`{command}` needs {bytes} bytes on one line, over the limit of {BATCH_BYTES}")]
-    TooLong { command: String, bytes: usize },
+    #[error("runtime command `{command}` needs {size} {unit}, and HAProxy accepts at most {limit}")]
+    TooLong { command: String, size: usize, limit: usize, unit: &'static str },
     #[error("{0} is not an IP port of 1 to 65535")]
     Port(u16),
 }
@@ -170,13 +173,18 @@ impl RuntimeClient {
 
     /// What the worker has loaded.
     pub async fn loaded_files(&self) -> Result<LoadedFiles, RuntimeError> {
-        let commands = ["show map", "show ssl cert", "show ssl ca-file", "show ssl crl-file", "show ssl crt-list"];
+        let commands =
+            ["show map", "show acl", "show ssl cert", "show ssl ca-file", "show ssl crl-file", "show ssl crt-list"];
         let answers = self.ask(&commands.map(str::to_owned), None).await?;
-        let [maps, certificates, ca_files, crl_files, crt_lists] = answers.as_slice() else {
-            return Err(RuntimeError::Unframed { expected: 5, got: answers.len(), first: commands[0].to_owned() });
+        let [maps, acls, certificates, ca_files, crl_files, crt_lists] = answers.as_slice() else {
+            return Err(RuntimeError::Unframed { expected: 6, got: answers.len(), first: commands[0].to_owned() });
         };
+        let maps = answer::names_in_parentheses(&maps.text);
+        let mut patterns = answer::names_in_parentheses(&acls.text);
+        patterns.retain(|path| !maps.contains(path));
         Ok(LoadedFiles {
-            maps: answer::names_in_parentheses(&maps.text),
+            maps,
+            patterns,
             certificates: answer::names(&certificates.text),
             ca_files: answer::names(&ca_files.text),
             crl_files: answer::names(&crl_files.text),
@@ -234,9 +242,7 @@ impl RuntimeClient {
             line.push_str(&mark);
         }
         line.push('\n');
-        if line.len() > BATCH_BYTES + 1024 {
-            return Err(RuntimeError::TooLong { command: first, bytes: line.len() });
-        }
+        limits::check(&first, line.len(), REQUEST_BYTES, "bytes")?;
         let mut text = Vec::with_capacity(1024);
         let talk = async {
             let mut stream = UnixStream::connect(&self.socket).await?;

@@ -13,7 +13,6 @@ use std::{
 };
 
 use haptic_haproxy::{
-    plan::{Baseline, diff},
     runtime::{DeletionState, RuntimeClient},
     version::MinorVersion,
 };
@@ -24,7 +23,7 @@ use proptest::{
     test_runner::{Config, TestRunner},
 };
 
-use crate::plan_build::{Build, backend, backend_text, inventory, server};
+use crate::plan_build::{Build, backend, backend_text, diff, inventory, server, settled};
 
 const KEYS: [&str; 6] = ["/a", "/b", "/c", "/d", "/e", "/f"];
 const VALUES: [&str; 4] = ["b1", "b2", "b3", "with space; and more"];
@@ -216,17 +215,8 @@ fn operations_equal_a_load(version: MinorVersion, cases: u32) {
     let outcome = TestRunner::new(config).run(&(shapes(), shapes()), |(old, next)| {
         let (old, next) = (old.build(), next.build());
         let (before, after) = (old.plan(), next.plan());
-        let (loaded, none) = (inventory(&before), BTreeSet::new());
         let haproxy = (version.major, version.minor);
-        let baseline = Baseline {
-            plan: Some(&before),
-            haproxy,
-            inventory: &loaded,
-            pending_deletes: &none,
-            reload_pending: false,
-            pending: None,
-        };
-        let decided = diff(&after, &baseline);
+        let decided = diff(&after, &settled(&before, haproxy, &inventory(&before)));
         if decided.verdict == Verdict::Reload {
             let (old, next) = (names(&old), names(&next));
             let whole = old.symmetric_difference(&next).any(|name| haproxy < (3, 4) || *name == "b1");

@@ -1,15 +1,17 @@
 //! One table per rule of the plan diff.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+#[path = "plan_rules/files.rs"]
+mod files;
 #[path = "plan_rules/build.rs"]
 mod plan_build;
 
 use std::collections::BTreeSet;
 
-use haptic_haproxy::plan::{Baseline, Diff, Inventory, MAX_OPERATIONS, MAX_REASONS, diff};
+use haptic_haproxy::plan::{Baseline, Diff, Inventory, MAX_OPERATIONS, MAX_REASONS};
 use haptic_model::{Op, Plan, ReasonCode, ServerState, Verdict};
 
-use crate::plan_build::{Build, backend, inventory, path, server};
+use crate::plan_build::{Build, Built, backend, diff, inventory, path, server, settled};
 
 fn run(old: &Build, next: &Build, haproxy: (u16, u16)) -> Diff {
     with(&old.plan(), &next.plan(), haproxy, &inventory(&old.plan()), &BTreeSet::new(), false)
@@ -17,13 +19,13 @@ fn run(old: &Build, next: &Build, haproxy: (u16, u16)) -> Diff {
 
 fn with(
     old: &Plan,
-    next: &Plan,
+    next: &Built,
     haproxy: (u16, u16),
     inventory: &Inventory,
     pending_deletes: &BTreeSet<String>,
     reload_pending: bool,
 ) -> Diff {
-    diff(next, &Baseline { plan: Some(old), haproxy, inventory, pending_deletes, reload_pending, pending: None })
+    diff(next, &Baseline { pending_deletes, reload_pending, ..settled(old, haproxy, inventory) })
 }
 
 /// Two plans that differ by `change`.
@@ -65,6 +67,8 @@ fn short(ops: &[Op]) -> Vec<String> {
             Op::CrlSet { file } => format!("crl_set {file}"),
             Op::CrtListAdd { list, entry } => format!("list_add {list} {}", entry.certificate),
             Op::CrtListDel { list, certificate } => format!("list_del {list} {certificate}"),
+            Op::CrtListDelEntry { list, entry } => format!("entry_del {list} {}", entry.certificate),
+            Op::PatternReplace { file } => format!("pattern_replace {file}"),
         })
         .collect()
 }
@@ -95,11 +99,12 @@ fn rule_1_without_a_usable_baseline_everything_is_loaded() {
         pending_deletes: &pending,
         reload_pending: false,
         pending: None,
+        deletes_crt_list_entries: true,
     };
     let decided = diff(&next, &baseline);
     reload(&decided, ReasonCode::NoBaseline, "not known");
     assert_eq!(decided.changed_files.len(), next.files.len());
-    let mut old = next.clone();
+    let mut old = next.plan.clone();
     old.schema_version += 1;
     reload(&with(&old, &next, (3, 4), &inventory, &pending, false), ReasonCode::NoBaseline, "another version");
 }
@@ -159,6 +164,19 @@ fn rule_3_whole_backends_come_and_go_from_3_4_on() {
         b.backends.push(backend("b3", "slow", vec![]));
     };
     reload(&after(of_new_profile), ReasonCode::ProfileAdded, "profile slow is not loaded");
+}
+
+#[test]
+fn rule_3_a_load_only_setting_in_the_profile_needs_a_reload() {
+    for line in ["compression algo gzip", "errorfiles pages", "http-request cache-use c", "stats enable"] {
+        let mut old = Build::sample();
+        old.profile("fast", &format!("  {line}\n"));
+        let mut next = old.clone();
+        next.backends.push(backend("b3", "fast", vec![]));
+        let keyword = line.split(' ').next().unwrap();
+        reload(&run(&old, &next, (3, 4)), ReasonCode::BackendStructural, keyword);
+        reload(&run(&next, &old, (3, 4)), ReasonCode::BackendStructural, keyword);
+    }
 }
 
 #[test]
@@ -324,7 +342,7 @@ fn rule_5_ordered_maps_keep_their_order() {
 }
 
 #[test]
-fn rule_5_a_map_that_is_not_loaded_is_only_written() {
+fn rule_5_a_map_that_nothing_refers_to_is_only_written() {
     let old = Build::sample().plan();
     let mut next = Build::sample();
     next.map("maps/path.map").push(("/d", "b1"));
@@ -349,7 +367,7 @@ fn rule_6_certificates_and_their_lists() {
     };
     runtime(&after(remove), &["list_del lists/l.list ssl/b.pem", "cert_del ssl/b.pem"]);
     let last_options = |b: &mut Build| b.list[1].options = "alpn h2".into();
-    runtime(&after(last_options), &["list_del lists/l.list ssl/b.pem", "list_add lists/l.list ssl/b.pem"]);
+    runtime(&after(last_options), &["list_add lists/l.list ssl/b.pem", "entry_del lists/l.list ssl/b.pem"]);
     reload(&after(|b| b.list[0].options = "alpn h2".into()), ReasonCode::CrtListNotLoaded, "default certificate");
     let middle = |b: &mut Build| {
         b.file("ssl/c.pem", "new");
@@ -509,6 +527,7 @@ fn what_runs_in_place_while_a_reload_is_pending_starts_from_what_the_worker_took
         pending_deletes: &none,
         reload_pending: true,
         pending: Some(&pending),
+        deletes_crt_list_entries: true,
     };
     // b3 is not there yet, and a server in b2 waits for the settings around it.
     let expected = ["addr b1/s8 10.0.0.88:80", "state b1/s9 maint", "map_add maps/path.map /e b2"];
@@ -548,6 +567,7 @@ fn nothing_goes_in_place_whose_replacement_an_earlier_apply_left_for_the_reload(
         pending_deletes: &BTreeSet::new(),
         reload_pending: true,
         pending: Some(&pending),
+        deletes_crt_list_entries: true,
     };
     assert_eq!(diff(&build.plan(), &baseline).in_place_ops, []);
 }
@@ -580,7 +600,7 @@ fn a_large_plan_gives_only_what_changed() {
     big.maps[0].2 = (0..5_000).map(|n| (&*format!("/path/{n:05}").leak(), "b1")).collect();
     let old = big.plan();
     let loaded = inventory(&old);
-    let decided = |next: &Plan| with(&old, next, (3, 4), &loaded, &BTreeSet::new(), false);
+    let decided = |next: &Built| with(&old, next, (3, 4), &loaded, &BTreeSet::new(), false);
     // As an agent sends it: no part is shared with the next plan.
     assert_eq!(decided(&old.clone()).verdict, Verdict::Noop);
     big.map("maps/path.map")[2_500].1 = "b2";

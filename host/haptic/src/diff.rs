@@ -82,8 +82,9 @@ impl DiffOptions {
             reload_pending: running.reload_pending,
             // It is for what runs in place, which is not shown.
             pending: None,
+            deletes_crt_list_entries: true,
         };
-        let difference = diff(&next.plan, &baseline);
+        let difference = diff(&next.plan, &next.files, &baseline);
         match self.output {
             Output::Text => cli::print(&text(&difference)),
             Output::Json => cli::print(&format!("{}\n", serde_json::to_string_pretty(&json(&difference))?)),
@@ -112,6 +113,7 @@ fn loaded(rendered: &Rendered) -> Running {
         plan: Some(Plan::clone(&rendered.plan)),
         inventory: Inventory {
             maps: of(FileKind::Map),
+            patterns: of(FileKind::General),
             certificates: of(FileKind::Cert),
             ca_files: of(FileKind::Ca),
             crl_files: of(FileKind::Crl),
@@ -135,6 +137,7 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         plan: plan.context("reading the plan that the agent keeps")?,
         inventory: Inventory {
             maps: inventory.maps.into_iter().collect(),
+            patterns: inventory.patterns.into_iter().collect(),
             certificates: inventory.certificates.into_iter().collect(),
             ca_files: inventory.ca_files.into_iter().collect(),
             crl_files: inventory.crl_files.into_iter().collect(),

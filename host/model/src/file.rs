@@ -40,7 +40,7 @@ pub struct File {
     pub kind: FileKind,
     pub content: Bytes,
     pub digest: Digest,
-    /// HAProxy reads this file only when it loads, so a change of it needs a reload.
+    /// A change must reach the worker: by a reload, or at run time if the file holds only ACL patterns.
     pub reload_on_change: bool,
 }
 

@@ -154,6 +154,11 @@ pub enum Op {
     MapReplace {
         map: FilePath,
     },
+    /// Atomically replaces the patterns of a `-f` file: `prepare acl`, `add acl @v`, `commit acl`. Sent only for files
+    /// that the agent lists as pattern files.
+    PatternReplace {
+        file: FilePath,
+    },
     CertNew {
         certificate: FilePath,
     },
@@ -174,9 +179,15 @@ pub enum Op {
         list: FilePath,
         entry: CrtListEntry,
     },
+    /// Deletes every entry of a certificate.
     CrtListDel {
         list: FilePath,
         certificate: FilePath,
+    },
+    /// Deletes the oldest entry with this certificate and these names. Sent only to agents that announce it.
+    CrtListDelEntry {
+        list: FilePath,
+        entry: CrtListEntry,
     },
 }
 
@@ -284,7 +295,7 @@ impl fmt::Display for Reason {
 
 impl Op {
     /// Every [`Self::kind`].
-    pub const KINDS: [&'static str; 21] = [
+    pub const KINDS: [&'static str; 23] = [
         "backend_add",
         "backend_publish",
         "backend_unpublish",
@@ -299,6 +310,7 @@ impl Op {
         "map_set",
         "map_del",
         "map_replace",
+        "pattern_replace",
         "cert_new",
         "cert_set",
         "cert_del",
@@ -306,6 +318,7 @@ impl Op {
         "crl_set",
         "crt_list_add",
         "crt_list_del",
+        "crt_list_del_entry",
     ];
 
     /// The kind as a label of metrics, as [`serde`] writes it.
@@ -325,6 +338,7 @@ impl Op {
             Self::MapSet { .. } => "map_set",
             Self::MapDel { .. } => "map_del",
             Self::MapReplace { .. } => "map_replace",
+            Self::PatternReplace { .. } => "pattern_replace",
             Self::CertNew { .. } => "cert_new",
             Self::CertSet { .. } => "cert_set",
             Self::CertDel { .. } => "cert_del",
@@ -332,6 +346,7 @@ impl Op {
             Self::CrlSet { .. } => "crl_set",
             Self::CrtListAdd { .. } => "crt_list_add",
             Self::CrtListDel { .. } => "crt_list_del",
+            Self::CrtListDelEntry { .. } => "crt_list_del_entry",
         }
     }
 }

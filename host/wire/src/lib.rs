@@ -35,6 +35,8 @@ pub const MAX_BODY_BYTES: usize = 64 << 20;
 pub const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// An agent with this feature makes files from what it has and a [`FilePatch`].
 pub const FEATURE_FILE_PATCH: &str = "file_patch";
+/// An agent with this feature runs [`Op::CrtListDelEntry`].
+pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
 /// Most files in one apply.
 pub const MAX_FILES: usize = 4096;
 /// Most operations in one apply; a diff with more asks for a reload instead.
@@ -220,6 +222,9 @@ pub struct HaproxyState {
 pub struct Inventory {
     /// From `show map`.
     pub maps: Vec<FilePath>,
+    /// From `show acl`, without the maps. An agent that lists a file here runs [`Op::PatternReplace`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub patterns: Vec<FilePath>,
     /// From `show ssl cert`.
     pub certificates: Vec<FilePath>,
     /// From `show ssl ca-file`.

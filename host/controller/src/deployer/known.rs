@@ -28,6 +28,7 @@ pub(super) struct Known {
     pub(super) files: BTreeMap<FilePath, Digest>,
     /// The agent makes files from what it has and what differs.
     pub(super) takes_patches: bool,
+    features: Vec<String>,
     inventory: Inventory,
     pending_deletes: BTreeSet<String>,
     pub(super) reload_pending: bool,
@@ -72,6 +73,7 @@ impl Known {
             haproxy_version: haproxy.map(|haproxy| haproxy.version.clone()),
             files: state.files,
             takes_patches: state.features.iter().any(|feature| feature == FEATURE_FILE_PATCH),
+            features: state.features.clone(),
             inventory: inventory(&state.inventory),
             pending_deletes: state.pending_deletes.into_iter().collect(),
             reload_pending: state.reload_pending,
@@ -99,6 +101,7 @@ impl Known {
             pending_deletes: &self.pending_deletes,
             reload_pending: self.reload_pending,
             pending: self.applied_document.as_deref(),
+            deletes_crt_list_entries: self.features.iter().any(|it| it == haptic_wire::FEATURE_CRT_LIST_DEL_ENTRY),
         }
     }
 
@@ -155,6 +158,7 @@ impl Known {
 fn inventory(loaded: &haptic_wire::Inventory) -> Inventory {
     Inventory {
         maps: loaded.maps.iter().cloned().collect(),
+        patterns: loaded.patterns.iter().cloned().collect(),
         certificates: loaded.certificates.iter().cloned().collect(),
         ca_files: loaded.ca_files.iter().cloned().collect(),
         crl_files: loaded.crl_files.iter().cloned().collect(),

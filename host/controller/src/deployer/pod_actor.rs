@@ -253,7 +253,7 @@ impl PodActor {
             let known = self.known.as_mut().expect("read above");
             report.haproxy.clone_from(&known.haproxy_version);
             let began = Instant::now();
-            let decision = diff(plan, &known.baseline());
+            let decision = diff(plan, &render.output.rendered.files, &known.baseline());
             report.diff = began.elapsed();
             report.course = Some(Course { diffed: began, sent: None, agent: Timing::default() });
             report.verdict = Some(decision.verdict);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_model::{
-    BackendRecord, FileKind, FilePath, Keyword, Op, ReasonCode, ServerAddress, ServerRecord, ServerState,
+    BackendRecord, FileKind, FilePath, Keyword, Op, Plan, ReasonCode, ServerAddress, ServerRecord, ServerState, profile,
 };
 
 use crate::plan::{
@@ -16,10 +16,13 @@ use crate::plan::{
 /// The first version that makes and removes whole backends at run time.
 const DYNAMIC_BACKENDS: (u16, u16) = (3, 4);
 
-/// Files that servers of this diff need loaded.
+/// The client certificates of the servers that this diff adds and removes.
 #[derive(Default)]
 pub(super) struct Referenced {
+    /// To be loaded for new servers.
     pub(super) certificates: BTreeSet<FilePath>,
+    /// Held by removed servers until their last connection ends.
+    pub(super) released: BTreeSet<String>,
 }
 
 struct Walk<'a, 's> {
@@ -52,7 +55,7 @@ impl Walk<'_, '_> {
     }
 
     fn add(&mut self, backend: &BackendRecord) {
-        let Sides { old, next, baseline } = self.sides;
+        let Sides { old, next, baseline, .. } = self.sides;
         let (major, minor) = baseline.haproxy;
         if baseline.haproxy < DYNAMIC_BACKENDS {
             let message = format!("HAProxy {major}.{minor} cannot add a backend at run time (3.4 can)");
@@ -66,6 +69,9 @@ impl Walk<'_, '_> {
         if !old.profiles.contains_key(&backend.profile) {
             let message = format!("its profile {} is not loaded", backend.profile);
             return self.reload(ReasonCode::ProfileAdded, backend, message);
+        }
+        if let Some(message) = load_only(next, backend) {
+            return self.reload(ReasonCode::BackendStructural, backend, message);
         }
         let pending = baseline.pending_deletes.contains(&*backend.name);
         if pending || old.profiles.contains_key(&backend.name) || next.profiles.contains_key(&backend.name) {
@@ -101,12 +107,17 @@ impl Walk<'_, '_> {
             let message = "it has settings of its own besides its profile, so it goes with a reload";
             return self.reload(ReasonCode::BackendStructural, backend, message);
         }
+        if let Some(message) = load_only(self.sides.old, backend) {
+            return self.reload(ReasonCode::BackendStructural, backend, message);
+        }
         if let Some(server) = backend.servers.iter().find(|server| is_resolved(server)) {
             let message = resolved(backend, server);
             return self.script.reload(ReasonCode::ServerNotDynamic, message);
         }
         self.script.unpublishes.push(Op::BackendUnpublish { name: backend.name.clone() });
+        let defaults = ServerDefaults::new(self.sides.old, backend);
         for server in &backend.servers {
+            self.release(&defaults.complete(server));
             self.script.server_deletes.push(deletion(backend, server, None));
         }
         self.script.backend_deletes.push(Op::BackendDel { name: backend.name.clone() });
@@ -175,9 +186,15 @@ impl Walk<'_, '_> {
                     format!("server {} cannot be removed while use-server rules stand in the backend", server.name);
                 self.reload(ReasonCode::ServerNotDynamic, backend, message);
             } else {
-                self.script.server_deletes.push(deletion(backend, server, Some(defaults.complete(server))));
+                let keywords = defaults.complete(server);
+                self.release(&keywords);
+                self.script.server_deletes.push(deletion(backend, server, Some(keywords)));
             }
         }
+    }
+
+    fn release(&mut self, words: &[Keyword]) {
+        self.referenced.released.extend(keywords::value(words, "crt").map(str::to_owned));
     }
 
     /// Address, port, weight and state change at run time; everything else is a reload.
@@ -317,6 +334,13 @@ impl Walk<'_, '_> {
 
 /// Stands after "backend NAME: ".
 const STATIC_ALGORITHM: &str = "its load-balancing algorithm is static, so its servers only change with a reload";
+
+/// Describes the setting of a backend's profile that prevents adding and removing the backend at run time.
+fn load_only(plan: &Plan, backend: &BackendRecord) -> Option<String> {
+    let line = plan.profiles.get(&backend.profile)?.server_lines.iter().find(|line| profile::is_load_only(line))?;
+    let setting = line.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
+    Some(format!("its profile has `{setting}`, which HAProxy supports only on backends that it loads"))
+}
 
 /// `None` = a name stands twice.
 fn by_name(backend: &BackendRecord) -> Option<BTreeMap<&str, &ServerRecord>> {

@@ -1,100 +1,150 @@
-//! Rule 7, and the way of each file to the rule of its kind.
+//! Rule 7: general files, and the dispatch of every other file to the rule for its kind.
 
-use haptic_model::{CONFIG_PATH, FileKind, FilePath, FileRecord, ReasonCode};
+use haptic_model::{CONFIG_PATH, FileKind, FilePath, FileRecord, Op, ReasonCode};
 
-use crate::plan::{Sides, backends::Referenced, certificates::Certificates, maps, script::Script};
+use crate::plan::{
+    Sides, backends::Referenced, certificates::Certificates, crt_lists, maps, references::References, script::Script,
+    sni,
+};
 
-pub(super) fn compare(sides: Sides<'_>, referenced: &Referenced, script: &mut Script) {
-    let mut certificates = Certificates::new(sides, referenced);
-    for (path, file) in &sides.next.files {
-        match sides.old.files.get(path) {
-            Some(old) if old.digest == file.digest && old.kind == file.kind => continue,
-            Some(old) => changed(sides, path, old, file, &mut certificates, script),
-            None => added(path, file, &mut certificates, script),
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Added,
+    Edited { old: &'a FileRecord },
+    Removed,
+}
+
+/// A file that differs between the plans. `file` is its record in the next plan, or in the old one if it was removed.
+struct Difference<'a> {
+    path: &'a FilePath,
+    file: &'a FileRecord,
+    change: Change<'a>,
+}
+
+pub(super) fn compare(sides: Sides<'_>, servers: &Referenced, script: &mut Script) {
+    let mut differences = differences(sides, script);
+    differences.retain(|difference| !difference.reloads_by_kind(script));
+    let references = References::new(sides, differences.iter().map(|difference| difference.path).collect());
+    for difference in &differences {
+        let Difference { path, file, change } = *difference;
+        match (file.kind, change) {
+            (FileKind::Map, _) => map(sides, difference, &references, script),
+            (FileKind::General | FileKind::Config, _) => general(difference, &references, script),
+            (FileKind::CrtList, Change::Edited { old }) => {
+                crt_lists::change(sides, path, (old, file), &references, script);
+            }
+            (FileKind::CrtList, Change::Added) => {
+                let message = format!("crt-list {path} is new, and HAProxy reads a new crt-list only when it loads");
+                script.reload(ReasonCode::CrtListNotLoaded, message);
+            }
+            (FileKind::CrtList, Change::Removed) => difference.reload(script),
+            (FileKind::Cert | FileKind::Ca | FileKind::Crl, _) => {}
         }
-        script.changed_files.push(path.clone());
     }
-    for (path, file) in &sides.old.files {
-        if !sides.next.files.contains_key(path) {
-            removed(sides, path, file, &mut certificates, script);
-            script.removed_files.push(path.clone());
+    let certificates = Certificates::new(sides, &references, servers, script);
+    for Difference { path, file, change } in differences {
+        if matches!(file.kind, FileKind::Cert | FileKind::Ca | FileKind::Crl) {
+            match change {
+                Change::Added => certificates.added(path, file.kind, script),
+                Change::Edited { .. } => certificates.changed(path, file.kind, script),
+                Change::Removed => certificates.removed(path, file.kind, script),
+            }
         }
     }
     certificates.finish(script);
-}
-
-fn changed(
-    sides: Sides<'_>,
-    path: &FilePath,
-    old: &FileRecord,
-    file: &FileRecord,
-    certificates: &mut Certificates<'_>,
-    script: &mut Script,
-) {
-    // The sections have explained the configuration.
-    if path.as_str() == CONFIG_PATH {
-        return;
-    }
-    if old.kind != file.kind {
-        let message = format!("{path} was a {} and is a {} now", old.kind, file.kind);
-        return script.reload(ReasonCode::FileReloadsOnChange, message);
-    }
-    if file.reload_on_change {
-        return script.reload(ReasonCode::FileReloadsOnChange, reads_once(path, file, "changed"));
-    }
-    match file.kind {
-        FileKind::Map => maps::change(sides, path, old, file, script),
-        FileKind::Cert | FileKind::Ca | FileKind::Crl => certificates.content(path, file, script),
-        FileKind::CrtList => certificates.list(path, old, file, script),
-        FileKind::General | FileKind::Config => {}
+    if script.reasons.is_empty() {
+        sni::check(sides.files, &references, script);
     }
 }
 
-fn added(path: &FilePath, file: &FileRecord, certificates: &mut Certificates<'_>, script: &mut Script) {
-    if file.reload_on_change {
-        return script.reload(ReasonCode::FileReloadsOnChange, reads_once(path, file, "is new"));
+/// Records the changed and removed files in `script`, and returns the differences that the sections do not cover.
+fn differences<'a>(sides: Sides<'a>, script: &mut Script) -> Vec<Difference<'a>> {
+    let mut differences = Vec::new();
+    for (path, file) in &sides.next.files {
+        let old = sides.old.files.get(path);
+        let changed = old.is_none_or(|old| old.digest != file.digest || old.kind != file.kind);
+        if changed {
+            script.changed_files.push(path.clone());
+        }
+        // The worker may have missed edits that were made while `reload_on_change` was off.
+        let may_be_stale = file.reload_on_change && old.is_some_and(|old| !old.reload_on_change);
+        if (changed || may_be_stale) && path.as_str() != CONFIG_PATH {
+            differences.push(Difference {
+                path,
+                file,
+                change: old.map_or(Change::Added, |old| Change::Edited { old }),
+            });
+        }
     }
-    match file.kind {
-        FileKind::Map => {
-            let message = format!("map {path} is new and not loaded, so only its file is written");
+    for (path, file) in &sides.old.files {
+        if !sides.next.files.contains_key(path) {
+            script.removed_files.push(path.clone());
+            differences.push(Difference { path, file, change: Change::Removed });
+        }
+    }
+    differences
+}
+
+fn map(sides: Sides<'_>, difference: &Difference<'_>, references: &References<'_>, script: &mut Script) {
+    let Difference { path, file, change } = *difference;
+    let loaded = sides.baseline.inventory.maps.contains(path);
+    match change {
+        Change::Edited { old } if loaded => maps::change(path, old, file, script),
+        Change::Edited { .. } if references.is_only_patterns(path, file.kind) => replace_patterns(path, script),
+        // A new map usually comes with the section that uses it, which is reason enough.
+        Change::Added if !script.reasons.is_empty() => {}
+        _ if loaded || !references.usages(path, file.kind).is_empty() => difference.reload(script),
+        Change::Removed => script.note(ReasonCode::Note, format!("map {path} was removed")),
+        Change::Added | Change::Edited { .. } => {
+            let message = format!("the configuration does not refer to map {path}, so only its file is written");
             script.note(ReasonCode::MapNotLoaded, message);
         }
-        FileKind::CrtList => {
-            let message = format!("crt-list {path} is new, and HAProxy reads a new crt-list only when it loads");
-            script.reload(ReasonCode::CrtListNotLoaded, message);
+    }
+}
+
+fn general(difference: &Difference<'_>, references: &References<'_>, script: &mut Script) {
+    let Difference { path, file, change } = *difference;
+    match change {
+        Change::Added if !file.reload_on_change => {}
+        Change::Edited { .. } if !file.reload_on_change => {
+            let message = format!("file {path} has `reloadOnChange: false`, so HAProxy reads it at its next reload");
+            script.note(ReasonCode::Note, message);
         }
-        FileKind::Cert | FileKind::Ca | FileKind::Crl => certificates.new_file(path, file, script),
-        FileKind::General | FileKind::Config => {}
+        Change::Removed if !file.reload_on_change => script.note(ReasonCode::Note, format!("file {path} was removed")),
+        Change::Edited { .. } if references.is_only_patterns(path, file.kind) => replace_patterns(path, script),
+        _ => difference.reload(script),
     }
 }
 
-fn removed(
-    sides: Sides<'_>,
-    path: &FilePath,
-    file: &FileRecord,
-    certificates: &mut Certificates<'_>,
-    script: &mut Script,
-) {
-    if file.reload_on_change {
-        return script.reload(ReasonCode::FileRemoved, reads_once(path, file, "was removed"));
-    }
-    let inventory = sides.baseline.inventory;
-    let loaded = match file.kind {
-        FileKind::Map => inventory.maps.contains(path),
-        FileKind::Cert => return certificates.removed(path, script),
-        FileKind::Ca => inventory.ca_files.contains(path),
-        FileKind::Crl => inventory.crl_files.contains(path),
-        FileKind::CrtList => true,
-        FileKind::General | FileKind::Config => false,
-    };
-    if loaded {
-        let message = format!("{} {path} was removed, and the running HAProxy has it loaded", file.kind);
-        script.reload(ReasonCode::FileRemoved, message);
-    } else {
-        script.note(ReasonCode::Note, format!("{} {path} was removed", file.kind));
-    }
+fn replace_patterns(path: &FilePath, script: &mut Script) {
+    script.map_upserts.push(Op::PatternReplace { file: path.clone() });
 }
 
-fn reads_once(path: &FilePath, file: &FileRecord, what: &str) -> String {
-    format!("{} {path} {what}, and HAProxy reads it only when it loads", file.kind)
+// === impl Difference ===
+
+impl Difference<'_> {
+    /// Adds a reason to reload and returns true if the file's kind changed, or if a kind that normally changes at run
+    /// time is marked `reload_on_change`.
+    fn reloads_by_kind(&self, script: &mut Script) -> bool {
+        let Self { path, file, change } = *self;
+        match change {
+            Change::Edited { old } if old.kind != file.kind => {
+                let message = format!("{path} was a {} and is a {} now", old.kind, file.kind);
+                script.reload(ReasonCode::FileReloadsOnChange, message);
+            }
+            _ if file.reload_on_change && file.kind != FileKind::General => self.reload(script),
+            _ => return false,
+        }
+        true
+    }
+
+    fn reload(&self, script: &mut Script) {
+        let (code, what) = match self.change {
+            Change::Added => (ReasonCode::FileReloadsOnChange, "is new"),
+            Change::Edited { .. } => (ReasonCode::FileReloadsOnChange, "changed"),
+            Change::Removed => (ReasonCode::FileRemoved, "was removed"),
+        };
+        script
+            .reload(code, format!("{} {} {what}, and HAProxy reads it only when it loads", self.file.kind, self.path));
+    }
 }

@@ -5,14 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode};
 use imbl::Vector;
 
-use crate::plan::{Sides, is_safe_token, script::Script};
+use crate::plan::{is_safe_token, script::Script};
 
 /// A loaded map whose content changed.
-pub(super) fn change(sides: Sides<'_>, path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
-    if !sides.baseline.inventory.maps.contains(path) {
-        let message = format!("map {path} is not loaded, so only its file changes");
-        return script.note(ReasonCode::MapNotLoaded, message);
-    }
+pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
     let (Entries::Map { ordered: was_ordered, entries: before }, Entries::Map { ordered, entries: after }) =
         (&old.entries, &next.entries)
     else {

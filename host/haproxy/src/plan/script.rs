@@ -1,10 +1,16 @@
 //! Collects operations by phase, and gives the decision in the end.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
 
-use haptic_model::{FilePath, Op, Reason, ReasonCode, Verdict};
+use haptic_model::{FilePath, FileSet, Op, Reason, ReasonCode, Verdict};
 
-use crate::plan::{Diff, MAX_OPERATIONS, MAX_PENDING_BACKENDS, MAX_PENDING_SERVERS, MAX_REASONS, Sides};
+use crate::{
+    plan::{Diff, MAX_OPERATIONS, MAX_PENDING_BACKENDS, MAX_PENDING_SERVERS, MAX_REASONS, Sides},
+    runtime,
+};
 
 /// The phases stand in the order in which they run: create what is new, switch to it, remove what is old.
 #[derive(Default)]
@@ -17,8 +23,9 @@ pub(super) struct Script {
     pub(super) server_updates: Vec<Op>,
     pub(super) publishes: Vec<Op>,
     pub(super) map_upserts: Vec<Op>,
-    pub(super) crt_lists: Vec<Op>,
+    pub(super) crt_list_adds: Vec<Op>,
     pub(super) map_deletes: Vec<Op>,
+    pub(super) crt_list_deletes: Vec<Op>,
     pub(super) unpublishes: Vec<Op>,
     pub(super) server_deletes: Vec<Op>,
     pub(super) backend_deletes: Vec<Op>,
@@ -28,6 +35,8 @@ pub(super) struct Script {
     pub(super) retirable: Vec<(Arc<str>, Arc<str>)>,
     /// A section that is no backend changed: what the maps mean may change with the reload.
     pub(super) core_changed: bool,
+    /// Operations of the phases that exceed a limit of the runtime API.
+    oversized: HashSet<Op>,
 
     pub(super) changed_files: Vec<FilePath>,
     pub(super) removed_files: Vec<FilePath>,
@@ -44,6 +53,22 @@ impl Script {
 
     pub(super) fn note(&mut self, code: ReasonCode, message: impl Into<String>) {
         self.notes.push(Reason::new(code, message));
+    }
+
+    /// Adds a reason to reload for each operation that the runtime API cannot take.
+    pub(super) fn check_limits(&mut self, files: &FileSet) {
+        let ops = self.phases().into_iter().flatten();
+        let failed: Vec<_> = ops.filter_map(|op| Some((op.clone(), runtime::check_limits(op, files).err()?))).collect();
+        for (op, error) in failed {
+            let code =
+                if self.credentials.contains(&op) { ReasonCode::FileReloadsOnChange } else { ReasonCode::UnsafeToken };
+            self.reload(code, error.to_string());
+            self.oversized.insert(op);
+        }
+    }
+
+    fn has_oversized(&self, ops: &[Op]) -> bool {
+        !self.oversized.is_empty() && ops.iter().any(|op| self.oversized.contains(op))
     }
 
     /// `since` = what brings the pending plan to the next one. The worker has taken the rest in place already.
@@ -94,15 +119,16 @@ impl Script {
         }
     }
 
-    fn phases(&self) -> [&Vec<Op>; 11] {
+    fn phases(&self) -> [&Vec<Op>; 12] {
         [
             &self.credentials,
             &self.backend_adds,
             &self.server_updates,
             &self.publishes,
             &self.map_upserts,
-            &self.crt_lists,
+            &self.crt_list_adds,
             &self.map_deletes,
+            &self.crt_list_deletes,
             &self.unpublishes,
             &self.server_deletes,
             &self.backend_deletes,
@@ -122,6 +148,7 @@ impl Script {
             .credentials
             .iter()
             .filter(|op| matches!(op, Op::CertSet { .. } | Op::CaSet { .. } | Op::CrlSet { .. }))
+            .filter(|op| !self.oversized.contains(op))
             .cloned()
             .collect();
         // A new server waits for what only comes with the whole: a certificate of this diff, or settings around it.
@@ -132,14 +159,17 @@ impl Script {
             }
             _ => false,
         });
-        let waiting: Vec<_> = waiting.filter_map(server_of).collect();
+        let oversized: Vec<_> = self.oversized.iter().filter_map(server_of).collect();
+        let waiting: Vec<_> = waiting.filter_map(server_of).chain(oversized.iter().copied()).collect();
         let is_there = |backend: &str| sides.old.backends.contains_key(backend);
         let runs = |op: &&Op| server_of(op).is_none_or(|server| is_there(server.0) && !waiting.contains(&server));
         let empties =
             |op: &&Op| matches!(op, Op::ServerSetState { backend, .. } if only_the_reload_fills(sides, backend));
         ops.extend(self.server_updates.iter().filter(|op| runs(op) && !empties(op)).cloned());
         // Where new servers wait for the settings around them, the old ones are all there is.
-        let retired = self.retirable.iter().filter(|(backend, _)| sides.same_settings(backend));
+        let retired = self.retirable.iter().filter(|(backend, _)| {
+            sides.same_settings(backend) && !oversized.iter().any(|(other, _)| *other == &**backend)
+        });
         ops.extend(retired.map(|(backend, server)| Op::ServerSetState {
             backend: backend.clone(),
             server: server.clone(),
@@ -163,10 +193,14 @@ impl Script {
                 self.core_changed
                     || crate::plan::maps::entries(sides.next, map).any(|entry| only_after_reload(&entry.value))
             }
+            Op::PatternReplace { .. } => self.core_changed,
             _ => false,
         };
         // An entry that denies something must stay until the text that takes its place is loaded.
-        (self.core_changed && !self.map_deletes.is_empty()) || self.map_upserts.iter().any(upsert_waits)
+        (self.core_changed && !self.map_deletes.is_empty())
+            || self.map_upserts.iter().any(upsert_waits)
+            || self.has_oversized(&self.map_upserts)
+            || self.has_oversized(&self.map_deletes)
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use haptic_model::{FilePath, Keyword, Op, ServerState};
+use haptic_model::{CrtListEntry, FilePath, Keyword, Op, ServerState};
 
-use crate::runtime::{Answer, RuntimeError, check_token};
+use crate::runtime::{Answer, CRT_LIST_WORDS, RuntimeError, check_token, limits, lines};
 
 /// One command line without payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,12 +115,14 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
         | Op::MapAdd { .. }
         | Op::MapDel { .. }
         | Op::MapReplace { .. }
+        | Op::PatternReplace { .. }
         | Op::CertNew { .. }
         | Op::CertSet { .. }
         | Op::CaSet { .. }
         | Op::CrlSet { .. }
         | Op::CrtListAdd { .. }
-        | Op::CrtListDel { .. } => return Ok(None),
+        | Op::CrtListDel { .. }
+        | Op::CrtListDelEntry { .. } => return Ok(None),
     };
     Ok(Some(commands))
 }
@@ -138,9 +140,14 @@ pub(crate) fn phase(op: &Op) -> Phase {
         | Op::CertSet { .. }
         | Op::CaSet { .. }
         | Op::CrlSet { .. } => Phase::Create,
-        Op::MapAdd { .. } | Op::MapSet { .. } | Op::MapReplace { .. } | Op::CrtListAdd { .. } => Phase::Switch,
+        Op::MapAdd { .. }
+        | Op::MapSet { .. }
+        | Op::MapReplace { .. }
+        | Op::PatternReplace { .. }
+        | Op::CrtListAdd { .. } => Phase::Switch,
         Op::MapDel { .. }
         | Op::CrtListDel { .. }
+        | Op::CrtListDelEntry { .. }
         | Op::CertDel { .. }
         | Op::BackendUnpublish { .. }
         | Op::ServerDel { .. }
@@ -154,6 +161,58 @@ pub(crate) fn map_add(map: &FilePath, key: &str, value: &str) -> Result<Command,
 
 pub(crate) fn map_del(map: &FilePath, key: &str) -> Result<Command, RuntimeError> {
     Ok(Command { line: format!("del map {map} {}", check_token(key)?), expect: Expect::KeyGone })
+}
+
+/// Splits the entries of a map file into payloads that each fit into one request with `command`.
+pub(crate) fn map_chunks(content: &str, command: &str) -> Result<Vec<String>, RuntimeError> {
+    let room = limits::payload_room(command);
+    let mut chunks: Vec<String> = Vec::new();
+    for (key, value) in lines::map_entries(content) {
+        // In a payload, a key without a value would take the next line as its value.
+        if value.is_empty() {
+            check_token(value)?;
+        }
+        let line = format!("{key} {value}\n");
+        limits::check_payload(command, line.len())?;
+        match chunks.last_mut() {
+            Some(chunk) if chunk.len() + line.len() <= room => chunk.push_str(&line),
+            _ => chunks.push(line),
+        }
+    }
+    Ok(chunks)
+}
+
+/// Builds one command for each pattern of a file, because `add acl` takes no payload.
+pub(crate) fn pattern_adds(content: &str, version: u32, file: &FilePath) -> Vec<Command> {
+    let add = |pattern: &str| {
+        let mut line = format!("add acl @{version} {file} ");
+        for character in pattern.chars() {
+            if matches!(character, ' ' | '\t' | ';' | '\\' | '<') {
+                line.push('\\');
+            }
+            line.push(character);
+        }
+        Command::silent(line)
+    };
+    lines::patterns(content).map(add).collect()
+}
+
+/// Builds the command and the payload that append an entry to a crt-list.
+pub(crate) fn crt_list_add(list: &FilePath, entry: &CrtListEntry) -> Result<(Command, String), RuntimeError> {
+    let command = Command::says(format!("add ssl crt-list {list}"), "Success!");
+    let options = entry.options.split(' ').filter(|word| !word.is_empty());
+    let options = options.map(check_token).collect::<Result<Vec<_>, _>>()?;
+    let mut payload = entry.certificate.to_string();
+    if !options.is_empty() {
+        payload.push_str(&format!(" [{}]", options.join(" ")));
+    }
+    for name in &entry.sni {
+        payload.push(' ');
+        payload.push_str(check_token(name)?);
+    }
+    limits::check(&command.line, 1 + options.len() + entry.sni.len(), CRT_LIST_WORDS, "words")?;
+    limits::check_payload(&command.line, payload.len())?;
+    Ok((command, payload))
 }
 
 /// A mark that no line of the payload equals. HAProxy takes at most seven bytes and reads a longer mark as a payload
@@ -251,6 +310,18 @@ mod tests {
         assert!(command.check(&answer).is_ok());
         let cut = Answer { severity: Some(6), text: "Server deleted.".to_owned() };
         assert!(command.check(&cut).is_err());
+    }
+
+    #[test]
+    fn skips_comments_and_keeps_every_chunk_within_a_request() {
+        let entry = format!("key{} value\n", "x".repeat(100));
+        let content = format!("# title\n\n  a  b c \n{}", entry.repeat(500));
+        let chunks = map_chunks(&content, "add map @1 m").unwrap();
+        assert!(chunks.len() > 3);
+        assert!(chunks.iter().all(|chunk| chunk.len() <= limits::payload_room("add map @1 m")));
+        assert!(chunks[0].starts_with("a b c\nkey"));
+        assert_eq!(chunks.iter().map(|chunk| chunk.lines().count()).sum::<usize>(), 501);
+        assert!(map_chunks("key-only\na b\n", "add map @1 m").is_err());
     }
 
     #[test]

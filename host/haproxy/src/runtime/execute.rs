@@ -1,7 +1,7 @@
 //! Running operations: batches of simple commands, and dialogues for what needs a payload or an answer in between.
 
 use std::{
-    collections::HashSet,
+    collections::{BTreeSet, HashMap, HashSet},
     path::{Path, PathBuf},
 };
 
@@ -10,13 +10,20 @@ use haptic_model::{CrtListEntry, FilePath, Op};
 use crate::{
     runtime::{
         Answer, BATCH_BYTES, Deletion, DeletionState, Executed, RuntimeClient, RuntimeError, check_token,
-        command::{Command, Phase, map_add, map_del, phase, simple},
+        command::{Command, Phase, crt_list_add, map_add, map_chunks, map_del, pattern_adds, phase, simple},
+        limits::check_command,
+        lines,
     },
     version::{DYNAMIC_BACKENDS, MinorVersion},
 };
 
 /// Most duplicates of one key that are removed one by one.
 const MAX_DUPLICATES: usize = 64;
+/// Most deletions in one request; each one pauses all threads of the worker.
+const MAX_DELETIONS: usize = 50;
+
+/// The line numbers of a crt-list in the worker, by certificate and names.
+type LineNumbers = HashMap<String, BTreeSet<u32>>;
 
 /// The TLS stores that are changed by `set` and `commit` in one process-wide transaction each.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +44,8 @@ struct Run<'a> {
     touched: HashSet<(FilePath, String)>,
     /// Deleted keys that may have had duplicates (haproxy-facts §0 trap 7).
     deleted: Vec<Command>,
+    /// The crt-lists that this run has read since it last added to them.
+    crt_lists: HashMap<FilePath, LineNumbers>,
     done: Executed,
 }
 
@@ -55,6 +64,7 @@ pub(crate) async fn run(
         phase: None,
         touched: HashSet::new(),
         deleted: Vec::new(),
+        crt_lists: HashMap::new(),
         done: Executed::default(),
     };
     for op in ops {
@@ -69,24 +79,24 @@ pub(crate) async fn try_delete(
     client: &RuntimeClient,
     deletions: &[Deletion],
 ) -> Result<Vec<DeletionState>, RuntimeError> {
-    let mut states = Vec::with_capacity(deletions.len());
-    // Names are short: a hundred fit one line.
-    for chunk in deletions.chunks(50) {
-        let mut commands = Vec::with_capacity(chunk.len());
-        for deletion in chunk {
-            commands.push(match deletion {
-                Deletion::Server { backend, server, .. } => {
-                    format!("del server {}/{}", check_token(backend)?, check_token(server)?)
-                }
-                Deletion::Backend { name } => format!("del backend {}", check_token(name)?),
-            });
-        }
-        let answers = client.ask(&commands, None).await?;
-        for ((deletion, command), answer) in chunk.iter().zip(&commands).zip(&answers) {
-            states.push(deletion_state(deletion, answer).ok_or_else(|| answer.refused(command))?);
-        }
+    let mut commands = Vec::with_capacity(deletions.len());
+    for deletion in deletions {
+        commands.push(match deletion {
+            Deletion::Server { backend, server, .. } => {
+                format!("del server {}/{}", check_token(backend)?, check_token(server)?)
+            }
+            Deletion::Backend { name } => format!("del backend {}", check_token(name)?),
+        });
     }
-    Ok(states)
+    let longest = commands.iter().map(String::len).max().unwrap_or_default();
+    let mut answers = Vec::with_capacity(commands.len());
+    for chunk in commands.chunks((BATCH_BYTES / (longest + 1)).clamp(1, MAX_DELETIONS)) {
+        answers.extend(client.ask(chunk, None).await?);
+    }
+    let results = deletions.iter().zip(&commands).zip(&answers);
+    results
+        .map(|((deletion, command), answer)| deletion_state(deletion, answer).ok_or_else(|| answer.refused(command)))
+        .collect()
 }
 
 /// `None` = an answer that this client does not know.
@@ -156,6 +166,7 @@ impl Run<'_> {
                 self.push(command).await?;
             }
             Op::MapReplace { map } => self.replace_map(map).await?,
+            Op::PatternReplace { file } => self.replace_patterns(file).await?,
             Op::CertNew { certificate } => {
                 self.new_certificate(certificate).await?;
                 self.set_store(Store::Cert, certificate).await?;
@@ -165,17 +176,15 @@ impl Run<'_> {
             Op::CrlSet { file } => self.set_store(Store::Crl, file).await?,
             Op::CrtListAdd { list, entry } => self.add_crt_list_entry(list, entry).await?,
             Op::CrtListDel { list, certificate } => self.del_crt_list_entries(list, certificate).await?,
+            Op::CrtListDelEntry { list, entry } => self.del_crt_list_entry(list, entry).await?,
             _ => {}
         }
         Ok(())
     }
 
     async fn push(&mut self, command: Command) -> Result<(), RuntimeError> {
+        check_command(&command.line)?;
         let bytes = command.line.len() + 1;
-        if bytes > BATCH_BYTES {
-            let shown = command.line.chars().take(80).collect();
-            return Err(RuntimeError::TooLong { command: shown, bytes });
-        }
         if self.batch_bytes + bytes > BATCH_BYTES {
             self.flush().await?;
         }
@@ -221,20 +230,31 @@ impl Run<'_> {
     }
 
     async fn replace_map(&mut self, map: &FilePath) -> Result<(), RuntimeError> {
-        self.flush().await?;
         let content = self.read(map)?;
-        let prepare = format!("prepare map {map}");
-        let answer = self.client.ask_one(&prepare).await?;
-        let version: u64 = answer
-            .text
-            .strip_prefix("New version created: ")
-            .and_then(|number| number.trim().parse().ok())
-            .ok_or_else(|| answer.refused(&prepare))?;
+        let version = self.prepare("map", map).await?;
         let add = Command::silent(format!("add map @{version} {map}"));
         for chunk in map_chunks(&content, &add.line)? {
             self.alone(&add, Some(&chunk)).await?;
         }
         self.alone(&Command::silent(format!("commit map @{version} {map}")), None).await
+    }
+
+    async fn replace_patterns(&mut self, file: &FilePath) -> Result<(), RuntimeError> {
+        let content = self.read(file)?;
+        let version = self.prepare("acl", file).await?;
+        for command in pattern_adds(&content, version, file) {
+            self.push(command).await?;
+        }
+        self.alone(&Command::silent(format!("commit acl @{version} {file}")), None).await
+    }
+
+    /// Starts a new version of a map or ACL, which requests do not see until it is committed.
+    async fn prepare(&mut self, kind: &str, file: &FilePath) -> Result<u32, RuntimeError> {
+        self.flush().await?;
+        let prepare = format!("prepare {kind} {file}");
+        let answer = self.client.ask_one(&prepare).await?;
+        let version = answer.text.strip_prefix("New version created: ").and_then(|number| number.trim().parse().ok());
+        version.ok_or_else(|| answer.refused(&prepare))
     }
 
     async fn new_certificate(&mut self, certificate: &FilePath) -> Result<(), RuntimeError> {
@@ -264,25 +284,25 @@ impl Run<'_> {
     }
 
     async fn add_crt_list_entry(&mut self, list: &FilePath, entry: &CrtListEntry) -> Result<(), RuntimeError> {
-        let command = format!("add ssl crt-list {list}");
-        if entry.options.is_empty() && entry.sni.is_empty() {
-            let command = Command::says(format!("{command} {}", entry.certificate), "Success!");
-            return self.alone(&command, None).await;
+        let (command, payload) = crt_list_add(list, entry)?;
+        self.crt_lists.remove(list);
+        self.alone(&command, Some(&payload)).await
+    }
+
+    /// Deletes an entry by its line number, which only the worker knows.
+    async fn del_crt_list_entry(&mut self, list: &FilePath, entry: &CrtListEntry) -> Result<(), RuntimeError> {
+        let show = format!("show ssl crt-list -n {list}");
+        if !self.crt_lists.contains_key(list) {
+            self.flush().await?;
+            let answer = self.client.ask_one(&show).await?;
+            self.crt_lists.insert(list.clone(), line_numbers(&answer.text));
         }
-        let mut line = entry.certificate.to_string();
-        if !entry.options.is_empty() {
-            for word in entry.options.split(' ').filter(|word| !word.is_empty()) {
-                check_token(word)?;
-            }
-            line.push_str(" [");
-            line.push_str(&entry.options);
-            line.push(']');
-        }
-        for sni in &entry.sni {
-            line.push(' ');
-            line.push_str(check_token(sni)?);
-        }
-        self.alone(&Command::says(command, "Success!"), Some(&line)).await
+        let key = format!("{} {}", entry.certificate, entry.sni.join(" "));
+        let Some(number) = self.crt_lists.get_mut(list).and_then(|numbers| numbers.get_mut(&key)?.pop_first()) else {
+            let text = format!("the list has no entry of {} with the expected names", entry.certificate);
+            return Err(Answer { severity: None, text }.refused(&show));
+        };
+        self.push(Command::says(format!("del ssl crt-list {list} {}:{number}", entry.certificate), "Entry '")).await
     }
 
     async fn del_crt_list_entries(&mut self, list: &FilePath, certificate: &FilePath) -> Result<(), RuntimeError> {
@@ -326,26 +346,15 @@ impl Store {
     }
 }
 
-/// The entries of a map file in payloads that fit a line. The file's reader skips empty lines and comments and trims;
-/// the command line does not, so that is done here.
-fn map_chunks(content: &str, command: &str) -> Result<Vec<String>, RuntimeError> {
-    let room = BATCH_BYTES - command.len() - 64;
-    let mut chunks = Vec::new();
-    let mut chunk = String::new();
-    for line in content.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        if line.len() + 1 > room {
-            return Err(RuntimeError::TooLong { command: command.to_owned(), bytes: line.len() });
+/// Reads the output of `show ssl crt-list -n`. Options are skipped because HAProxy prints them in its own form.
+fn line_numbers(text: &str) -> LineNumbers {
+    let mut numbers = LineNumbers::new();
+    for line in lines::crt_list(text) {
+        if let Some((certificate, number)) = line.certificate.rsplit_once(':') {
+            numbers.entry(format!("{certificate} {}", line.sni.join(" "))).or_default().extend(number.parse::<u32>());
         }
-        if chunk.len() + line.len() + 1 > room {
-            chunks.push(std::mem::take(&mut chunk));
-        }
-        chunk.push_str(line);
-        chunk.push('\n');
     }
-    if !chunk.is_empty() {
-        chunks.push(chunk);
-    }
-    Ok(chunks)
+    numbers
 }
 
 /// The numbers of `… please specify a line number preceded by colons (3, 4)!`.
@@ -359,17 +368,6 @@ fn several_lines(text: &str) -> Vec<u32> {
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests")]
     use super::*;
-
-    #[test]
-    fn skips_comments_and_keeps_every_chunk_on_a_line() {
-        let entry = format!("key{} value\n", "x".repeat(100));
-        let content = format!("# title\n\n  a  b c \n{}", entry.repeat(500));
-        let chunks = map_chunks(&content, "add map @1 m").unwrap();
-        assert!(chunks.len() > 3);
-        assert!(chunks.iter().all(|chunk| chunk.len() <= BATCH_BYTES));
-        assert!(chunks[0].starts_with("a  b c\nkey"));
-        assert_eq!(chunks.iter().map(|chunk| chunk.lines().count()).sum::<usize>(), 501);
-    }
 
     #[test]
     fn reads_the_lines_of_a_certificate_with_several_entries() {

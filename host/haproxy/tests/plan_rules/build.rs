@@ -2,17 +2,20 @@
 #![allow(clippy::unwrap_used, dead_code, reason = "tests; each test file uses its part")]
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
 };
 
-use haptic_haproxy::plan::Inventory;
+use haptic_haproxy::plan::{Baseline, Diff, Inventory};
 use haptic_model::{
-    BackendRecord, CONFIG_PATH, CrtListEntry, Digest, Entries, FileKind, FilePath, FileRecord, Keyword, MapEntry,
-    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
+    BackendRecord, CONFIG_PATH, CrtListEntry, Digest, Entries, File, FileKind, FilePath, FileRecord, FileSet, Keyword,
+    MapEntry, PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress,
+    ServerRecord, profile::is_load_only,
 };
+
+pub(crate) const LIST: &str = "lists/l.list";
 
 type Entry = (&'static str, &'static str);
 
@@ -24,6 +27,8 @@ pub(crate) struct Build {
     /// Path, ordered, entries.
     pub(crate) maps: Vec<(String, bool, Vec<Entry>)>,
     pub(crate) files: Vec<(String, String)>,
+    /// The files with `reload_on_change`.
+    pub(crate) reloading: Vec<&'static str>,
     pub(crate) list: Vec<CrtListEntry>,
     /// Text of this backend that no record says.
     pub(crate) comment: &'static str,
@@ -62,6 +67,7 @@ impl Build {
             ]
             .map(text)
             .into(),
+            reloading: vec!["general/x.lua"],
             list: vec![entry("ssl/a.pem", "", &["a.test"]), entry("ssl/b.pem", "", &["b.test"])],
             comment: "",
             preamble: "",
@@ -101,29 +107,41 @@ impl Build {
         self.keyword(backend, last, name, value);
     }
 
-    pub(crate) fn plan(&self) -> Plan {
+    pub(crate) fn plan(&self) -> Built {
         let mut sections = Vec::new();
+        let mut config = self.preamble.to_owned();
+        let mut add_section = |kind, name: &str, text: &str| {
+            sections.push(section(kind, name, text));
+            writeln!(config, "{text}").unwrap();
+        };
         for (name, text) in &self.core {
-            sections.push(section(SectionKind::Core, name, text));
+            add_section(SectionKind::Core, name, text);
         }
         for (name, text) in &self.profiles {
-            sections.push(section(SectionKind::Profile, name, text));
+            add_section(SectionKind::Profile, name, text);
         }
         for backend in &self.backends {
             let mut text = backend_text(backend);
             if &*backend.name == self.comment {
                 text.push_str("  # said by nothing\n");
             }
-            sections.push(section(SectionKind::Backend, &backend.name, &text));
+            add_section(SectionKind::Backend, &backend.name, &text);
         }
-        let mut files = BTreeMap::new();
-        let all: String = sections.iter().map(|section| section.text.to_string()).collect();
-        files.insert(path(CONFIG_PATH), record(FileKind::Config, &(self.preamble.to_owned() + &all), Entries::Opaque));
+        let (mut records, mut files) = (BTreeMap::new(), FileSet::new());
+        let mut add_file = |name: &str, kind, text: &str, entries| {
+            let mut file = File::new(path(name), kind, text.to_owned());
+            file.reload_on_change = self.reloading.contains(&name);
+            let File { digest, reload_on_change, .. } = file;
+            let record = FileRecord { digest, size: text.len() as u64, kind, reload_on_change, entries };
+            records.insert(path(name), Arc::new(record));
+            files.insert(path(name), file);
+        };
+        add_file(CONFIG_PATH, FileKind::Config, &config, Entries::Opaque);
         for (name, ordered, entries) in &self.maps {
             let text: String = entries.iter().map(|(key, value)| format!("{key} {value}\n")).collect();
             let entries =
                 entries.iter().map(|&(key, value)| MapEntry { key: key.into(), value: value.into() }).collect();
-            files.insert(path(name), record(FileKind::Map, &text, Entries::Map { ordered: *ordered, entries }));
+            add_file(name, FileKind::Map, &text, Entries::Map { ordered: *ordered, entries });
         }
         for (name, content) in &self.files {
             let kind = match name.as_str() {
@@ -131,23 +149,16 @@ impl Build {
                 name if name.starts_with("ssl/") => FileKind::Cert,
                 _ => FileKind::General,
             };
-            files.insert(path(name), record(kind, content, Entries::Opaque));
+            add_file(name, kind, content, Entries::Opaque);
         }
-        if !self.list.is_empty() {
-            let text = format!("{:?}", self.list);
-            files.insert(
-                path("lists/l.list"),
-                record(FileKind::CrtList, &text, Entries::CrtList(self.list.clone().into())),
-            );
+        if !self.list.is_empty() || config.contains(LIST) {
+            let text: String = self.list.iter().map(crt_list_line).collect();
+            add_file(LIST, FileKind::CrtList, &text, Entries::CrtList(self.list.clone().into()));
         }
-        if let Some(lua) = files.get_mut("general/x.lua") {
-            Arc::make_mut(lua).reload_on_change = true;
-        }
-        let sections = sections.into();
-        Plan {
+        let plan = Plan {
             schema_version: PLAN_SCHEMA_VERSION,
-            id: Plan::identify(&files),
-            sections,
+            id: Plan::identify(&records),
+            sections: sections.into(),
             profiles: self
                 .profiles
                 .iter()
@@ -155,9 +166,48 @@ impl Build {
                 .collect(),
             backends: self.backends.iter().map(|backend| (backend.name.clone(), Arc::new(backend.clone()))).collect(),
             binds: Vec::new(),
-            files,
-        }
+            files: records,
+        };
+        Built { plan, content: files }
     }
+}
+
+/// A plan with the content of its files.
+#[derive(Clone)]
+pub(crate) struct Built {
+    pub(crate) plan: Plan,
+    pub(crate) content: FileSet,
+}
+
+impl std::ops::Deref for Built {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        &self.plan
+    }
+}
+
+pub(crate) fn diff(next: &Built, baseline: &Baseline<'_>) -> Diff {
+    haptic_haproxy::plan::diff(&next.plan, &next.content, baseline)
+}
+
+/// The baseline of a worker that runs `plan` and has nothing pending.
+pub(crate) fn settled<'a>(plan: &'a Plan, haproxy: (u16, u16), inventory: &'a Inventory) -> Baseline<'a> {
+    static NONE: BTreeSet<String> = BTreeSet::new();
+    Baseline {
+        plan: Some(plan),
+        haproxy,
+        inventory,
+        pending_deletes: &NONE,
+        reload_pending: false,
+        pending: None,
+        deletes_crt_list_entries: true,
+    }
+}
+
+fn crt_list_line(entry: &CrtListEntry) -> String {
+    let options = if entry.options.is_empty() { String::new() } else { format!(" [{}]", entry.options) };
+    format!("{}{options} {}\n", entry.certificate, entry.sni.join(" "))
 }
 
 fn put(list: &mut Vec<(String, String)>, name: &str, text: &str) {
@@ -172,13 +222,10 @@ fn section(kind: SectionKind, name: &str, text: &str) -> SectionRecord {
 }
 
 fn profile_record(name: &str, text: &str) -> ProfileRecord {
-    let server_lines = text.lines().filter(|line| line.starts_with("default-server")).map(Into::into).collect();
+    // Settings are indented; the header and placeholder texts are not.
+    let recorded = |line: &&str| line.starts_with("default-server") || (line.starts_with(' ') && is_load_only(line));
+    let server_lines = text.lines().filter(recorded).map(Into::into).collect();
     ProfileRecord { name: name.into(), text: Digest::of(text.as_bytes()), mode: ProxyMode::Http, server_lines }
-}
-
-fn record(kind: FileKind, text: &str, entries: Entries) -> Arc<FileRecord> {
-    let digest = Digest::of(text.as_bytes());
-    Arc::new(FileRecord { digest, size: text.len() as u64, kind, reload_on_change: false, entries })
 }
 
 pub(crate) fn path(path: &str) -> FilePath {
@@ -243,7 +290,8 @@ pub(crate) fn inventory(plan: &Plan) -> Inventory {
             FileKind::Ca => &mut loaded.ca_files,
             FileKind::Crl => &mut loaded.crl_files,
             FileKind::CrtList => &mut loaded.crt_lists,
-            FileKind::Config | FileKind::General => continue,
+            FileKind::General => &mut loaded.patterns,
+            FileKind::Config => continue,
         };
         set.insert(path.clone());
     }

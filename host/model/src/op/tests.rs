@@ -22,6 +22,7 @@ fn the_kind_of_an_operation_is_what_is_written_on_the_wire() {
         Op::BackendPublish { name: name.clone() },
         Op::ServerDel { backend: name.clone(), server: name.clone(), keywords: None },
         Op::MapReplace { map: file.clone() },
+        Op::PatternReplace { file: file.clone() },
         Op::CrtListDel { list: file.clone(), certificate: file },
     ];
     for op in ops {

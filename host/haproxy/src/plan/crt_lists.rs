@@ -1,0 +1,116 @@
+//! Rule 6: the entries of a crt-list.
+//!
+//! HAProxy only appends entries. Their position has two effects: the first one can be the default certificate, which is
+//! checked here, and the earlier one wins a shared name, which [`super::sni`] checks. New entries are added before old
+//! ones are deleted, so a host that stays never loses its certificate.
+
+use std::collections::{HashMap, HashSet};
+
+use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, FileRecord, Op, ReasonCode};
+
+use crate::plan::{Sides, references::References, script::Script};
+
+/// Plans the change of a crt-list's content.
+pub(super) fn change(
+    sides: Sides<'_>,
+    path: &FilePath,
+    (old, next): (&FileRecord, &FileRecord),
+    references: &References<'_>,
+    script: &mut Script,
+) {
+    if !sides.baseline.inventory.crt_lists.contains(path) {
+        let message = format!("crt-list {path} is not loaded by the running HAProxy");
+        return script.reload(ReasonCode::CrtListNotLoaded, message);
+    }
+    let (Entries::CrtList(before), Entries::CrtList(after)) = (&old.entries, &next.entries) else {
+        let message = format!("crt-list {path} changed, and its entries are not declared");
+        return script.reload(ReasonCode::CrtListNotLoaded, message);
+    };
+    let planned = check_default(path, before, after, references).and_then(|()| operations(sides, path, before, after));
+    match planned {
+        Ok(Operations { adds, deletes }) => {
+            script.crt_list_adds.extend(adds);
+            script.crt_list_deletes.extend(deletes);
+        }
+        Err(message) => script.reload(ReasonCode::CrtListNotLoaded, format!("crt-list {path}: {message}")),
+    }
+}
+
+struct Operations {
+    adds: Vec<Op>,
+    deletes: Vec<Op>,
+}
+
+fn check_default(
+    path: &FilePath,
+    before: &[CrtListEntry],
+    after: &[CrtListEntry],
+    references: &References<'_>,
+) -> Result<(), String> {
+    let mut binds = references.binds().iter().filter(|bind| bind.loads(path)).peekable();
+    if before.first() != after.first() && (binds.peek().is_none() || binds.any(|bind| bind.takes_default_from(path))) {
+        return Err("its first entry changed, which is the default certificate until a reload; put `crt` before \
+                    `crt-list` on the bind, or set `strict-sni`"
+            .to_owned());
+    }
+    Ok(())
+}
+
+fn operations(
+    sides: Sides<'_>,
+    list: &FilePath,
+    before: &[CrtListEntry],
+    after: &[CrtListEntry],
+) -> Result<Operations, String> {
+    let (old, next): (HashSet<_>, HashSet<_>) = (before.iter().collect(), after.iter().collect());
+    if !before.iter().filter(|entry| next.contains(entry)).eq(after.iter().filter(|entry| old.contains(entry))) {
+        return Err("its entries changed their order, and HAProxy only adds at the end".to_owned());
+    }
+    let mut adds = Vec::new();
+    for entry in after.iter().filter(|entry| !old.contains(entry)) {
+        check_files(sides, entry)?;
+        adds.push(Op::CrtListAdd { list: list.clone(), entry: entry.clone() });
+    }
+    let remaining: HashSet<_> = after.iter().map(|entry| &entry.certificate).collect();
+    let mut lines = HashMap::<_, usize>::new();
+    for entry in before {
+        *lines.entry((&entry.certificate, &entry.sni)).or_default() += 1;
+    }
+    let (mut deletes, mut released) = (Vec::new(), HashSet::new());
+    for entry in before.iter().filter(|entry| !next.contains(entry)) {
+        let certificate = &entry.certificate;
+        if !remaining.contains(certificate) {
+            if released.insert(certificate) {
+                deletes.push(Op::CrtListDel { list: list.clone(), certificate: certificate.clone() });
+            }
+        } else if !sides.baseline.deletes_crt_list_entries {
+            return Err(format!("an entry of {certificate} changed, which needs a newer agent to apply at run time"));
+        } else if lines[&(certificate, &entry.sni)] > 1 {
+            return Err(format!("two entries of {certificate} have the same names, so neither can be selected"));
+        } else {
+            deletes.push(Op::CrtListDelEntry { list: list.clone(), entry: entry.clone() });
+        }
+    }
+    Ok(Operations { adds, deletes })
+}
+
+/// Checks that the worker has, or can be given, every file that a new entry names.
+fn check_files(sides: Sides<'_>, entry: &CrtListEntry) -> Result<(), String> {
+    let inventory = sides.baseline.inventory;
+    let in_set = sides.next.files.get(&entry.certificate).is_some_and(|file| file.kind == FileKind::Cert);
+    if !in_set && !inventory.certificates.contains(&entry.certificate) {
+        return Err(format!("{} is not loaded and not in the file set", entry.certificate));
+    }
+    let words = entry.options.split_whitespace();
+    for (keyword, file) in words.clone().zip(words.skip(1)) {
+        let loaded = match keyword {
+            "ca-file" | "ca-verify-file" => &inventory.ca_files,
+            "crl-file" => &inventory.crl_files,
+            _ => continue,
+        };
+        if !loaded.contains(file) {
+            return Err(format!("`{keyword} {file}` of {} is not loaded", entry.certificate));
+        }
+    }
+    Ok(())
+}
