@@ -12,6 +12,7 @@
 mod admission;
 pub mod agent_port;
 pub mod agents;
+mod attribution;
 pub mod bus;
 pub mod check;
 pub mod clock;

@@ -18,7 +18,7 @@ use crate::{
     config::Candidate,
     core::Core,
     pipeline::{Output, Pipeline},
-    quarantine::RefusedUnit,
+    quarantine::{LeftOut, RefusedUnit},
     validation_tests::{TestRun, TestSelection},
 };
 
@@ -102,11 +102,11 @@ impl Vetted {
         let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check };
         let snapshot = store.snapshot();
         // What the proof rendered is warm when it serves.
-        let mut memo = Memo::default();
+        let mut memo = serving.map_or_else(Memo::default, |serving| serving.core.memo.lock().for_successor());
         let proof = pipeline
             .execute_strict(&snapshot, request.haproxy, request.check, request.now, &mut memo, request.cancelled)
             .map_err(|error| located(error.findings))?;
-        let lost = lost(&proof, serving);
+        let lost = lost(&proof, serving, request.now);
         if !lost.is_empty() {
             return Err(located(lost));
         }
@@ -126,14 +126,18 @@ impl Vetted {
 
 /// What the candidate does to objects that serve today: the findings of those it would lose. Without anything that
 /// serves, a candidate under which every object fails is at fault itself.
-fn lost(proof: &Output, serving: Option<&Serving>) -> Vec<Finding> {
+fn lost(proof: &Output, serving: Option<&Serving>, now: Now) -> Vec<Finding> {
     let rendered = &proof.rendered;
     let failures = || proof.findings.iter().filter(|finding| finding.severity == Severity::Error);
     let Some(serving) = serving else {
-        let all_fail = rendered.units > 1 && rendered.failed_units.len() == rendered.units;
+        // A value that a template or a sink rejects is the object's error, however many objects have one.
+        let all_fail = rendered.units > 1
+            && rendered.failed_units.len() == rendered.units
+            && failures().all(|finding| finding.code == FindingCode::TemplateFailed);
         return if all_fail { failures().take(SHOWN).cloned().collect() } else { Vec::new() };
     };
-    let refused = proof.refused.iter().filter(|refused| !refused.is_in(&serving.quarantined));
+    let excluded = if proof.refused.is_empty() { Quarantined::default() } else { serving.excluded(now) };
+    let refused = proof.refused.iter().filter(|refused| !refused.is_in(&excluded));
     let mut lost: Vec<Finding> = refused.map(|refused| refused.finding.clone()).collect();
     if !rendered.failed_units.is_empty() {
         let known = serving.failed_units();
@@ -152,6 +156,18 @@ struct Failing {
 // === impl Serving ===
 
 impl Serving {
+    /// Returns the quarantine together with whatever the active configuration's validators reject now.
+    fn excluded(&self, now: Now) -> Quarantined {
+        let snapshot = self.core.store.lock().snapshot();
+        let mut excluded = self.quarantined.clone();
+        let left_out = LeftOut { quarantined: excluded.clone(), findings: Vec::new() };
+        let output = self.core.pipeline.execute(&snapshot, self.haproxy, left_out, &mut self.core.memo.lock(), now);
+        for rejected in output.iter().flat_map(|output| &output.refused) {
+            rejected.add_to(&mut excluded);
+        }
+        excluded
+    }
+
     /// What fails under the configuration that serves, with the objects of now. Its memo makes this cheap.
     fn failed_units(&self) -> Failing {
         let snapshot = self.core.store.lock().snapshot();

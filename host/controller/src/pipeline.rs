@@ -8,7 +8,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_model::{
     Finding, FindingCode, PlanId, Rendered,
-    ports::{Now, OutputValidators},
+    ports::{Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::Snapshot;
@@ -17,14 +17,12 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::{
+    attribution::rejected_by_validators,
     check::{Answer, Cancellation, CheckAsk, CheckBounds, ConfigCheck, NameResolution},
     events::{Correlation, Trigger},
     quarantine::{LeftOut, RefusedUnit},
-    reports::{findings_of, from_haproxy, refusal},
+    reports::{Refusal, findings_of, from_haproxy, refusal},
 };
-
-/// How often a strict execution leaves out what HAProxy refused and renders again.
-const STRICT_ROUNDS: usize = 8;
 
 /// A successful execution on its way to the pods.
 #[derive(Clone, Debug)]
@@ -58,7 +56,7 @@ pub struct Output {
     pub rendered: Rendered,
     /// Of the render, of units in quarantine and the validators' warnings; sorted, no duplicates.
     pub findings: Vec<Finding>,
-    /// Units that HAProxy refused on the strict path.
+    /// The pieces that this execution excluded because a validator or, on the strict path, HAProxy rejected them.
     pub refused: Vec<RefusedUnit>,
     pub timing: PipelineTiming,
 }
@@ -109,6 +107,12 @@ pub enum Phase {
     External,
 }
 
+/// The failure of a phase, with the pieces of the render that it can be attributed to.
+struct Rejection {
+    error: PipelineError,
+    units: Vec<RefusedUnit>,
+}
+
 /// Templates and validators of one accepted configuration.
 #[derive(Clone)]
 pub struct Pipeline {
@@ -137,16 +141,10 @@ impl Pipeline {
         memo: &mut Memo,
         now: Now,
     ) -> Result<Output, PipelineError> {
-        let mut timing = PipelineTiming::default();
-        let rendered = self.render(snapshot, haproxy, left_out.quarantined, memo, &mut timing)?;
-        let mut findings = rendered.findings.clone();
-        findings.extend(left_out.findings);
-        findings.extend(self.auxiliary(&rendered, now, &mut timing)?);
-        findings.extend(self.external(&rendered, now, &mut timing)?);
-        Ok(Output { rendered, findings: sorted(findings), refused: Vec::new(), timing })
+        self.run(snapshot, haproxy, left_out, memo, now, |_| Ok(Vec::new()))
     }
 
-    /// Every phase, and what HAProxy refuses of a unit is left out and rendered again, a bounded number of times.
+    /// Runs every phase, including `haproxy -c`.
     pub fn execute_strict(
         &self,
         snapshot: &Arc<Snapshot>,
@@ -156,48 +154,72 @@ impl Pipeline {
         memo: &mut Memo,
         cancelled: &Cancellation,
     ) -> Result<Output, PipelineError> {
-        let mut timing = PipelineTiming::default();
-        let mut left_out = LeftOut::default();
-        let mut refused = Vec::new();
-        for _ in 0..STRICT_ROUNDS {
-            let rendered = self.render(snapshot, haproxy, left_out.quarantined.clone(), memo, &mut timing)?;
-            let mut findings = rendered.findings.clone();
-            findings.extend(left_out.findings.iter().cloned());
-            findings.extend(self.auxiliary(&rendered, now, &mut timing)?);
+        let ask = CheckAsk { haproxy, names: NameResolution::Required, bounds: self.check };
+        let mut semantic = Duration::ZERO;
+        let mut output = self.run(snapshot, haproxy, LeftOut::default(), memo, now, |rendered| {
             let began = Instant::now();
-            let ask = CheckAsk { haproxy, names: NameResolution::Required, bounds: self.check };
             let answer = check.check(&rendered.files, ask, cancelled);
-            timing.semantic += began.elapsed();
-            match answer {
-                Answer::Passed { warnings, .. } => {
-                    findings.extend(from_haproxy(&warnings, &rendered, &self.renderer));
+            semantic += began.elapsed();
+            self.semantic(answer, rendered)
+        })?;
+        output.timing.semantic = semantic;
+        Ok(output)
+    }
+
+    /// Renders and validates. If a phase rejects something that belongs to a unit, excludes that and starts again, so the
+    /// result has passed every phase. Each round must exclude something new, which bounds their number.
+    fn run(
+        &self,
+        snapshot: &Arc<Snapshot>,
+        haproxy: (u16, u16),
+        mut left_out: LeftOut,
+        memo: &mut Memo,
+        now: Now,
+        mut semantic: impl FnMut(&Rendered) -> Result<Vec<Finding>, Rejection>,
+    ) -> Result<Output, PipelineError> {
+        let mut timing = PipelineTiming::default();
+        let mut refused = Vec::new();
+        loop {
+            let rendered = self.render(snapshot, haproxy, left_out.quarantined.clone(), memo, &mut timing)?;
+            let mut validate = || -> Result<_, Rejection> {
+                let mut warnings = self.auxiliary(&rendered, now, &mut timing)?;
+                warnings.extend(semantic(&rendered)?);
+                warnings.extend(self.external(&rendered, now, &mut timing)?);
+                Ok(warnings)
+            };
+            match validate() {
+                Ok(mut findings) => {
+                    findings.extend(rendered.findings.iter().cloned().chain(left_out.findings));
+                    return Ok(Output { rendered, findings: sorted(findings), refused, timing });
                 }
-                Answer::Refused { messages, .. } => {
-                    let refusal = refusal(&messages, &rendered, &self.renderer);
-                    if refusal.units.is_empty() {
-                        return Err(PipelineError { phase: Phase::Semantic, findings: refusal.findings });
+                Err(Rejection { error, mut units }) => {
+                    units.retain(|unit| left_out.add(unit));
+                    if units.is_empty() {
+                        return Err(error);
                     }
-                    for unit in refusal.units {
-                        left_out.add(&unit);
-                        refused.push(unit);
-                    }
-                    continue;
-                }
-                Answer::Unfinished { reason } => {
-                    let finding = Finding::error(FindingCode::ConfigInvalid, reason.message)
-                        .hint("see that renderGate.timeout and renderGate.memory are enough for this configuration");
-                    return Err(PipelineError { phase: Phase::Semantic, findings: vec![finding] });
-                }
-                Answer::Unavailable { reason } => {
-                    let finding = Finding::error(FindingCode::ConfigInvalid, reason.message)
-                        .hint("install a HAProxy of that version or name one with --haproxy");
-                    return Err(PipelineError { phase: Phase::Semantic, findings: vec![finding] });
+                    refused.extend(units);
                 }
             }
-            findings.extend(self.external(&rendered, now, &mut timing)?);
-            return Ok(Output { rendered, findings: sorted(findings), refused, timing });
         }
-        Err(PipelineError { phase: Phase::Semantic, findings: left_out.findings })
+    }
+
+    fn semantic(&self, answer: Answer, rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
+        let no_verdict = |message: String, hint| Refusal {
+            findings: vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)],
+            units: Vec::new(),
+        };
+        let Refusal { findings, units } = match answer {
+            Answer::Passed { warnings, .. } => return Ok(from_haproxy(&warnings, rendered, &self.renderer)),
+            Answer::Refused { messages, .. } => refusal(&messages, rendered, &self.renderer),
+            Answer::Unfinished { reason } => no_verdict(
+                reason.message,
+                "see that renderGate.timeout and renderGate.memory are enough for this configuration",
+            ),
+            Answer::Unavailable { reason } => {
+                no_verdict(reason.message, "install a HAProxy of that version or name one with --haproxy")
+            }
+        };
+        Err(Rejection { error: PipelineError { phase: Phase::Semantic, findings }, units })
     }
 
     fn render(
@@ -216,30 +238,25 @@ impl Pipeline {
         rendered.map_err(|error| PipelineError { phase: Phase::Render, findings: error.findings })
     }
 
-    fn auxiliary(
-        &self,
-        rendered: &Rendered,
-        now: Now,
-        timing: &mut PipelineTiming,
-    ) -> Result<Vec<Finding>, PipelineError> {
+    fn auxiliary(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
         let began = Instant::now();
         let reports = self.validators.validate_auxiliary(&rendered.files, now);
         timing.auxiliary += began.elapsed();
-        findings_of(&reports, rendered, &self.renderer)
-            .map_err(|findings| PipelineError { phase: Phase::Auxiliary, findings })
+        self.verdict(Phase::Auxiliary, &reports, rendered)
     }
 
-    fn external(
-        &self,
-        rendered: &Rendered,
-        now: Now,
-        timing: &mut PipelineTiming,
-    ) -> Result<Vec<Finding>, PipelineError> {
+    fn external(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
         let began = Instant::now();
         let reports = self.validators.validate_output(&rendered.files, now);
         timing.external += began.elapsed();
-        findings_of(&reports, rendered, &self.renderer)
-            .map_err(|findings| PipelineError { phase: Phase::External, findings })
+        self.verdict(Phase::External, &reports, rendered)
+    }
+
+    fn verdict(&self, phase: Phase, reports: &[PluginReport], rendered: &Rendered) -> Result<Vec<Finding>, Rejection> {
+        findings_of(reports, rendered, &self.renderer).map_err(|findings| Rejection {
+            error: PipelineError { phase, findings },
+            units: rejected_by_validators(reports, rendered, &self.renderer),
+        })
     }
 }
 

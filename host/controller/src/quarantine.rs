@@ -1,9 +1,9 @@
-//! What HAProxy refused of units. They are left out of every render until the object they are about changes, or the file
-//! that was refused: so one bad object costs itself and nothing else.
+//! Content that HAProxy rejected. Renders exclude it until the templates produce something else, so a bad object costs only
+//! itself.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_model::{Digest, FilePath, Finding, ObjectRef};
+use haptic_model::{Digest, FilePath, Finding, FindingCode, ObjectRef};
 use haptic_render::Quarantined;
 use parking_lot::Mutex;
 
@@ -11,7 +11,9 @@ use parking_lot::Mutex;
 pub type Fingerprint = u64;
 
 /// Refused contents of files that are remembered. When there are more, what is still there is refused once more.
-const FILES: usize = 4096;
+const FILES: usize = 65_536;
+/// Rejected outputs that are remembered for one unit.
+const OUTPUTS: usize = 8;
 
 #[derive(Debug, Default)]
 pub struct Quarantine {
@@ -26,6 +28,8 @@ pub struct RefusedUnit {
     pub finding: Finding,
     /// The refused content, if that is not the unit's lines but a file that it writes. Others can write the same one.
     pub file: Option<RefusedFile>,
+    /// The digest of the rejected output. Without it or `file`, the unit is excluded whatever it produces.
+    pub output: Option<Digest>,
 }
 
 pub type RefusedFile = (FilePath, Digest);
@@ -34,7 +38,7 @@ pub type RefusedFile = (FilePath, Digest);
 #[derive(Clone, Debug, Default)]
 pub struct LeftOut {
     pub quarantined: Quarantined,
-    /// Why, one for each unit whose lines were refused. The render itself says it of files.
+    /// The reasons for `quarantined.units`. The render itself reports the other rejections.
     pub findings: Vec<Finding>,
 }
 
@@ -51,13 +55,16 @@ struct Entry {
     /// Of the object when its text was refused; `None` for text of no object, which stays out until the templates
     /// change.
     fingerprint: Option<Fingerprint>,
-    finding: Finding,
+    /// The reason to exclude the unit whatever it produces.
+    finding: Option<Finding>,
+    outputs: BTreeMap<Digest, Finding>,
 }
 
 // === impl Quarantine ===
 
 impl Quarantine {
-    /// Returns how many units and files were not in quarantine before.
+    /// Returns how many units and files were not in quarantine before. Rejections by validators are skipped, because their
+    /// verdicts are never cached.
     pub fn add(
         &self,
         refused: impl IntoIterator<Item = RefusedUnit>,
@@ -65,12 +72,19 @@ impl Quarantine {
     ) -> usize {
         let mut entries = self.entries.lock();
         let mut new = 0;
-        for RefusedUnit { unit, object, finding, file } in refused {
+        let by_plugin = |code| matches!(code, FindingCode::RefusedByValidator | FindingCode::PluginFailed);
+        for RefusedUnit { unit, object, finding, file, output } in refused {
+            if by_plugin(finding.code) {
+                continue;
+            }
             let is_new = match file {
                 Some(file) => entries.add_file(file, finding),
                 None => {
                     let fingerprint = object.as_ref().and_then(&fingerprint);
-                    entries.units.insert(unit, Entry { object, fingerprint, finding }).is_none()
+                    let empty = Entry { object, fingerprint, finding: None, outputs: BTreeMap::new() };
+                    let entry = entries.units.entry(unit).or_insert(empty);
+                    entry.fingerprint = fingerprint;
+                    entry.add(output, finding)
                 }
             };
             new += usize::from(is_new);
@@ -84,7 +98,7 @@ impl Quarantine {
         entries.units.retain(|_, entry| entry.stands(&fingerprint));
         LeftOut {
             quarantined: entries.quarantined(|_| true),
-            findings: entries.units.values().map(|entry| entry.finding.clone()).collect(),
+            findings: entries.units.values().filter_map(|entry| entry.finding.clone()).collect(),
         }
     }
 
@@ -116,14 +130,31 @@ impl Entries {
     }
 
     fn quarantined(&self, stands: impl Fn(&Entry) -> bool) -> Quarantined {
-        let units = self.units.iter().filter(|(_, entry)| stands(entry)).map(|(unit, _)| unit.clone());
-        Quarantined { units: units.collect(), files: Arc::clone(&self.files) }
+        let mut quarantined = Quarantined { files: Arc::clone(&self.files), ..Quarantined::default() };
+        for (unit, entry) in self.units.iter().filter(|(_, entry)| stands(entry)) {
+            if entry.finding.is_some() {
+                quarantined.units.insert(unit.clone());
+            }
+            if !entry.outputs.is_empty() {
+                quarantined.outputs.insert(unit.clone(), entry.outputs.clone());
+            }
+        }
+        quarantined
     }
 }
 
 // === impl Entry ===
 
 impl Entry {
+    /// Returns whether the rejection is new.
+    fn add(&mut self, output: Option<Digest>, finding: Finding) -> bool {
+        let Some(output) = output else { return self.finding.replace(finding).is_none() };
+        if self.outputs.len() == OUTPUTS && !self.outputs.contains_key(&output) {
+            self.outputs.clear();
+        }
+        self.outputs.insert(output, finding).is_none()
+    }
+
     /// Whether the object is as it was when its text was refused.
     fn stands(&self, fingerprint: impl Fn(&ObjectRef) -> Option<Fingerprint>) -> bool {
         self.object.as_ref().is_none_or(|object| {
@@ -136,21 +167,23 @@ impl Entry {
 // === impl RefusedUnit ===
 
 impl RefusedUnit {
-    pub fn add_to(&self, quarantined: &mut Quarantined) {
-        match &self.file {
-            Some(file) => {
-                Arc::make_mut(&mut quarantined.files).insert(file.clone(), self.finding.clone());
+    /// Returns whether the rejection is new.
+    pub fn add_to(&self, quarantined: &mut Quarantined) -> bool {
+        let finding = self.finding.clone();
+        match (&self.file, self.output) {
+            (Some(file), _) => Arc::make_mut(&mut quarantined.files).insert(file.clone(), finding).is_none(),
+            (None, Some(output)) => {
+                quarantined.outputs.entry(self.unit.clone()).or_default().insert(output, finding).is_none()
             }
-            None => {
-                quarantined.units.insert(self.unit.clone());
-            }
+            (None, None) => quarantined.units.insert(self.unit.clone()),
         }
     }
 
+    /// Returns whether this file, or any output of this unit, is quarantined.
     pub fn is_in(&self, quarantined: &Quarantined) -> bool {
         match &self.file {
             Some(file) => quarantined.files.contains_key(file),
-            None => quarantined.units.contains(&self.unit),
+            None => quarantined.units.contains(&self.unit) || quarantined.outputs.contains_key(&self.unit),
         }
     }
 }
@@ -158,11 +191,13 @@ impl RefusedUnit {
 // === impl LeftOut ===
 
 impl LeftOut {
-    pub fn add(&mut self, refused: &RefusedUnit) {
-        refused.add_to(&mut self.quarantined);
-        if refused.file.is_none() {
+    /// Returns whether the rejection is new.
+    pub fn add(&mut self, refused: &RefusedUnit) -> bool {
+        let is_new = refused.add_to(&mut self.quarantined);
+        if is_new && refused.file.is_none() && refused.output.is_none() {
             self.findings.push(refused.finding.clone());
         }
+        is_new
     }
 }
 

@@ -57,11 +57,8 @@ pub fn refusal(messages: &[CheckMessage], rendered: &Rendered, renderer: &Render
 }
 
 fn refused_line(message: &CheckMessage, rendered: &Rendered, renderer: &Renderer) -> (Finding, Option<RefusedUnit>) {
-    let (finding, origin) = about(message, Severity::Error, rendered, renderer);
-    let refused = origin.and_then(|origin| {
-        let (unit, object) = (origin.unit.clone()?, origin.object.clone());
-        Some(RefusedUnit { unit, object, finding: finding.clone(), file: None })
-    });
+    let (finding, _) = about(message, Severity::Error, rendered, renderer);
+    let refused = crate::attribution::attribute(rendered, &message.file, message.line, &finding);
     (finding, refused)
 }
 

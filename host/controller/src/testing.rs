@@ -140,6 +140,7 @@ pub(crate) fn render_of(seq: u64, text: &str, trigger: Trigger) -> Render {
         findings: Vec::new(),
         units: 0,
         failed_units: BTreeSet::new(),
+        owners: None,
     };
     Render {
         seq,

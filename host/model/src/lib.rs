@@ -27,4 +27,4 @@ pub use plan::{
     BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry, PLAN_SCHEMA_VERSION,
     Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
 };
-pub use rendered::{Origin, Rendered, SourceMap, SourceSpans};
+pub use rendered::{Origin, OutputOwners, Rendered, ServerLines, SourceMap, SourceSpans};

@@ -1,11 +1,12 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
     sync::Arc,
 };
 
 use imbl::Vector;
 
-use crate::{FilePath, FileSet, Finding, ObjectRef, Plan};
+use crate::{BindRecord, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
 
 /// One immutable output of the pipeline: text, files, records and what went wrong on the way.
 #[derive(Clone, Debug)]
@@ -17,8 +18,29 @@ pub struct Rendered {
     pub findings: Vec<Finding>,
     /// How many units there were.
     pub units: usize,
-    /// Keys of the units that failed for a fault of their object, quarantined ones not among them.
+    /// Keys of the units that failed, wholly or in part, because of their object. Quarantined ones are not among them.
     pub failed_units: BTreeSet<Arc<str>>,
+    /// `None` if this was not rendered from templates.
+    pub owners: Option<Arc<dyn OutputOwners>>,
+}
+
+/// Attributes pieces of a render to their units. The lookups are linear, so use them only after an error.
+pub trait OutputOwners: Debug + Send + Sync {
+    /// Returns the digest of a unit's configuration text, by which a later render recognises it.
+    fn unit_digest(&self, unit: &str, servers: ServerLines) -> Option<Digest>;
+
+    fn bind_origin(&self, bind: &BindRecord) -> Option<&Arc<Origin>>;
+
+    /// Returns whether the templates can do without a file that they declared outside of units.
+    fn is_optional(&self, file: &str) -> bool;
+}
+
+/// The treatment of `server` lines in the digest of a unit. They change with every endpoint, which should not cause a
+/// rejected unit to be tried again unless a server was the reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerLines {
+    Ignored,
+    Included,
 }
 
 /// Which unit, and so which object and template, wrote which lines of a rendered file.
@@ -45,6 +67,15 @@ pub struct Origin {
     /// The unit's key: what is left out when HAProxy refuses its text. `None` = not per-object text.
     pub unit: Option<Arc<str>>,
     pub object: Option<ObjectRef>,
+}
+
+// === impl Rendered ===
+
+impl Rendered {
+    /// Returns the unit that binds an address, or `None` if the configuration itself does.
+    pub fn bind_origin(&self, bind: &BindRecord) -> Option<&Arc<Origin>> {
+        self.owners.as_ref()?.bind_origin(bind)
+    }
 }
 
 // === impl SourceMap ===

@@ -4,6 +4,8 @@
 mod config;
 mod layout;
 mod merge;
+mod owners;
+mod ports;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,7 +28,10 @@ pub(crate) struct Assembled {
     plan: Arc<Plan>,
 }
 
-pub(crate) fn assemble(compiled: &Compiled, outcome: Outcome, memo: &mut Memo) -> Result<Rendered, RenderError> {
+pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Memo) -> Result<Rendered, RenderError> {
+    ports::exclude_conflicts(&mut outcome);
+    let owners =
+        owners::Owners { units: outcome.units.clone(), optional_files: outcome.records.optional_files.clone() };
     let outside = merge::Outside::new(&outcome);
     let earlier = memo.assembled.take();
     let steps = earlier.as_ref().and_then(|earlier| earlier.layout.steps(&outcome.units));
@@ -36,7 +41,11 @@ pub(crate) fn assemble(compiled: &Compiled, outcome: Outcome, memo: &mut Memo) -
     };
     let shared = match followed {
         Some(shared) => shared,
-        None => merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
+        None => {
+            let shared = merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?;
+            memo.history.record_certificates(shared.files.values().map(|shared| &shared.file));
+            shared
+        }
     };
     let (layout, earlier) = match earlier {
         Some(Assembled { layout, config, config_record, plan, .. }) => {
@@ -102,13 +111,27 @@ pub(crate) fn assemble(compiled: &Compiled, outcome: Outcome, memo: &mut Memo) -
         files: records,
     });
     memo.assembled = Some(Assembled { layout, shared, config, config_record, plan: Arc::clone(&plan) });
-    Ok(Rendered { plan, files: Arc::new(files), sources: Arc::new(sources), findings, units, failed_units })
+    Ok(Rendered {
+        plan,
+        files: Arc::new(files),
+        sources: Arc::new(sources),
+        findings,
+        units,
+        failed_units,
+        owners: Some(Arc::new(owners)),
+    })
 }
 
 fn conflict(loser: Option<&Arc<UnitOutput>>, message: String) -> Finding {
     Finding::warning(FindingCode::RouteConflict, message)
         .about(loser.and_then(|unit| unit.origin.object.clone()))
         .hint("remove one of the two claims; the older object keeps it until then")
+}
+
+/// Names the holder of a claim.
+fn describe(holder: Option<&Arc<UnitOutput>>) -> String {
+    let object = holder.and_then(|unit| unit.origin.object.as_ref());
+    object.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string)
 }
 
 fn record(file: &File, entries: Entries) -> FileRecord {

@@ -61,6 +61,8 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
         servers: open.servers,
     };
     let text: Arc<str> = backend_text(&record)?.into();
+    sink::config_lines(&text).map_err(Cause::unsafe_value)?;
+    sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
     let digest = Digest::of(text.as_bytes());
     let section = Arc::new(BackendSection { record: Arc::new(record), text, digest });
     try_with(|session| {

@@ -16,7 +16,7 @@ use minijinja::{
 };
 
 use crate::{
-    RawText, Template, TemplateSet, failure,
+    RawText, Template, TemplateSet, UnitFailure, failure,
     failure::Cause,
     filters, functions,
     resources::{Haproxy, Resources},
@@ -24,8 +24,8 @@ use crate::{
 };
 
 /// Bounds time and memory of one unit, and of the templates outside of units; one unit of fuel is about one
-/// instruction or 64 bytes. A unit of the ingress library uses a few hundred.
-const FUEL: u64 = 50_000_000;
+/// instruction or 64 bytes, so this is about 1 GB of text. A unit of the ingress library uses about a thousand.
+pub(crate) const FUEL: u64 = 16_000_000;
 /// Nested includes and macro calls.
 const RECURSION_LIMIT: usize = 64;
 const HAPROXY_SINK: &str = "haproxy";
@@ -41,6 +41,7 @@ pub(crate) struct Compiled {
     pub(crate) names: Arc<Names>,
     pub(crate) filters: Arc<dyn TemplateFilters>,
     pub(crate) raw_text: RawText,
+    pub(crate) unit_failure: UnitFailure,
 }
 
 /// A template whose text is a file of the set.
@@ -85,7 +86,8 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         return Err(findings);
     }
     let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-    Ok(Compiled { id, env, main: CONFIG_PATH.to_owned(), files, names, filters, raw_text: set.raw_text })
+    let TemplateSet { raw_text, unit_failure, .. } = set;
+    Ok(Compiled { id, env, main: CONFIG_PATH.to_owned(), files, names, filters, raw_text, unit_failure })
 }
 
 fn environment() -> Environment<'static> {

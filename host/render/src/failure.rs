@@ -3,13 +3,15 @@
 use haptic_model::{Finding, FindingCode, ObjectRef};
 use minijinja::{Error, ErrorKind};
 
-use crate::compile::Names;
+use crate::compile::{FUEL, Names};
 
 /// Whose fault an error is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The object's: its unit is left out.
     Data,
+    /// As `Data`, but HAProxy or a validator found the error in an earlier render.
+    Quarantine,
     /// The template's, the store's or a plugin's: the render fails.
     System,
 }
@@ -33,6 +35,15 @@ impl Cause {
 
     pub(crate) fn system(code: FindingCode, message: impl Into<String>) -> Self {
         Self { fault: Fault::System, code, message: message.into(), hint: None }
+    }
+
+    pub(crate) fn quarantined(finding: &Finding) -> Self {
+        let Finding { code, message, hint, .. } = finding.clone();
+        Self { fault: Fault::Quarantine, code, message, hint }
+    }
+
+    pub(crate) fn finding(&self) -> Finding {
+        Finding { hint: self.hint.clone(), ..Finding::error(self.code, self.message.clone()) }
     }
 
     /// A value that its sink refuses.
@@ -62,7 +73,12 @@ pub(crate) fn fault(error: &Error) -> Fault {
     if let Some(cause) = cause(error) {
         return cause.fault;
     }
-    match innermost(error).kind() {
+    let inner = innermost(error);
+    match inner.kind() {
+        // Inside a macro or a call block, an unknown function is an undefined variable.
+        ErrorKind::InvalidOperation if inner.detail().is_some_and(|detail| detail.ends_with("is not callable")) => {
+            Fault::System
+        }
         ErrorKind::SyntaxError
         | ErrorKind::TemplateNotFound
         | ErrorKind::UnknownFilter
@@ -71,11 +87,18 @@ pub(crate) fn fault(error: &Error) -> Fault {
         | ErrorKind::UnknownMethod
         | ErrorKind::TooManyArguments
         | ErrorKind::MissingArgument
-        | ErrorKind::OutOfFuel
         | ErrorKind::EvalBlock
         | ErrorKind::UnknownBlock => Fault::System,
         _ => Fault::Data,
     }
+}
+
+pub(crate) fn is_quarantine(error: &Error) -> bool {
+    fault(error) == Fault::Quarantine
+}
+
+pub(crate) fn is_out_of_fuel(error: &Error) -> bool {
+    innermost(error).kind() == ErrorKind::OutOfFuel
 }
 
 /// Never prints the variables that the template saw: they may be secrets.
@@ -84,6 +107,13 @@ pub(crate) fn finding(names: &Names, error: &Error, object: Option<ObjectRef>) -
     let cause = cause(error);
     let (code, message, hint) = match cause {
         Some(cause) => (cause.code, cause.message.clone(), cause.hint.clone()),
+        None if is_out_of_fuel(error) => {
+            let message = format!(
+                "out of fuel: the template exceeds the limit of {FUEL} instructions or {} MB of text",
+                FUEL * 64 / 1_000_000
+            );
+            (FindingCode::TemplateFailed, message, hint_for(inner.kind()).map(str::to_owned))
+        }
         None => {
             let detail = inner.detail().map_or_else(|| inner.kind().to_string(), |d| format!("{}: {d}", inner.kind()));
             (FindingCode::TemplateFailed, detail, hint_for(inner.kind()).map(str::to_owned))
@@ -106,7 +136,7 @@ fn hint_for(kind: ErrorKind) -> Option<&'static str> {
             "check the spelling; `haptic functions` lists what templates can call"
         }
         ErrorKind::TemplateNotFound => "declare the snippet in templateSnippets, or correct its name",
-        ErrorKind::OutOfFuel => "the template does more work than one unit may; split it or loop over less",
+        ErrorKind::OutOfFuel => "split the object, or move per-object work into units with `render_each`",
         _ => return None,
     })
 }

@@ -1,8 +1,8 @@
 //! The other functions that templates call: files of the set, binds, and messages.
 
-use std::{net::IpAddr, sync::Arc};
+use std::net::IpAddr;
 
-use haptic_model::{BindRecord, File, FileKind, FilePath, Finding, FindingCode};
+use haptic_model::{BindRecord, Digest, File, FileKind, FilePath, Finding, FindingCode, Severity};
 use minijinja::{
     Environment, Error, Value,
     value::{Kwargs, ValueKind},
@@ -11,32 +11,45 @@ use minijinja::{
 use crate::{
     blocks,
     failure::Cause,
-    records::{BindLine, CrtListClaim, MapClaim, MapDeclaration},
+    part,
+    records::{BindLine, MapClaim, MapDeclaration},
     session::{safe, try_with, with},
-    sink, snippet, unit,
+    sink, snippet, tls, unit, url_path,
 };
+
+/// In characters.
+const MAX_MESSAGE: usize = 1000;
 
 /// Every function a template can call, with one line for `haptic functions`.
 pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("backend", "{% call backend(name, from=, mode=, balance=, hash_type=) %}…{% endcall %}: declares a backend"),
     ("bind", "bind(frontend, port, address=none, keyword=value …): writes and declares a bind line"),
     ("ca_file", "ca_file(name, pem): declares a CA file, gives its path"),
-    ("certificate", "certificate(name, certificate, key): declares a certificate, gives its path"),
+    (
+        "certificate",
+        "certificate(name, certificate, key, keep_last=false): checks and declares a certificate, gives its path",
+    ),
     ("crl_file", "crl_file(name, pem): declares a revocation list, gives its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list, gives its path"),
-    ("fail", "fail(message, reason=): leaves the unit out with this message"),
-    ("file", "file(name, content, reload_on_change=false): declares a general file, gives its path"),
+    ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
+    ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
+    ("file", "file(name, content, reload_on_change=true): declares a general file, gives its path"),
     ("hook", "hook(name): renders every snippet whose name starts with `name/`, in the order of the names"),
     ("map_entry", "map_entry(map, key, value): adds a line to a map; a key may be a list of parts"),
     ("map_file", "map_file(name, ordered=false): declares a map, gives its path"),
+    ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and needless escapes"),
     ("profile", "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a loaded profile"),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, each on its own"),
     (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): a server of the backend",
     ),
-    ("warn", "warn(message, reason=, hint=): reports a warning about the unit's object"),
+    (
+        "try_part",
+        "{% call try_part(field=, severity=\"error\") %}…{% endcall %}: an error in the body skips only the body",
+    ),
+    ("warn", "warn(message, reason=, hint=, severity=\"warning\"): reports a finding about the unit's object"),
 ];
 
 pub(crate) fn register(env: &mut Environment<'static>) {
@@ -48,14 +61,17 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("bind", bind);
     env.add_function("map_file", map_file);
     env.add_function("map_entry", map_entry);
-    env.add_function("crt_list_file", crt_list_file);
-    env.add_function("crt_list_entry", crt_list_entry);
-    env.add_function("certificate", certificate);
-    env.add_function("ca_file", |name: &str, pem: &str| pem_file(name, pem, FileKind::Ca, "CERTIFICATE"));
-    env.add_function("crl_file", |name: &str, pem: &str| pem_file(name, pem, FileKind::Crl, "X509 CRL"));
+    env.add_function("crt_list_file", tls::crt_list_file);
+    env.add_function("crt_list_entry", tls::crt_list_entry);
+    env.add_function("certificate", tls::certificate);
+    env.add_function("ca_file", tls::ca_file);
+    env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
     env.add_function("fail", fail);
     env.add_function("warn", warn);
+    env.add_function("try_part", part::try_part);
+    env.add_function("encode_url_path", url_path::encode_path);
+    env.add_function("normalize_url_path", url_path::normalize_path);
 }
 
 fn bind(frontend: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
@@ -77,8 +93,8 @@ fn bind(frontend: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
     blocks::write_keywords(&mut text, &keywords)?;
     // HAProxy binds such an address before the machine has it, and a plain test of it would fail for ever.
     let transparent = keywords.iter().any(|keyword| &*keyword.name == "transparent");
-    let record = (!transparent).then(|| BindRecord { frontend: frontend.into(), address, port });
-    with(|session| session.records().binds.push(BindLine { record, text: text.clone() }))?;
+    let record = BindRecord { frontend: frontend.into(), address, port };
+    with(|session| session.records().binds.push(BindLine { record, transparent, text: text.clone() }))?;
     Ok(safe(text))
 }
 
@@ -98,81 +114,59 @@ fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let value = words(&value)?.concat();
     sink::map_key(&key).map_err(Cause::unsafe_value)?;
     sink::map_value(&value).map_err(Cause::unsafe_value)?;
+    sink::map_line(&key, &value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
     let map = path("maps", map)?;
-    with(|session| {
+    try_with(|session| {
+        session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         session.records().map_entries.push(MapClaim { map, key: key.into(), value: value.into() });
+        Ok(())
     })?;
     Ok(safe(""))
-}
-
-fn crt_list_file(name: &str) -> Result<Value, Error> {
-    let path = path("ssl", name)?;
-    with(|session| session.declare_crt_list(path.clone()))?;
-    Ok(safe(path.as_str()))
-}
-
-fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let sni: Option<Value> = kwargs.get("sni")?;
-    let options: Option<String> = kwargs.get("options")?;
-    kwargs.assert_all_used()?;
-    let mut names = Vec::new();
-    for name in sni.map_or_else(|| Ok(Vec::new()), |sni| words(&sni))? {
-        sink::crt_list_word(&name).map_err(Cause::unsafe_value)?;
-        names.push(Arc::from(name));
-    }
-    names.sort();
-    names.dedup();
-    let options = options.unwrap_or_default();
-    if options.contains(['[', ']', '#']) || options.contains(char::is_control) {
-        return Err(Cause::unsafe_value(format!("{} are not crt-list options", sink::shown(&options))).into());
-    }
-    let claim = CrtListClaim {
-        list: path("ssl", list)?,
-        certificate: FilePath::new(certificate).map_err(|error| Cause::usage(error.to_string()))?,
-        options: options.into(),
-        sni: names,
-    };
-    with(|session| session.records().crt_list_entries.push(claim))?;
-    Ok(safe(""))
-}
-
-fn certificate(name: &str, certificate: &str, key: &str) -> Result<Value, Error> {
-    require_pem(name, certificate, "CERTIFICATE")?;
-    require_pem(name, key, "PRIVATE KEY")?;
-    let mut content = String::with_capacity(certificate.len() + key.len() + 2);
-    for part in [certificate, key] {
-        content.push_str(part.trim());
-        content.push('\n');
-    }
-    declare(File::new(path("ssl", name)?, FileKind::Cert, content))
-}
-
-fn pem_file(name: &str, pem: &str, kind: FileKind, label: &str) -> Result<Value, Error> {
-    require_pem(name, pem, label)?;
-    declare(File::new(path("ssl", name)?, kind, format!("{}\n", pem.trim())))
 }
 
 fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let reload: Option<bool> = kwargs.get("reload_on_change")?;
     kwargs.assert_all_used()?;
     let mut file = File::new(path("general", name)?, FileKind::General, content.to_owned());
-    file.reload_on_change = reload.unwrap_or(false);
-    declare(file)
+    file.reload_on_change = reload.unwrap_or(true);
+    declare(&file)
 }
 
 fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let (code, hint) = reason(&kwargs, FindingCode::InvalidValue)?;
-    let mut cause = Cause::data(code, message);
+    let mut cause = Cause::data(code, excerpt(message));
     cause.hint = hint;
     Err(cause.into())
 }
 
 fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let severity = severity(&kwargs, Severity::Warning)?;
     let (code, hint) = reason(&kwargs, FindingCode::TemplateWarning)?;
-    let mut finding = Finding::warning(code, message);
-    finding.hint = hint;
+    let finding = Finding { severity, hint, ..Finding::warning(code, excerpt(message)) };
     with(|session| session.report(finding))?;
     Ok(safe(""))
+}
+
+pub(crate) fn severity(kwargs: &Kwargs, default: Severity) -> Result<Severity, Error> {
+    match kwargs.get::<Option<&str>>("severity")? {
+        None => Ok(default),
+        Some("warning") => Ok(Severity::Warning),
+        Some("error") => Ok(Severity::Error),
+        Some(other) => Err(Cause::usage(format!("`{other}` is not a severity: warning or error")).into()),
+    }
+}
+
+/// Messages quote values of objects, which may be of any length and may contain line breaks.
+pub(crate) fn excerpt(message: &str) -> String {
+    let mut excerpt = String::new();
+    for (index, c) in message.chars().enumerate() {
+        if index == MAX_MESSAGE {
+            excerpt.push('…');
+            break;
+        }
+        if c.is_control() { excerpt.extend(c.escape_default()) } else { excerpt.push(c) }
+    }
+    excerpt
 }
 
 fn reason(kwargs: &Kwargs, default: FindingCode) -> Result<(FindingCode, Option<String>), Error> {
@@ -194,22 +188,32 @@ fn reason(kwargs: &Kwargs, default: FindingCode) -> Result<(FindingCode, Option<
     Ok((code, hint))
 }
 
-fn declare(file: File) -> Result<Value, Error> {
-    let path = safe(file.path.as_str());
-    try_with(|session| session.records().add_file(&file))?;
-    Ok(path)
+pub(crate) fn declare(file: &File) -> Result<Value, Error> {
+    try_with(|session| {
+        session.check_quarantine(|quarantined| quarantined.file(&file.path, file.digest))?;
+        session.records().add_file(file)?;
+        if !session.in_unit() && session.frame().open_parts > 0 {
+            session.records().optional_files.push(file.path.clone());
+        }
+        Ok(())
+    })?;
+    Ok(safe(file.path.as_str()))
 }
 
-/// `folder/NAME`, with every character that a path may not have replaced by `_`.
-fn path(folder: &str, name: &str) -> Result<FilePath, Cause> {
+/// `folder/NAME`, with every character that a path may not have replaced by `_`. The middle of a name that is too long
+/// is replaced by its digest.
+pub(crate) fn path(folder: &str, name: &str) -> Result<FilePath, Cause> {
     let name = name.strip_prefix(folder).and_then(|rest| rest.strip_prefix('/')).unwrap_or(name);
-    let clean: String =
+    let mut clean: String =
         name.chars().map(|c| if c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-') { c } else { '_' }).collect();
+    if folder.len() + 1 + clean.len() > FilePath::MAX_BYTES {
+        clean.replace_range(100..clean.len() - 20, &format!("_{}_", Digest::of(name.as_bytes())));
+    }
     FilePath::new(&format!("{folder}/{clean}")).map_err(|error| Cause::unsafe_value(error.to_string()))
 }
 
 /// A text or number, or a list of them.
-fn words(value: &Value) -> Result<Vec<String>, Error> {
+pub(crate) fn words(value: &Value) -> Result<Vec<String>, Error> {
     match value.kind() {
         ValueKind::String | ValueKind::Number => Ok(vec![value.to_string()]),
         ValueKind::Seq | ValueKind::Iterable => {
@@ -228,19 +232,4 @@ fn words(value: &Value) -> Result<Vec<String>, Error> {
 
 fn not_text(value: &Value) -> Error {
     Cause::data(FindingCode::InvalidValue, format!("text or a number is needed here, not {}", value.kind())).into()
-}
-
-fn require_pem(name: &str, pem: &str, label: &str) -> Result<(), Cause> {
-    let complete = pem.contains("-----BEGIN ") && pem.contains(&format!("{label}-----")) && pem.contains("-----END ");
-    if !complete {
-        return Err(Cause::data(
-            FindingCode::InvalidValue,
-            format!("the PEM text for `{name}` holds no complete {label} block"),
-        )
-        .hint("store the certificate and its key as PEM under tls.crt and tls.key"));
-    }
-    if pem.chars().any(|c| c.is_control() && c != '\n' && c != '\r' && c != '\t') {
-        return Err(Cause::data(FindingCode::InvalidValue, format!("the {label} block holds control characters")));
-    }
-    Ok(())
 }

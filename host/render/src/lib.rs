@@ -13,29 +13,34 @@ mod align;
 mod answers;
 mod assemble;
 mod blocks;
+mod certificates;
 mod compile;
 mod failure;
 mod filters;
 mod functions;
+mod history;
 mod locate;
 mod memo;
+mod part;
+mod quarantine;
 mod readers;
 mod records;
 mod resources;
 mod session;
 mod sink;
 mod snippet;
+mod tls;
 mod unit;
+mod url_path;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_model::{Digest, File, FilePath, Finding, Rendered, ports::TemplateFilters};
+use haptic_model::{Finding, Rendered, ports::TemplateFilters};
 use haptic_store::Snapshot;
 
 pub use memo::Memo;
+pub use quarantine::{Quarantined, content_at};
+pub use url_path::normalize_path;
 
 /// Everything that is compiled together, already merged from libraries and configuration (later wins, the
 /// configuration last). The keys are names of snippets or of files.
@@ -54,6 +59,15 @@ pub struct TemplateSet {
     /// Every key is a variable of every template, and all of it is `extraContext`.
     pub extra_context: serde_json::Value,
     pub raw_text: RawText,
+    pub unit_failure: UnitFailure,
+}
+
+/// The replacement for the output of a unit that fails or is quarantined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnitFailure {
+    LeaveOut,
+    /// The last version that rendered without an error, if the [`Memo`] has one.
+    KeepLast,
 }
 
 #[derive(Clone, Debug)]
@@ -93,16 +107,6 @@ pub struct Inputs {
     pub haproxy: (u16, u16),
 }
 
-/// What HAProxy refused: it is left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Quarantined {
-    /// Keys of units (`Origin::unit`).
-    pub units: BTreeSet<Arc<str>>,
-    /// Contents of files, and what is wrong with them. A unit is left out as long as it writes one of them: what has to
-    /// change can be another object than the unit's, such as a Secret.
-    pub files: Arc<BTreeMap<(FilePath, Digest), Finding>>,
-}
-
 /// Compiled templates. Cheap to share; replaced as a whole when the configuration changes.
 pub struct Renderer {
     compiled: compile::Compiled,
@@ -126,29 +130,6 @@ pub fn filters() -> &'static [(&'static str, &'static str)] {
     filters::FILTERS
 }
 
-// === impl Quarantined ===
-
-impl Quarantined {
-    pub fn is_empty(&self) -> bool {
-        self.units.is_empty() && self.files.is_empty()
-    }
-
-    pub fn extend(&mut self, other: &Self) {
-        self.units.extend(other.units.iter().cloned());
-        let files = other.files.iter().map(|(file, finding)| (file.clone(), finding.clone()));
-        Arc::make_mut(&mut self.files).extend(files);
-    }
-
-    /// What is wrong with the first of `files` that HAProxy refused.
-    fn complaint(&self, files: &[File]) -> Option<&Finding> {
-        // Nearly always nothing is refused, and this is asked for every unit that is rendered.
-        if self.files.is_empty() {
-            return None;
-        }
-        files.iter().find_map(|file| self.files.get(&(file.path.clone(), file.digest)))
-    }
-}
-
 // === impl Renderer ===
 
 impl Renderer {
@@ -161,7 +142,8 @@ impl Renderer {
     }
 
     /// Renders everything. Blocks: call it on a blocking thread. A memo of earlier renders by this renderer saves the
-    /// units whose inputs did not change; an empty one gives the same bytes.
+    /// units whose inputs did not change; an empty one gives the same bytes, except that it has no earlier version
+    /// to keep for a failing unit or certificate.
     ///
     /// # Errors
     /// When the fault is not that of one object (see [`RenderError`]); faults of objects are in

@@ -16,17 +16,18 @@ use minijinja::Value;
 use crate::{
     Inputs, Quarantined,
     assemble::Assembled,
+    history::History,
     readers::number,
     records::UnitOutput,
     snippet::{Earlier, Played},
-    unit::Given,
+    unit::{Evaluation, Given},
 };
 
 /// What a unit read, with the answers of that moment.
 pub(crate) type UnitReads = Arc<[(Read, Stamp)]>;
 
-/// Reused between renders of one [`crate::Renderer`]. It only saves work: the bytes never depend on it. A clone shares
-/// the outputs of units and goes its own way from then on.
+/// Reused between renders of one [`crate::Renderer`]. It saves work, and the bytes depend on it only where a failing unit
+/// or certificate is replaced by an earlier version. A clone shares the outputs of units and is independent from then on.
 #[derive(Clone, Default)]
 pub struct Memo {
     renderer: u64,
@@ -44,7 +45,7 @@ pub struct Memo {
     /// Snippets of which a unit went to another one.
     robbed: HashSet<Arc<str>>,
     /// What `select` found last, by resource and path.
-    selections: HashMap<(Arc<str>, Arc<str>), Selection>,
+    selections: HashMap<(Arc<str>, FieldPath), Selection>,
     /// Counts renders.
     render: u64,
     /// The snapshot that the stamps of `units` were compared with last.
@@ -52,9 +53,12 @@ pub struct Memo {
     /// What differs between that snapshot and the current one; `None` = unknown.
     changes: Option<Changes>,
     pub(crate) assembled: Option<Assembled>,
+    pub(crate) history: History,
     hits: u64,
     misses: u64,
 }
+
+type FieldPath = Vec<Arc<str>>;
 
 /// So many selections are remembered; templates have a few, unless they make paths of data.
 const MOST_SELECTIONS: usize = 64;
@@ -62,6 +66,7 @@ const MOST_SELECTIONS: usize = 64;
 #[derive(Clone)]
 struct Remembered {
     item: u64,
+    depends_on_quarantine: bool,
     reads: UnitReads,
     output: Arc<UnitOutput>,
 }
@@ -97,6 +102,12 @@ const FREE: u64 = 0;
 // === impl Memo ===
 
 impl Memo {
+    /// Creates a memo for other templates that still has the last valid certificates.
+    #[must_use]
+    pub fn for_successor(&self) -> Self {
+        Self { history: self.history.certificates_only(), ..Self::default() }
+    }
+
     /// Units that were kept and units that were rendered, in the last render.
     pub fn hits_and_misses(&self) -> (u64, u64) {
         (self.hits, self.misses)
@@ -119,14 +130,19 @@ impl Memo {
 
     pub(crate) fn begin(&mut self, renderer: u64, inputs: &Inputs) {
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
-            *self = Self { renderer, haproxy: inputs.haproxy, ..Self::default() };
+            *self = Self { renderer, haproxy: inputs.haproxy, ..self.for_successor() };
         }
         self.render += 1;
         self.replayed.clear();
         self.robbed.clear();
         self.same_quarantine = self.quarantined == inputs.quarantined;
         if !self.same_quarantine {
-            self.quarantined.clone_from(&inputs.quarantined);
+            let now = &inputs.quarantined;
+            self.units.retain(|key, unit| {
+                let named = now.units.contains(key) || now.outputs.contains_key(key);
+                !(named || unit.depends_on_quarantine || now.contains_any(&unit.output.claims))
+            });
+            self.quarantined.clone_from(now);
         }
         (self.hits, self.misses) = (0, 0);
         self.changes = self.snapshot.as_ref().map(|earlier| inputs.snapshot.changes_since(earlier));
@@ -140,9 +156,10 @@ impl Memo {
         self.played.retain(|_, played| played.render == render);
         // Every unit of a snippet has an owner, so as many owners as these are no others.
         if self.owners.places.len() != self.played.values().map(|played| played.units.len()).sum::<usize>() {
-            let Self { owners, replayed, units, .. } = self;
+            let Self { owners, replayed, units, history, .. } = self;
             owners.retain(|owner| owner.render == render || replayed.contains(&owner.snippet));
             units.retain(|key, _| owners.places.contains_key(key));
+            history.retain_units(|key| owners.places.contains_key(key));
         }
         self.snapshot = Some(Arc::clone(&inputs.snapshot));
     }
@@ -197,38 +214,31 @@ impl Memo {
         None
     }
 
-    /// Forgets a unit that is left out: what it read is not looked at meanwhile.
-    pub(crate) fn forget(&mut self, unit: &str) {
-        self.units.remove(unit);
-    }
-
     /// Keeps a fresh output; parts equal to the earlier one keep their pointers.
-    pub(crate) fn remember(
-        &mut self,
-        unit: &Arc<str>,
-        item: u64,
-        reads: Vec<(Read, Stamp)>,
-        output: UnitOutput,
-    ) -> Arc<UnitOutput> {
+    pub(crate) fn remember(&mut self, unit: &Arc<str>, item: u64, evaluation: Evaluation) -> Arc<UnitOutput> {
+        let Evaluation { output, reads, depends_on_quarantine } = evaluation;
         self.misses += 1;
         let output = match self.units.get(unit) {
             Some(earlier) => Arc::new(output.share_with(&earlier.output)),
             None => Arc::new(output),
         };
-        self.units.insert(Arc::clone(unit), Remembered { item, reads: reads.into(), output: Arc::clone(&output) });
+        self.units.insert(
+            Arc::clone(unit),
+            Remembered { item, depends_on_quarantine, reads: reads.into(), output: Arc::clone(&output) },
+        );
         output
     }
 
-    /// The objects of a resource with one of the `wanted` values at `path`, which is names with dots between.
+    /// The objects of a resource with one of the `wanted` values at `path`.
     pub(crate) fn select(
         &mut self,
         snapshot: &Snapshot,
         resource: &Arc<str>,
-        path: &Arc<str>,
+        path: &[Arc<str>],
         wanted: &[Value],
     ) -> Result<Selection, ReadError> {
-        let slot = (Arc::clone(resource), Arc::clone(path));
-        let names: Vec<&str> = path.split('.').collect();
+        let slot = (Arc::clone(resource), path.to_vec());
+        let names: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
         let selection = snapshot.select(resource, &names, wanted, self.selections.get(&slot))?;
         if self.selections.len() == MOST_SELECTIONS && !self.selections.contains_key(&slot) {
             self.selections.clear();
@@ -272,7 +282,7 @@ impl Memo {
     pub(crate) fn earlier(&mut self, snippet: &str) -> Option<Earlier> {
         let played = self.played.remove(snippet)?;
         let touched = self.changes.as_ref().map(|changes| played.readers.affected(changes));
-        let settled = touched.filter(|_| self.same_quarantine && self.quarantined.units.is_empty());
+        let settled = touched.filter(|_| self.same_quarantine);
         Some(Earlier::new(played, settled))
     }
 

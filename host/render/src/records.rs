@@ -1,9 +1,10 @@
 //! What templates declare, as host functions collect it.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use haptic_model::{
-    BackendRecord, BindRecord, Digest, File, FilePath, Finding, FindingCode, ObjectRef, Origin, ProfileRecord,
+    BackendRecord, BindRecord, Digest, File, FilePath, Finding, FindingCode, Framer, ObjectRef, Origin, ProfileRecord,
+    ServerLines,
 };
 use minijinja::Value;
 
@@ -30,8 +31,13 @@ pub(crate) struct Records {
     pub(crate) crt_lists: Vec<FilePath>,
     pub(crate) crt_list_entries: Vec<CrtListClaim>,
     pub(crate) files: Vec<File>,
+    /// Those of `files` that a `try_part` block declared outside of units.
+    pub(crate) optional_files: Vec<FilePath>,
     pub(crate) findings: Vec<Finding>,
 }
+
+/// The lengths of the lists of [`Records`], which only ever grow.
+pub(crate) struct Checkpoint([usize; 9]);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProfileSection {
@@ -50,8 +56,9 @@ pub(crate) struct BackendSection {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BindLine {
-    /// `None` = the address is not tested before a reload.
-    pub(crate) record: Option<BindRecord>,
+    pub(crate) record: BindRecord,
+    /// The address need not exist, so it is not tested before a reload.
+    pub(crate) transparent: bool,
     pub(crate) text: String,
 }
 
@@ -75,6 +82,8 @@ pub(crate) struct CrtListClaim {
     pub(crate) options: Arc<str>,
     /// Empty = the certificate's own names.
     pub(crate) sni: Vec<Arc<str>>,
+    /// Negative filters, each with its `!`.
+    pub(crate) exclusions: Vec<Arc<str>>,
 }
 
 /// The finished output of one unit. Parts that did not change since the last render keep their pointers, so that
@@ -89,7 +98,7 @@ pub(crate) struct UnitOutput {
     pub(crate) binds: Arc<Vec<BindLine>>,
     pub(crate) claims: Arc<Claims>,
     pub(crate) findings: Arc<Vec<Finding>>,
-    /// It failed for a fault of its object and is left out; its findings say why.
+    /// It failed, wholly or in part, because of its object; the findings have the reason.
     pub(crate) failed: bool,
 }
 
@@ -123,8 +132,37 @@ impl Records {
         let lists = other.crt_lists.iter().filter(|list| !self.crt_lists.contains(list));
         self.crt_lists.extend(lists.cloned().collect::<Vec<_>>());
         self.crt_list_entries.extend_from_slice(&other.crt_list_entries);
+        self.optional_files.extend_from_slice(&other.optional_files);
         self.findings.extend_from_slice(&other.findings);
         Ok(())
+    }
+
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        Checkpoint([
+            self.profiles.len(),
+            self.backends.len(),
+            self.binds.len(),
+            self.maps.len(),
+            self.map_entries.len(),
+            self.crt_lists.len(),
+            self.crt_list_entries.len(),
+            self.files.len(),
+            self.optional_files.len(),
+        ])
+    }
+
+    /// Discards everything but the findings that was declared since the checkpoint.
+    pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
+        let [profiles, backends, binds, maps, map_entries, crt_lists, crt_list_entries, files, optional] = checkpoint.0;
+        self.profiles.truncate(profiles);
+        self.backends.truncate(backends);
+        self.binds.truncate(binds);
+        self.maps.truncate(maps);
+        self.map_entries.truncate(map_entries);
+        self.crt_lists.truncate(crt_lists);
+        self.crt_list_entries.truncate(crt_list_entries);
+        self.files.truncate(files);
+        self.optional_files.truncate(optional);
     }
 
     /// Whether both put the same into the configuration itself.
@@ -219,11 +257,33 @@ impl UnitOutput {
         }
     }
 
-    pub(crate) fn failed(origin: Arc<Origin>, precedence: Precedence, finding: Finding) -> Self {
-        let mut output = Self::finish(String::new(), origin, precedence, Records::default());
-        output.findings = Arc::new(vec![finding]);
-        output.failed = true;
-        output
+    /// Creates an output that has nothing but a finding.
+    pub(crate) fn excluded(origin: Arc<Origin>, precedence: Precedence, finding: Finding) -> Self {
+        // Shared, so that assembly recognises an output that was excluded before, too.
+        static EMPTY: LazyLock<UnitOutput> = LazyLock::new(|| {
+            let origin = Arc::new(Origin { template: "".into(), unit: None, object: None });
+            UnitOutput::finish(String::new(), origin, Precedence::default(), Records::default())
+        });
+        Self { origin, precedence, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
+    }
+
+    /// Hashes everything that the unit contributes to haproxy.cfg, and the files that those lines may load.
+    pub(crate) fn digest(&self, servers: ServerLines) -> Digest {
+        let mut framer = Framer::default();
+        framer.field(&*self.text);
+        for profile in self.profiles.iter() {
+            framer.field(&*profile.text);
+        }
+        for backend in self.backends.iter() {
+            framer.field(&*backend.record.name).field(&*backend.record.profile).field(&*backend.record.body);
+            if servers == ServerLines::Included {
+                framer.field(backend.digest.as_bytes());
+            }
+        }
+        for file in &self.claims.files {
+            framer.field(file.path.as_str()).field(file.digest.as_bytes());
+        }
+        framer.finish()
     }
 
     /// Takes over the pointers of `earlier` where the content is equal.

@@ -67,9 +67,9 @@ impl Object for Resource {
                     ))
                     .into());
                 };
-                let path = path.to_str().filter(|path| !path.is_empty()).ok_or_else(|| {
+                let path = field_names(path).ok_or_else(|| {
                     Cause::usage(format!(
-                        "the path of `resources.{resource}.select(path, values)` is text like `spec.type`"
+                        "the path of `resources.{resource}.select(path, values)` is text like `spec.type`, or a list of names"
                     ))
                 })?;
                 let wanted: Vec<Value> = wanted.try_iter()?.collect();
@@ -120,6 +120,16 @@ impl Object for Selected {
     }
 }
 
+/// Reads `"spec.type"`, or a list of names for fields that contain a dot.
+fn field_names(path: &Value) -> Option<Vec<Arc<str>>> {
+    let names: Vec<Arc<str>> = match path.as_str() {
+        Some("") => return None,
+        Some(dotted) => dotted.split('.').map(Arc::from).collect(),
+        None => path.try_iter().ok()?.map(|name| name.to_str()).collect::<Option<_>>()?,
+    };
+    (!names.is_empty()).then_some(names)
+}
+
 fn keys(resource: &str, method: &str, args: &[Value]) -> Result<Box<[Arc<str>]>, Error> {
     args.iter()
         .map(|arg| {
@@ -141,6 +151,8 @@ fn values(objects: &[Arc<haptic_store::Object>]) -> Value {
 fn system(error: &ReadError) -> Error {
     let code = match error {
         ReadError::Unreadable { .. } => FindingCode::ReadFailed,
+        // Anybody who can create an object can cause this, so it must not stop the render.
+        ReadError::SeveralMatches { .. } => return Cause::data(FindingCode::InvalidValue, error.to_string()).into(),
         _ => FindingCode::TemplateFailed,
     };
     Cause::system(code, error.to_string()).into()

@@ -12,7 +12,7 @@ use imbl::Vector;
 use minijinja::{Error, Value};
 
 use crate::{
-    Inputs, Memo, RawText, RenderError,
+    Inputs, Memo, Quarantined, RawText, RenderError, UnitFailure,
     answers::Answers,
     blocks::OpenBackend,
     compile::{Compiled, FileSource, Names},
@@ -30,6 +30,7 @@ pub(crate) struct Session {
     pub(crate) inputs: Inputs,
     pub(crate) memo: Memo,
     pub(crate) raw_text: RawText,
+    pub(crate) unit_failure: UnitFailure,
     pub(crate) names: Arc<Names>,
     /// Every unit in the order it was given, but for those of the snippet that runs; its index stands in the text.
     pub(crate) units: Vector<Arc<UnitOutput>>,
@@ -57,6 +58,12 @@ pub(crate) struct Frame {
     /// Those that it gave in the last render.
     pub(crate) earlier: Option<Earlier>,
     pub(crate) backend: Option<OpenBackend>,
+    /// The number of enclosing `try_part` blocks.
+    pub(crate) open_parts: usize,
+    /// A part failed because of a value.
+    pub(crate) failed: bool,
+    /// The output could be different if content left the quarantine.
+    pub(crate) depends_on_quarantine: bool,
 }
 
 /// What was read, each read once.
@@ -89,6 +96,7 @@ pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Resu
         inputs: inputs.clone(),
         memo: taken,
         raw_text: compiled.raw_text,
+        unit_failure: compiled.unit_failure,
         names: Arc::clone(&compiled.names),
         units: Vector::new(),
         given: 0,
@@ -173,6 +181,16 @@ impl Session {
             frame.reads.add(read, &snapshot, most);
         }
         snapshot
+    }
+
+    /// Fails with the quarantine's finding, if `lookup` returns one.
+    pub(crate) fn check_quarantine(
+        &mut self,
+        lookup: impl FnOnce(&Quarantined) -> Option<&Finding>,
+    ) -> Result<(), Cause> {
+        let Some(cause) = lookup(&self.inputs.quarantined).map(Cause::quarantined) else { return Ok(()) };
+        self.frame().depends_on_quarantine = true;
+        Err(cause)
     }
 
     pub(crate) fn declare_map(&mut self, declaration: MapDeclaration) {

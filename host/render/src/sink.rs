@@ -9,6 +9,20 @@ use std::fmt::Write as _;
 /// through and no template may contain it.
 pub(crate) const MARK: char = '\u{1}';
 
+/// The longest map line, without its line feed, with the default `tune.bufsize`. HAProxy reads the rest of a longer line as
+/// another entry, whose key the writer of that line would choose.
+pub(crate) const MAX_MAP_LINE: usize = 16_382;
+/// HAProxy rejects a configuration line with more words.
+const MAX_CONFIG_WORDS: usize = 64;
+/// Limits for the parts of a crt-list line. Together they stay below HAProxy's 65,535 bytes and 2,048 words, and the names
+/// of one line fit into a runtime command.
+const MAX_CRT_LIST_WORD: usize = 255;
+const MAX_CRT_LIST_OPTIONS: usize = 4096;
+const MAX_CRT_LIST_OPTION_WORDS: usize = 256;
+pub(crate) const MAX_CRT_LIST_EXCLUSIONS: usize = 100;
+const CRT_LIST_LINE_NAMES: usize = 200;
+const CRT_LIST_LINE_BYTES: usize = 8000;
+
 /// One word of HAProxy configuration, in a place that may be a log-format string.
 pub(crate) fn token(value: &str) -> Result<String, String> {
     if value.contains('%') {
@@ -82,12 +96,86 @@ pub(crate) fn map_value(value: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// A whole map line, which may be `limit` bytes long.
+pub(crate) fn map_line(key: &str, value: &str, limit: usize) -> Result<(), String> {
+    let length = key.len() + 1 + value.len();
+    if length > limit {
+        return Err(format!("the map entry {} has {length} bytes, and HAProxy's limit is {limit}", shown(key)));
+    }
+    Ok(())
+}
+
+/// Lines of HAProxy configuration.
+pub(crate) fn config_lines(text: &str) -> Result<(), String> {
+    // A word and its separator take two bytes.
+    match text.lines().find(|line| line.len() > 2 * MAX_CONFIG_WORDS && count_words(line) > MAX_CONFIG_WORDS) {
+        Some(line) => Err(format!(
+            "a `{}` line has {} words, and HAProxy's limit is {MAX_CONFIG_WORDS}",
+            line.split_whitespace().next().unwrap_or_default(),
+            count_words(line)
+        )),
+        None => Ok(()),
+    }
+}
+
+fn count_words(line: &str) -> usize {
+    let (mut words, mut in_word, mut quote) = (0, false, None);
+    let mut bytes = line.bytes();
+    while let Some(byte) = bytes.next() {
+        match (byte, quote) {
+            (b'#', None) => break,
+            (b' ' | b'\t', None) => {
+                in_word = false;
+                continue;
+            }
+            (b'\\', None | Some(b'"')) => drop(bytes.next()),
+            (b'"' | b'\'', None) => quote = Some(byte),
+            _ if quote == Some(byte) => quote = None,
+            _ => {}
+        }
+        words += usize::from(!in_word);
+        in_word = true;
+    }
+    words
+}
+
+/// The text between the brackets of a crt-list line.
+pub(crate) fn crt_list_options(options: &str) -> Result<(), String> {
+    if options.contains(['[', ']', '#']) || options.contains(char::is_control) {
+        return Err(format!("{} are not crt-list options", shown(options)));
+    }
+    if options.len() > MAX_CRT_LIST_OPTIONS || options.split_whitespace().count() > MAX_CRT_LIST_OPTION_WORDS {
+        return Err(format!(
+            "crt-list options may have {MAX_CRT_LIST_OPTIONS} bytes and {MAX_CRT_LIST_OPTION_WORDS} words at most"
+        ));
+    }
+    Ok(())
+}
+
+/// Splits the names of one certificate into crt-list lines.
+pub(crate) fn crt_list_lines<T: AsRef<str>>(mut names: &[T]) -> impl Iterator<Item = &[T]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |name: &&T| {
+            bytes += name.as_ref().len() + 1;
+            bytes <= CRT_LIST_LINE_BYTES
+        };
+        let count = names.iter().take(CRT_LIST_LINE_NAMES).take_while(fits).count();
+        let (line, rest) = names.split_at_checked(count.max(1))?;
+        names = rest;
+        Some(line)
+    })
+}
+
 /// A word of a crt-list line.
 pub(crate) fn crt_list_word(value: &str) -> Result<(), String> {
     refuse_control(value)?;
     let forbidden = |c: char| c.is_whitespace() || matches!(c, '#' | '[' | ']' | '\\' | '"' | '\'' | ';');
     if value.is_empty() || value.contains(forbidden) {
-        return Err(format!("{} may not stand in a crt-list line", shown(value)));
+        return Err(format!("{} is not allowed in a crt-list line", shown(value)));
+    }
+    if value.len() > MAX_CRT_LIST_WORD {
+        return Err(format!("the server name {} is longer than {MAX_CRT_LIST_WORD} bytes", shown(value)));
     }
     Ok(())
 }

@@ -74,7 +74,7 @@ const MOST_GONE: usize = 8;
 pub(crate) fn hook(state: &mut State, name: &str) -> Result<Value, Error> {
     let mut text = String::new();
     for snippet in with(|session| session.names.below(name))? {
-        let outermost = with(|session| session.is_outermost())?;
+        let outermost = with(|session| session.is_outermost() && session.frame().open_parts == 0)?;
         text.push_str(&if outermost { play(state, &snippet)? } else { render(state, &snippet)? });
         if !text.ends_with('\n') {
             text.push('\n');

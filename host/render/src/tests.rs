@@ -3,6 +3,8 @@
 mod fixture;
 mod isolation;
 mod libraries;
+mod parts;
 mod records;
 mod sinks;
+mod tls;
 mod warm;

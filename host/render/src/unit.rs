@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use haptic_model::{Digest, Finding, FindingCode, ObjectRef, Origin};
-use haptic_store::Object;
+use haptic_store::{Object, Read, Stamp};
 use minijinja::{
     Error, State, Value,
     value::{Object as DynObject, ObjectRepr},
 };
 
 use crate::{
+    Quarantined, UnitFailure,
     failure::{self, Cause},
-    records::{Precedence, Records, UnitOutput},
+    history::GoodUnit,
+    records::{Precedence, UnitOutput},
     resources::Selected,
     session::{self, Frame, safe, with},
-    sink::MARK,
+    sink::{self, MARK},
     snippet::PlayedUnit,
 };
 
@@ -36,10 +38,24 @@ pub(crate) struct Given {
     fingerprint: u64,
 }
 
+/// The output of a unit, with the inputs that it depends on.
+pub(crate) struct Evaluation {
+    pub(crate) output: UnitOutput,
+    pub(crate) reads: Vec<(Read, Stamp)>,
+    pub(crate) depends_on_quarantine: bool,
+}
+
+/// The inputs of all renders of one unit: of its item and, under `KeepLast`, of earlier versions of it.
+struct Attempts<'a> {
+    given: &'a Given,
+    reads: Vec<(Read, Stamp)>,
+    depends_on_quarantine: bool,
+}
+
 /// Renders `snippet` once for each of `items`, with the item as `item`.
 pub(crate) fn render_each(state: &mut State, snippet: &str, items: &Value) -> Result<Value, Error> {
-    if with(|session| session.in_unit())? {
-        return Err(Cause::usage("`render_each` may not be used inside a unit").into());
+    if with(|session| session.in_unit() || session.frame().open_parts > 0)? {
+        return Err(Cause::usage("`render_each` may not be used inside a unit or a `try_part`").into());
     }
     let snippet: Arc<str> = snippet.into();
     let mut text = String::new();
@@ -109,53 +125,124 @@ fn given_twice(given: &Given) -> Cause {
         .hint("give each object once, e.g. only from one list")
 }
 
-/// Renders a unit, or recalls what it gave, and leaves out what HAProxy refused.
+/// Renders a unit, or recalls its output.
 pub(crate) fn evaluate(state: &mut State, given: &Given) -> Result<Arc<UnitOutput>, Error> {
-    let output = output_of(state, given)?;
-    with(|session| match session.inputs.quarantined.complaint(&output.claims.files) {
-        Some(finding) => Arc::new(left_out(given, finding.clone())),
-        None => output,
-    })
-}
-
-fn output_of(state: &mut State, given: &Given) -> Result<Arc<UnitOutput>, Error> {
-    let recalled = with(|session| {
-        if session.inputs.quarantined.units.contains(&given.key) {
-            session.memo.forget(&given.key);
-            let finding = Finding::error(
-                FindingCode::RefusedByHAProxy,
-                "HAProxy refused the configuration of this object; it is left out until it changes",
-            );
-            return Some(Arc::new(left_out(given, finding)));
-        }
+    let (recalled, on_failure) = with(|session| {
         let snapshot = Arc::clone(&session.inputs.snapshot);
-        session.memo.recall(&given.key, given.fingerprint, &snapshot)
+        (session.memo.recall(&given.key, given.fingerprint, &snapshot), session.unit_failure)
     })?;
     if let Some(output) = recalled {
         return Ok(output);
     }
-    let origin = given.origin();
-    let precedence = Precedence::of(&given.item, given.object.as_ref());
-    with(|session| session.push(Frame::of_unit(given.object.clone())))?;
-    let root = Value::from_object(UnitRoot { item: given.item.clone() });
-    let rendered = state.env().get_template(&given.snippet).and_then(|template| template.render(root));
-    let frame = with(session::Session::pop)?;
-    let output = match rendered {
-        Ok(text) => UnitOutput::finish(text, origin, precedence, frame.records),
-        Err(error) if session::ends_the_render(&error) => return Err(error),
-        Err(error) => {
-            let finding = with(|session| failure::finding(&session.names, &error, given.object.clone()))?;
-            UnitOutput::failed(origin, precedence, finding)
-        }
+    let mut attempts = Attempts { given, reads: Vec::new(), depends_on_quarantine: false };
+    let output = match attempts.render(state, &given.item, given.fingerprint)? {
+        Ok(output) => output,
+        Err(excluded) if on_failure == UnitFailure::KeepLast => attempts.keep_last(state, *excluded)?,
+        Err(excluded) => *excluded,
     };
-    with(|session| session.memo.remember(&given.key, given.fingerprint, frame.reads.list, output))
+    let Attempts { reads, depends_on_quarantine, .. } = attempts;
+    let evaluation = Evaluation { output, reads, depends_on_quarantine };
+    with(|session| session.memo.remember(&given.key, given.fingerprint, evaluation))
 }
 
-fn left_out(given: &Given, finding: Finding) -> UnitOutput {
-    let precedence = Precedence::of(&given.item, given.object.as_ref());
-    let mut output = UnitOutput::finish(String::new(), given.origin(), precedence, Records::default());
-    output.findings = Arc::new(vec![finding.about(given.object.clone())]);
-    output
+// === impl Attempts ===
+
+impl Attempts<'_> {
+    /// Renders one version of the item. The inner error is the output of a unit that is excluded as a whole.
+    fn render(
+        &mut self,
+        state: &mut State,
+        item: &Value,
+        fingerprint: u64,
+    ) -> Result<Result<UnitOutput, Box<UnitOutput>>, Error> {
+        let given = self.given;
+        let precedence = Precedence::of(item, given.object.as_ref());
+        with(|session| session.push(Frame::of_unit(given.object.clone())))?;
+        let root = Value::from_object(UnitRoot { item: item.clone() });
+        let rendered = state.env().get_template(&given.snippet).and_then(|template| template.render(root));
+        let rendered = rendered.and_then(|text| match sink::config_lines(&text) {
+            Ok(()) => Ok(text),
+            Err(message) => Err(Cause::unsafe_value(message).into()),
+        });
+        let frame = with(session::Session::pop)?;
+        if self.reads.is_empty() {
+            self.reads = frame.reads.list;
+        } else {
+            let new: Vec<_> = frame.reads.list.into_iter().filter(|read| !self.reads.contains(read)).collect();
+            self.reads.extend(new);
+        }
+        self.depends_on_quarantine |= frame.depends_on_quarantine;
+        let output = match rendered {
+            Ok(text) => UnitOutput {
+                failed: frame.failed,
+                ..UnitOutput::finish(text, given.origin(), precedence, frame.records)
+            },
+            Err(error) if session::ends_the_render(&error) => return Err(error),
+            Err(error) => {
+                let finding = with(|session| failure::finding(&session.names, &error, given.object.clone()))?;
+                let excluded = UnitOutput::excluded(given.origin(), precedence, finding);
+                return Ok(Err(Box::new(UnitOutput { failed: !failure::is_quarantine(&error), ..excluded })));
+            }
+        };
+        with(|session| {
+            if let Some(finding) = self.rejection(&session.inputs.quarantined, &output) {
+                self.depends_on_quarantine = true;
+                return Err(Box::new(UnitOutput::excluded(output.origin, output.precedence, finding)));
+            }
+            if session.unit_failure == UnitFailure::KeepLast {
+                let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };
+                session.memo.history.record_unit(&given.key, good);
+            }
+            Ok(output)
+        })
+    }
+
+    /// Replaces an excluded output. An earlier version of the object is rendered again if possible, so that its endpoints
+    /// stay current. If the error comes from another object, the earlier output is used as it was.
+    fn keep_last(&mut self, state: &mut State, excluded: UnitOutput) -> Result<UnitOutput, Error> {
+        let given = self.given;
+        self.depends_on_quarantine = true;
+        let mut versions = with(|session| session.memo.history.unit(&given.key))?;
+        // An object that was deleted and created again is another object.
+        versions.retain(|good| good.output.precedence == excluded.precedence);
+        for good in versions {
+            let again = if good.fingerprint == given.fingerprint {
+                None
+            } else {
+                self.render(state, &good.item, good.fingerprint)?.ok()
+            };
+            let usable = with(|session| {
+                let quarantined = &session.inputs.quarantined;
+                self.rejection(quarantined, &good.output).is_none() && !quarantined.contains_any(&good.output.claims)
+            })?;
+            let Some(kept) = again.or(usable.then_some(good.output)) else { continue };
+            let mut findings = excluded.findings.to_vec();
+            let notice =
+                Finding::warning(FindingCode::TemplateWarning, "the last valid version of this object stays active");
+            findings.push(
+                notice
+                    .about(given.object.clone())
+                    .hint("fix the error; a restart of the controller drops that version"),
+            );
+            return Ok(UnitOutput { findings: Arc::new(findings), failed: excluded.failed, ..kept });
+        }
+        Ok(excluded)
+    }
+
+    fn rejection(&self, quarantined: &Quarantined, output: &UnitOutput) -> Option<Finding> {
+        let Given { key, object, .. } = self.given;
+        let finding = if quarantined.units.contains(key) {
+            let message = "HAProxy refused the configuration of this object; it is left out until it changes";
+            Finding::error(FindingCode::RefusedByHAProxy, message)
+        } else {
+            let finding = quarantined.output(key, output)?;
+            Finding {
+                message: format!("this version of the object is left out: {}", finding.message),
+                ..finding.clone()
+            }
+        };
+        Some(finding.about(object.clone()))
+    }
 }
 
 // === impl Given ===

@@ -165,7 +165,8 @@ impl Selection {
 
     /// Takes up or drops the object of `key`, as it is now; `path` is the selection's.
     fn judge(&mut self, path: &[&str], key: &Key, object: &Arc<Object>) {
-        if object.at(path).is_some_and(|value| self.wanted.contains(value)) {
+        // `none` selects the objects that lack the field.
+        if self.wanted.contains(object.at(path).unwrap_or(&Value::from(()))) {
             self.chosen.insert(key.clone(), Arc::clone(object));
         } else {
             self.chosen.remove(key);

@@ -106,6 +106,7 @@ fn libraries(folder: &Path) -> Result<(TemplateSet, Vec<WatchedResource>)> {
         crt_lists: BTreeMap::new(),
         extra_context: serde_json::Value::Object(extra),
         raw_text: RawText::Refused,
+        unit_failure: haptic_render::UnitFailure::LeaveOut,
     };
     Ok((set, resources))
 }

@@ -14,7 +14,8 @@ use tokio::{
 };
 
 /// A backend that answers every request with 200 and its own name, in the body and in `X-Served-By`. With
-/// `Upgrade: echo` it switches protocols instead, so that the connection lasts.
+/// `Upgrade: echo` it switches protocols instead, so that the connection lasts. With `X-Reflect` the body is the head
+/// of the request.
 pub struct Echo {
     pub name: String,
     served: Arc<AtomicU64>,
@@ -64,16 +65,15 @@ async fn accept(listener: TcpListener, name: Arc<str>, served: Arc<AtomicU64>) {
 
 /// Requests have no body: a request ends with its head.
 async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
-    let answer = format!(
-        "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nX-Served-By: {name}\r\n\r\n{name}\n",
-        name.len() + 1
-    );
+    let answer = response(&name, &format!("{name}\n"));
     let mut pending = Vec::new();
     let mut chunk = [0; 4096];
     loop {
         while let Some(end) = pending.windows(4).position(|window| window == b"\r\n\r\n") {
             let head: Vec<u8> = pending.drain(..end + 4).collect();
-            let answer = if String::from_utf8_lossy(&head).contains("upgrade: echo") { UPGRADED } else { &answer };
+            let head = String::from_utf8_lossy(&head);
+            let reflected = head.contains("x-reflect:").then(|| response(&name, &head));
+            let answer = if head.contains("upgrade: echo") { UPGRADED } else { reflected.as_ref().unwrap_or(&answer) };
             if stream.write_all(answer.as_bytes()).await.is_err() {
                 return;
             }
@@ -84,4 +84,11 @@ async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
             Ok(length) => pending.extend_from_slice(&chunk[..length]),
         }
     }
+}
+
+fn response(name: &str, body: &str) -> String {
+    let length = body.len();
+    format!(
+        "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {length}\r\nX-Served-By: {name}\r\n\r\n{body}"
+    )
 }

@@ -17,6 +17,14 @@ impl Certificate {
         Ok(Self { der: made.cert.der().clone(), pem: made.cert.pem(), key: made.signing_key.serialize_pem() })
     }
 
+    pub fn expired(host: &str) -> Result<Self> {
+        let key = rcgen::KeyPair::generate()?;
+        let mut params = rcgen::CertificateParams::new([host.to_owned()])?;
+        (params.not_before, params.not_after) = (rcgen::date_time_ymd(2020, 1, 1), rcgen::date_time_ymd(2021, 1, 1));
+        let certificate = params.self_signed(&key)?;
+        Ok(Self { der: certificate.der().clone(), pem: certificate.pem(), key: key.serialize_pem() })
+    }
+
     /// With a key that does not belong to it.
     #[must_use]
     pub fn with_key_of(self, other: &Self) -> Self {

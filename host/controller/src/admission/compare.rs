@@ -103,7 +103,11 @@ impl Admission {
                     self.ask(Asked::Output, &question, before, &after, &mut warnings)?;
                     break;
                 }
-                Checked::RefusedBefore(units) => units.iter().for_each(|unit| unit.add_to(&mut question.refused)),
+                Checked::RefusedBefore(units) => {
+                    for unit in units {
+                        unit.add_to(&mut question.refused);
+                    }
+                }
             }
         }
         warnings.push(not_judged_further("HAProxy refuses the configuration also without this change"));

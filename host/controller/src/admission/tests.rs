@@ -78,7 +78,7 @@ impl Scene {
             let object = ObjectRef::new("Service", "shop", name);
             let finding = Finding::error(haptic_model::FindingCode::RefusedByHAProxy, "refused");
             let unit = format!("app/Service/shop/{name}").into();
-            let unit = RefusedUnit { unit, object: Some(object), finding, file: None };
+            let unit = RefusedUnit { unit, object: Some(object), finding, file: None, output: None };
             quarantine.add([unit], |object| crate::core::fingerprint(&snapshot, object));
         }
         let active = ActiveCore::new(Arc::new(core));

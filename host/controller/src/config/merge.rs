@@ -44,8 +44,6 @@ const LEAST_MEMORY: u64 = 64 << 20;
 fn impossible(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Finding> {
     let (deployment, gate) = (&spec.deployment, &spec.render_gate);
     let wrong = [
-        (spec.templating.unit_failure == UnitFailure::KeepLast)
-            .then_some(("templating.unitFailure: KeepLast is not there yet", "remove the field")),
         deployment
             .deployment_timeout
             .get()
@@ -124,6 +122,10 @@ pub(super) fn candidate(
         raw_text: match spec.templating.raw_text {
             haptic_api::RawText::Refused => RawText::Refused,
             haptic_api::RawText::Allowed => RawText::Allowed,
+        },
+        unit_failure: match spec.templating.unit_failure {
+            UnitFailure::LeaveOut => haptic_render::UnitFailure::LeaveOut,
+            UnitFailure::KeepLast => haptic_render::UnitFailure::KeepLast,
         },
     };
     Ok(Candidate {

@@ -40,7 +40,6 @@ fn a_torn_set_is_no_candidate_and_says_what_to_do() {
 #[test]
 fn what_cannot_be_done_is_refused_and_not_ignored() {
     for (part, value, words) in [
-        ("templating", json!({ "unitFailure": "KeepLast" }), "is not there yet"),
         ("deployment", json!({ "deploymentTimeout": "0" }), "in which nothing is deployed"),
         ("renderGate", json!({ "timeout": "0s" }), "in which nothing is checked"),
         ("renderGate", json!({ "memory": "1Mi" }), "less than HAProxy needs"),

@@ -4,7 +4,7 @@
 //! the longest wins, then the default of the host; first for the host itself, then for its wildcard, then for any host.
 //! What a configuration decides besides them, in lines of its own, is not known here, and the answer says so.
 
-use haptic_model::{BackendRecord, Entries, MapEntry, PlanId};
+use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, PlanId};
 use serde::Serialize;
 
 use crate::explain::{Author, Explained, lines::call_of};
@@ -116,6 +116,7 @@ impl RouteQuery {
 
 impl Explained<'_> {
     pub fn route(&self, query: &RouteQuery) -> RouteAnswer {
+        let query = &self.normalized(query);
         let RouteQuery { host, path } = query.clone();
         let plan = &self.rendered.plan;
         let mut answer = RouteAnswer {
@@ -160,6 +161,14 @@ impl Explained<'_> {
             }
         }
         answer
+    }
+
+    /// Normalises the path if the configuration does.
+    fn normalized(&self, query: &RouteQuery) -> RouteQuery {
+        let config = self.rendered.files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(&file.content));
+        let normalizes = config.is_some_and(|text| text.contains("normalize-uri path-strip-dotdot"));
+        let path = if normalizes { haptic_render::normalize_path(&query.path) } else { query.path.clone() };
+        RouteQuery { host: query.host.clone(), path }
     }
 
     fn decide(&self, query: &RouteQuery, tried: &mut Vec<Lookup>) -> Option<RouteEntry> {

@@ -58,8 +58,8 @@ apiVersion: v1
 kind: Secret
 metadata: {name: tls, namespace: shop}
 stringData:
-  tls.crt: "-----BEGIN CERTIFICATE-----\nMIIBcertificate\n-----END CERTIFICATE-----\n"
-  tls.key: "-----BEGIN PRIVATE KEY-----\nMIIBplanted\n-----END PRIVATE KEY-----\n"
+  tls.crt: CERTIFICATE
+  tls.key: KEY
 "#;
 
 fn ingress(name: &str, rules: &str) -> String {
@@ -95,6 +95,10 @@ impl Scene {
     fn new(config: &str, objects: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("config.yaml"), config).unwrap();
+        let pair = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
+        let objects = objects
+            .replace("crt: CERTIFICATE", &format!("crt: {:?}", pair.cert.pem()))
+            .replace("key: KEY", &format!("key: {:?}", pair.signing_key.serialize_pem()));
         std::fs::write(folder.path().join("objects.yaml"), objects).unwrap();
         let libraries = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/libraries");
         let mut source = DirectorySource::open([libraries, folder.path().to_owned()]).unwrap();
@@ -216,10 +220,11 @@ fn what_is_secret_is_neither_shown_nor_found() {
     assert_eq!(bob.matches[0].text, "user bob insecure-password ***");
     let by_number = scene.explained().lines(&scene.line_of("hunter2").to_string());
     assert_eq!(by_number.matches[0].text, "user bob insecure-password ***");
-    for secret in ["hunter2", "hunter", "h", "password h", "MIIBplanted", "PRIVATE KEY", "MIIBcertificate"] {
+    // The base64 of the key starts with `MIG`, and that of the certificate with `MIIB`.
+    for secret in ["hunter2", "hunter", "h", "password h", "MIG", "PRIVATE KEY", "MIIB"] {
         let answer = scene.explained().lines(secret);
         let shown = serde_json::to_string(&answer.matches).unwrap();
-        assert!(!shown.contains("hunter2") && !shown.contains("MIIB"), "{secret}: {shown}");
+        assert!(!shown.contains("hunter2") && !shown.contains("MIIB") && !shown.contains("MIG"), "{secret}: {shown}");
         assert!(answer.matches.iter().all(|found| !found.text.contains("***") || secret == "h"), "{secret}: {shown}");
     }
     let key = scene.rendered.files.keys().find(|path| path.as_str().ends_with("shop_tls.pem")).expect("a certificate");
@@ -234,6 +239,7 @@ fn a_request_goes_where_the_frontend_would_send_it() {
         ("shop.example", "/cart", "81", By::PrefixItself),
         ("shop.example", "/cart/", "81", By::Prefix),
         ("shop.example", "/cart/pay", "82", By::Exact),
+        ("shop.example", "/x/..//%63art/pay", "82", By::Exact),
         ("shop.example", "/cart/pay/now", "81", By::Prefix),
         ("shop.example", "/cartoon", "80", By::Prefix),
         ("SHOP.example.:8080", "/cart?x=/cart/pay", "81", By::PrefixItself),

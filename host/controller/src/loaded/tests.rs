@@ -43,7 +43,7 @@ frontend secure
 
 const SITE: &str = "{% set secret = resources.secrets.get_single(item.metadata.namespace, item.spec.secret) %}
 {% set pem = certificate(item.spec.secret ~ '.pem', secret.stringData.crt, secret.stringData.key) %}
-{{ crt_list_entry('all.crtlist', pem, sni=[item.metadata.name ~ '.example']) }}
+{{ crt_list_entry('all.crtlist', pem, sni=[item.metadata.name ~ '.example'], options=item.spec.options or '') }}
 {% if item.spec.group %}{{ map_entry('groups.map', key=item.spec.group, value='x') }}{% endif %}
 {% call backend(item.metadata.name) %}
 {% if secret.stringData.ca %}{% set ca = ca_file(item.spec.secret ~ '.ca', secret.stringData.ca) %}
@@ -60,6 +60,19 @@ fn pair() -> Pair {
         CertificateParams::new(vec!["a.example".to_owned()]).unwrap().self_signed(&key).unwrap().pem(),
         key.serialize_pem(),
     )
+}
+
+/// Returns a pair that only a TLS library finds wrong: the public point in the key is not on its curve.
+fn off_curve() -> Pair {
+    let (certificate, key) = pair();
+    (certificate, edited(&key, |der| *der.last_mut().unwrap() ^= 1))
+}
+
+fn edited(text: &str, edit: impl FnOnce(&mut Vec<u8>)) -> String {
+    let block = pem::parse(text).unwrap();
+    let mut der = block.contents().to_vec();
+    edit(&mut der);
+    pem::encode(&pem::Pem::new(block.tag(), der))
 }
 
 fn expired() -> Pair {
@@ -143,6 +156,7 @@ fn on_the_strict_path_a_bad_certificate_costs_only_those_who_use_it() {
         ("cut", (cut.collect(), own.1.clone())),
         ("mangled", (mangled.map(|line| line + "\n").collect(), own.1.clone())),
         ("encrypted", (own.0.clone(), encrypted)),
+        ("off-curve", off_curve()),
     ];
     let mut objects =
         vec![secret("good", &own), site("a-good", "good"), secret("old", &expired()), site("b-old", "old")];
@@ -169,11 +183,49 @@ fn on_the_strict_path_a_bad_certificate_costs_only_those_who_use_it() {
     }
 }
 
+#[test]
+fn the_strict_path_excludes_any_number_of_certificates_that_only_haproxy_rejects() {
+    let mut objects = vec![secret("good", &pair()), site("good", "good")];
+    for name in (0..200).map(|number| format!("bad{number}")) {
+        objects.extend([secret(&name, &off_curve()), site(&name, &name)]);
+    }
+    let (core, (check, haproxy)) = (core(&objects), real("3.4"));
+    let snapshot = core.store.lock().snapshot();
+    let output =
+        core.pipeline.execute_strict(&snapshot, haproxy, &check, Now(0), &mut Memo::default(), &Cancellation::new());
+    let output = output.unwrap();
+    assert_eq!((served(&output.rendered), output.refused.len()), (vec!["good"], 200));
+}
+
+#[test]
+fn options_that_haproxy_rejects_cost_only_their_crt_list_entry() {
+    for (version, options) in
+        VERSIONS.into_iter().flat_map(|version| [(version, "nonsense"), (version, "ciphers nonsense")])
+    {
+        let mut bad = site("bad", "good");
+        bad["spec"]["options"] = options.into();
+        let (core, (check, haproxy)) = (core(&[secret("good", &pair()), site("good", "good"), bad]), real(version));
+        let snapshot = core.store.lock().snapshot();
+        let output = core
+            .pipeline
+            .execute_strict(&snapshot, haproxy, &check, Now(0), &mut Memo::default(), &Cancellation::new())
+            .unwrap_or_else(|error| panic!("{version}: {error}"));
+        assert_eq!(served(&output.rendered), ["good"], "{version} {options}");
+    }
+}
+
 #[tokio::test]
 async fn the_gate_leaves_out_who_uses_a_bad_certificate_until_its_secret_is_mended() {
     let (own, other) = (pair(), pair());
-    let wrong_key = secret("bad", &(own.0.clone(), other.1.clone()));
-    let wrong_authority = trusting(secret("bad", &other), &own.0.replace('M', "!"));
+    let wrong_key = secret("bad", &off_curve());
+    // The version is no longer an INTEGER.
+    let wrong_authority = trusting(
+        secret("bad", &other),
+        &edited(&own.0, |der| {
+            let version = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap();
+            der[version + 2] = 4;
+        }),
+    );
     for (version, bad) in VERSIONS.into_iter().flat_map(|version| [(version, &wrong_key), (version, &wrong_authority)])
     {
         let objects = [secret("good", &own), bad.clone(), site("good", "good"), site("bad", "bad")];

@@ -34,5 +34,6 @@ fn unit(name: &str) -> RefusedUnit {
         object: Some(ObjectRef::new("Ingress", "shop", name)),
         finding: Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword"),
         file: None,
+        output: None,
     }
 }

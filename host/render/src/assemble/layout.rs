@@ -80,8 +80,8 @@ impl Layout {
         let profiles = profiles(&outcome, &core);
         let (mut declared_twice, mut conflicts) = (BTreeSet::new(), Vec::new());
         let backends = backends(&outcome, &mut declared_twice, &mut conflicts);
-        let mut binds: Vec<_> = outcome.records.binds.iter().filter_map(|bind| bind.record.clone()).collect();
-        binds.extend(outcome.units.iter().flat_map(|unit| unit.binds.iter().filter_map(|bind| bind.record.clone())));
+        let binds = outcome.records.binds.iter().chain(outcome.units.iter().flat_map(|unit| unit.binds.iter()));
+        let mut binds: Vec<_> = binds.filter(|bind| !bind.transparent).map(|bind| bind.record.clone()).collect();
         binds.sort();
         binds.dedup();
         let written = config::write(&core, &profiles, &backends, &outcome.units);

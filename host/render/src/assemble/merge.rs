@@ -1,5 +1,6 @@
 //! Files that many units write into: maps and crt-lists merged entry by entry, other files by path.
 
+mod crt_lists;
 mod follow;
 
 use std::{
@@ -8,11 +9,11 @@ use std::{
 };
 
 use haptic_model::{
-    CrtListEntry, Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode, MapEntry, Origin, SourceSpans,
+    Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode, MapEntry, Origin, SourceSpans,
 };
 use imbl::Vector;
 
-use super::{conflict, record};
+use super::{conflict, describe, record};
 use crate::{
     RenderError,
     compile::FileSource,
@@ -28,7 +29,7 @@ pub(super) struct SharedFiles {
     pub(super) files: BTreeMap<FilePath, SharedFile>,
     pub(super) sources: BTreeMap<FilePath, Arc<SourceSpans>>,
     pub(super) findings: Vec<Finding>,
-    /// Keys of maps that are claimed more than once.
+    /// Keys of maps that are claimed more than once, or whose entry is too long.
     contested: BTreeSet<(FilePath, Arc<str>)>,
 }
 
@@ -48,6 +49,7 @@ pub(super) struct Outside {
     crt_lists: Vec<FilePath>,
     crt_list_entries: Vec<CrtListClaim>,
     files: Vec<File>,
+    map_line_limit: usize,
 }
 
 /// Who claims something: `None` = the templates outside of units, which win over every unit.
@@ -88,7 +90,7 @@ pub(super) fn shared_files(
         });
         merged.add_map(path, map.ordered, lines, earlier);
     }
-    merge_crt_lists(&outside, units, &mut merged);
+    crt_lists::merge(&outside, units, &mut merged);
     merge_files(&outside, units, &mut merged);
     Ok(merged)
 }
@@ -113,6 +115,13 @@ fn merge_maps<'a>(
     let mut winners: HashMap<(&FilePath, &str), (usize, Claimant<'a>)> = HashMap::new();
     for (claim, claimant) in outside_claims.chain(unit_claims) {
         let map = maps.entry(&claim.map).or_insert(MergedMap { ordered: false, entries: Vec::new() });
+        if let Err(message) = sink::map_line(&claim.key, &claim.value, outside.map_line_limit) {
+            let finding = Finding::error(FindingCode::UnsafeValue, format!("{message}; it is skipped"));
+            let object = claimant.and_then(|unit| unit.origin.object.clone());
+            findings.push(finding.about(object).at(claim.map.as_str(), 0, 0).hint("shorten it"));
+            contested.insert((claim.map.clone(), Arc::clone(&claim.key)));
+            continue;
+        }
         match winners.get(&(&claim.map, claim.key.as_ref())) {
             None => {
                 winners.insert((&claim.map, &claim.key), (map.entries.len(), claimant));
@@ -154,9 +163,21 @@ fn wins(newcomer: Claimant<'_>, holder: Claimant<'_>) -> bool {
 }
 
 fn key_taken(claim: &MapClaim, winner: Claimant<'_>) -> String {
-    let winner = winner.and_then(|unit| unit.origin.object.as_ref());
-    let winner = winner.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
-    format!("{} of {} is already taken by {winner}", sink::shown(&claim.key), claim.map)
+    format!("{} of {} is already taken by {}", sink::shown(&claim.key), claim.map, describe(winner))
+}
+
+/// HAProxy reads map lines into a buffer of `tune.bufsize` bytes.
+fn map_line_limit(core: &str) -> usize {
+    let sizes = core.lines().filter_map(|line| {
+        let size =
+            line.trim_start().strip_prefix("tune.bufsize")?.strip_prefix([' ', '\t'])?.split_whitespace().next()?;
+        let size = size.trim_matches(['"', '\'']);
+        match size.strip_suffix(['k', 'K']) {
+            Some(kibibytes) => kibibytes.parse::<usize>().ok()?.checked_mul(1024),
+            None => size.parse().ok(),
+        }
+    });
+    sizes.map(|size| size.saturating_sub(2)).fold(sink::MAX_MAP_LINE, usize::min)
 }
 
 /// A map template's own lines are entries like any other.
@@ -180,68 +201,6 @@ fn literal_map_lines(outside: &Outside) -> Result<Vec<MapClaim>, RenderError> {
         }
     }
     Ok(claims)
-}
-
-fn merge_crt_lists(outside: &Outside, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
-    type Entry<'a> = (&'a FilePath, &'a Arc<str>);
-    let mut lists: BTreeMap<&FilePath, BTreeMap<Entry<'_>, Vec<Arc<str>>>> = BTreeMap::new();
-    let declared = outside.crt_lists.iter().chain(units.iter().flat_map(|unit| &unit.claims.crt_lists));
-    for list in declared {
-        lists.entry(list).or_default();
-    }
-    let outside_claims = outside.crt_list_entries.iter().map(|claim| (claim, None));
-    let unit_claims =
-        units.iter().flat_map(|unit| unit.claims.crt_list_entries.iter().map(move |claim| (claim, Some(unit))));
-    let mut claims: Vec<(&CrtListClaim, Claimant<'_>)> = outside_claims.chain(unit_claims).collect();
-    // `None` first, then the older object: whoever comes first has the name.
-    claims.sort_by(|a, b| a.1.map(|unit| &unit.precedence).cmp(&b.1.map(|unit| &unit.precedence)));
-    let mut holders: HashMap<(&FilePath, &str), (Entry<'_>, Claimant<'_>)> = HashMap::new();
-    for (claim, claimant) in claims {
-        let entry: Entry<'_> = (&claim.certificate, &claim.options);
-        let names = lists.entry(&claim.list).or_default().entry(entry).or_default();
-        for name in &claim.sni {
-            match holders.get(&(&claim.list, name.as_ref())) {
-                None => {
-                    holders.insert((&claim.list, name), (entry, claimant));
-                    names.push(Arc::clone(name));
-                }
-                Some((known, _)) if *known == entry => {}
-                Some((known, holder)) => {
-                    let winner = holder.and_then(|unit| unit.origin.object.as_ref());
-                    let winner = winner.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
-                    let message = format!(
-                        "the certificate for host `{name}` is already set by {winner} ({}), so {} is not used for it",
-                        known.0, claim.certificate
-                    );
-                    merged.findings.push(conflict(claimant, message));
-                }
-            }
-        }
-    }
-    for (list, entries) in lists {
-        let entries: Vec<CrtListEntry> = entries
-            .into_iter()
-            .filter(|(_, names)| !names.is_empty())
-            .map(|((certificate, options), mut sni)| {
-                sni.sort();
-                CrtListEntry { certificate: certificate.clone(), options: Arc::clone(options), sni }
-            })
-            .collect();
-        let mut text = String::new();
-        for entry in &entries {
-            text.push_str(entry.certificate.as_str());
-            if !entry.options.is_empty() {
-                text.push_str(&format!(" [{}]", entry.options));
-            }
-            for name in &entry.sni {
-                text.push(' ');
-                text.push_str(name);
-            }
-            text.push('\n');
-        }
-        let file = File::new(list.clone(), FileKind::CrtList, text);
-        merged.add(file, Entries::CrtList(entries.into()));
-    }
 }
 
 fn merge_files(outside: &Outside, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
@@ -359,6 +318,7 @@ impl Outside {
             crt_lists: records.crt_lists.clone(),
             crt_list_entries: records.crt_list_entries.clone(),
             files: records.files.clone(),
+            map_line_limit: map_line_limit(&outcome.core),
         }
     }
 }

@@ -38,7 +38,6 @@ fn a_template_mistake_fails_the_render_and_names_the_line() {
         ("{{ resources.things.select('a') }}", "takes two arguments"),
         ("{{ resources.things.select('', ['a']) }}", "is text like `spec.type`"),
         ("{{ resources.things.fetch('a', 'b', 'c') }}", "with 3 keys"),
-        ("{% for i in range(100000) %}{% for j in range(100000) %}{% endfor %}{% endfor %}", "out of fuel"),
     ] {
         let fixture = Fixture::new(MAIN, &[("unit", &format!("\n{mistake}\n"))]);
         let failure = fixture.failure(THREE);
@@ -105,7 +104,7 @@ fn who_writes_a_refused_file_is_left_out_as_long_as_it_has_that_content() {
     let complaint = Finding::error(FindingCode::RefusedByHAProxy, "not good");
     let files = Arc::new(BTreeMap::from([((refused.path.clone(), refused.digest), complaint)]));
     for (address, backends, told) in [
-        ("10.0.0.3", &["c"][..], &["Thing n/a: not good", "Thing n/b: not good"][..]),
+        ("10.0.0.3", &["c"][..], &["Thing n/a: snippet unit:1: not good", "Thing n/b: snippet unit:1: not good"][..]),
         ("10.0.0.9", &["a", "b", "c"], &[]),
     ] {
         let quarantined = Quarantined { files: files.clone(), ..Quarantined::default() };

@@ -1,4 +1,7 @@
+use haptic_model::Severity;
+
 use super::fixture::{Fixture, findings, text};
+use crate::Template;
 
 const SHOP: &str = r"
 ingressclasses: [{metadata: {name: haptic}, spec: {controller: haptic.rs/ingress}}]
@@ -150,8 +153,8 @@ fn terminating_endpoints_serve_while_nothing_else_does() {
 
 #[test]
 fn tls_hosts_get_their_certificates_and_the_default_one_is_first() {
-    let pem = "\"-----BEGIN CERTIFICATE-----\\nx\\n-----END CERTIFICATE-----\"";
-    let key = "\"-----BEGIN PRIVATE KEY-----\\nx\\n-----END PRIVATE KEY-----\"";
+    let (pem, key) = super::tls::pair("b.example");
+    let (pem, key) = (serde_json::json!(pem), serde_json::json!(key));
     let secret = |name: &str| {
         format!("- {{metadata: {{name: {name}, namespace: shop}}, stringData: {{tls.crt: {pem}, tls.key: {key}}}}}\n")
     };
@@ -198,4 +201,60 @@ fn a_line_that_was_hoisted_into_a_profile_is_still_its_objects() {
     let rendered = fixture.renderer().render(&inputs, &mut crate::Memo::default()).unwrap();
     let config = text(&rendered, "haproxy.cfg");
     assert!(!config.contains("999999999d") && config.contains("backend shop_plain_web_http"), "{config}");
+}
+
+#[test]
+fn annotations_that_restrict_access_close_the_route_and_others_only_warn() {
+    let nginx = "nginx.ingress.kubernetes.io";
+    for (annotations, closed) in [
+        (format!("{nginx}/auth-url: 'https://a.b/auth'"), true),
+        (format!("{nginx}/auth-type: basic, haptic.rs/timeout-server: nonsense"), true),
+        (format!("{nginx}/auth-tls-secret: a/b"), true),
+        (format!("{nginx}/auth-tls-secret: a/b, {nginx}/auth-tls-verify-client: 'off'"), false),
+        (format!("{nginx}/whitelist-source-range: 10.0.0.0/8"), true),
+        (format!("{nginx}/whitelist-source-range: '0.0.0.0/0,::/0'"), false),
+        (format!("{nginx}/server-snippet: 'location /admin {{ deny all; }}'"), true),
+        (format!("{nginx}/configuration-snippet: 'add_header X-Frame-Options DENY;'"), false),
+        (format!("{nginx}/enable-global-auth: 'false'"), false),
+        (format!("{nginx}/proxy-body-size: 8m"), false),
+        ("ingress.kubernetes.io/auth-secret: users".to_owned(), true),
+        ("haproxy.org/deny-list: 10.0.0.0/8".to_owned(), true),
+        ("haproxy.org/backend-config-snippet: 'http-request deny if TRUE'".to_owned(), true),
+        ("haproxy-ingress.github.io/oauth: oauth2_proxy".to_owned(), true),
+        ("haptic.rs/server-timeout: 5s".to_owned(), false),
+    ] {
+        let web = ingress("web", &rule("a.b", "/", "Exact"))
+            .replace("namespace: shop}", &format!("namespace: shop, annotations: {{{annotations}}}}}"));
+        let objects = format!("{SHOP}ingresses:\n{web}");
+        let outcome = |fixture: Fixture| {
+            let rendered = fixture.render(&objects);
+            let severities: Vec<_> = rendered.findings.iter().map(|finding| finding.severity).collect();
+            (text(&rendered, "maps/path-exact.map"), severities)
+        };
+        let open = ("a.b/ shop_web_web_http\n".to_owned(), vec![Severity::Warning]);
+        let expected = if closed { ("a.b/ haptic-closed\n".to_owned(), vec![Severity::Error]) } else { open.clone() };
+        assert_eq!(outcome(Fixture::libraries()), expected, "{annotations}");
+        if annotations.contains(',') {
+            continue;
+        }
+        let opted_out = Fixture::libraries().context(serde_json::json!({ "unenforced_access_control": "serve" }));
+        assert_eq!(outcome(opted_out), open, "{annotations}");
+        let mut enforcing = Fixture::libraries();
+        let key = Template { name: "own".into(), source: annotations.split(':').next().unwrap().into() };
+        enforcing.set.snippets.insert("handled-annotations/50-own".to_owned(), key);
+        assert_eq!(outcome(enforcing), (open.0, vec![]), "{annotations}");
+    }
+}
+
+#[test]
+fn a_timeout_without_a_unit_gets_a_warning_and_an_explicit_unit() {
+    for (name, value, line) in [
+        ("timeout-server", "600", "timeout server 600s\n"),
+        ("timeout-server", "30000", "timeout server 30000ms\n"),
+        ("timeout-connect", "500", "timeout connect 500ms\n"),
+    ] {
+        let rendered = Fixture::libraries().render(&format!("{SHOP}ingresses:\n{}", annotated(name, value)));
+        assert!(text(&rendered, "haproxy.cfg").contains(line), "{line}");
+        assert_eq!(rendered.findings.iter().map(|finding| finding.severity).collect::<Vec<_>>(), [Severity::Warning]);
+    }
 }

@@ -109,6 +109,7 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
         crt_lists: BTreeMap::new(),
         extra_context: json!({"addresses": addresses}),
         raw_text: RawText::Refused,
+        unit_failure: haptic_render::UnitFailure::LeaveOut,
     };
     let filters: Arc<dyn TemplateFilters> = Arc::clone(plugins) as _;
     Renderer::compile(set, filters).map_err(|findings| anyhow!("{findings:?}"))

@@ -10,6 +10,7 @@ use super::{Line, Outside, SharedFiles, line_size};
 use crate::{
     align::Step,
     records::{Claims, MapClaim, UnitOutput},
+    sink,
 };
 
 /// What changes in one map, by key.
@@ -115,6 +116,7 @@ impl SharedFiles {
         }
         for claim in claims(new).iter().flat_map(|claims| &claims.map_entries) {
             self.uncontested(claim)?;
+            sink::map_line(&claim.key, &claim.value, self.outside.map_line_limit).ok()?;
             let origin = &new.expect("who claims it is there").origin;
             let change = changes.entry(&claim.map).or_default().entry(&claim.key).or_default();
             if change.now.is_some() {

@@ -1,0 +1,58 @@
+//! Attributes an error in a rendered file to the smallest piece that a render can do without.
+
+use haptic_model::{
+    CONFIG_PATH, Finding, Rendered, ServerLines,
+    ports::{PluginFailureKind, PluginReport},
+};
+use haptic_render::{Renderer, content_at};
+
+use crate::{
+    quarantine::RefusedUnit,
+    reports::{from_report, line_of},
+};
+
+/// Returns what to exclude for an error at `line` of `file`, where line 0 is the whole file. Returns `None` if the error is
+/// in the configuration itself.
+pub(crate) fn attribute(rendered: &Rendered, file: &str, line: u32, finding: &Finding) -> Option<RefusedUnit> {
+    let owners = rendered.owners.as_ref();
+    let finding = finding.clone();
+    if file == CONFIG_PATH {
+        let origin = rendered.sources.origin(file, line)?;
+        let unit = origin.unit.clone()?;
+        let is_server = line_of(file, line, rendered).is_some_and(|text| text.trim_start().starts_with("server "));
+        let servers = if is_server { ServerLines::Included } else { ServerLines::Ignored };
+        let output = owners.and_then(|owners| owners.unit_digest(&unit, servers));
+        return Some(RefusedUnit { unit, object: origin.object.clone(), finding, file: None, output });
+    }
+    let content = content_at(rendered, file, line)?;
+    let (unit, object) = match rendered.sources.origin(file, line.max(1)) {
+        Some(origin) => (origin.unit.clone()?, origin.object.clone()),
+        None => (owners?.is_optional(file).then(|| file.into())?, None),
+    };
+    Some(RefusedUnit { unit, object, finding, file: Some(content), output: None })
+}
+
+/// Returns what to exclude for the errors of validators.
+///
+/// A plugin that traps or times out may be broken for every input, so only an input over its size limit counts as an error
+/// of the file.
+pub(crate) fn rejected_by_validators(
+    reports: &[PluginReport],
+    rendered: &Rendered,
+    renderer: &Renderer,
+) -> Vec<RefusedUnit> {
+    let mut rejected = Vec::new();
+    for report in reports.iter().filter(|report| report.stops()) {
+        let findings = from_report(report, rendered, renderer);
+        for (error, finding) in report.errors.iter().zip(&findings) {
+            let path = if error.path.is_empty() { &report.path } else { &error.path };
+            rejected.extend(attribute(rendered, path, error.line, finding));
+        }
+        let too_large =
+            report.failure.iter().any(|failure| matches!(failure.kind, PluginFailureKind::InputLimit { .. }));
+        if let Some(finding) = findings.last().filter(|_| too_large) {
+            rejected.extend(attribute(rendered, &report.path, 0, finding));
+        }
+    }
+    rejected
+}

@@ -1,0 +1,107 @@
+//! Merges crt-list entries. A host name is a claim, and a long list of names is split over several lines.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use haptic_model::{CrtListEntry, Entries, File, FileKind, FilePath, Origin, SourceSpans};
+use imbl::Vector;
+
+use super::{Claimant, Outside, SharedFiles};
+use crate::{
+    assemble::{conflict, describe},
+    records::{CrtListClaim, UnitOutput},
+    sink,
+};
+
+/// Everything on a line besides the names that it claims.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Settings<'a> {
+    certificate: &'a FilePath,
+    options: &'a Arc<str>,
+    exclusions: &'a [Arc<str>],
+}
+
+struct Group<'a> {
+    names: Vec<Arc<str>>,
+    /// A claim gave no name, so HAProxy takes the names from the certificate.
+    unnamed: bool,
+    first: Claimant<'a>,
+}
+
+pub(super) fn merge(outside: &Outside, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
+    let mut lists: BTreeMap<&FilePath, BTreeMap<Settings<'_>, Group<'_>>> = BTreeMap::new();
+    for list in outside.crt_lists.iter().chain(units.iter().flat_map(|unit| &unit.claims.crt_lists)) {
+        lists.entry(list).or_default();
+    }
+    let outside_claims = outside.crt_list_entries.iter().map(|claim| (claim, None));
+    let unit_claims =
+        units.iter().flat_map(|unit| unit.claims.crt_list_entries.iter().map(move |claim| (claim, Some(unit))));
+    let mut claims: Vec<(&CrtListClaim, Claimant<'_>)> = outside_claims.chain(unit_claims).collect();
+    // The configuration itself first, then the older object: the first claim wins.
+    claims.sort_by(|a, b| a.1.map(|unit| &unit.precedence).cmp(&b.1.map(|unit| &unit.precedence)));
+    let mut holders: HashMap<(&FilePath, &str), (Settings<'_>, Claimant<'_>)> = HashMap::new();
+    for (claim, claimant) in claims {
+        let settings =
+            Settings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
+        let new_group = Group { names: Vec::new(), unnamed: false, first: claimant };
+        let group = lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
+        group.unnamed |= claim.sni.is_empty();
+        for name in &claim.sni {
+            match holders.get(&(&claim.list, name.as_ref())) {
+                None => {
+                    holders.insert((&claim.list, name), (settings, claimant));
+                    group.names.push(Arc::clone(name));
+                }
+                Some((known, _)) if *known == settings => {}
+                Some((known, holder)) => {
+                    let message = format!(
+                        "the certificate for host `{name}` is already set by {} ({}), so {} is not used for it",
+                        describe(*holder),
+                        known.certificate,
+                        claim.certificate
+                    );
+                    merged.findings.push(conflict(claimant, message));
+                }
+            }
+        }
+    }
+    for (list, groups) in lists {
+        write(list, groups, merged);
+    }
+}
+
+fn write(list: &FilePath, groups: BTreeMap<Settings<'_>, Group<'_>>, merged: &mut SharedFiles) {
+    let outside = Arc::new(Origin { template: list.as_str().into(), unit: None, object: None });
+    let (mut entries, mut spans, mut text) = (Vec::new(), SourceSpans::default(), String::new());
+    for (settings, mut group) in groups {
+        group.names.sort();
+        for names in group.unnamed.then_some(&[][..]).into_iter().chain(sink::crt_list_lines(&group.names)) {
+            let entry = CrtListEntry {
+                certificate: settings.certificate.clone(),
+                options: Arc::clone(settings.options),
+                // An exclusion applies to its own line only.
+                sni: [settings.exclusions, names].concat(),
+            };
+            write_line(&entry, &mut text);
+            entries.push(entry);
+            let line = u32::try_from(entries.len()).unwrap_or(u32::MAX);
+            spans.push(line, Arc::clone(group.first.map_or(&outside, |unit| &unit.origin)));
+        }
+    }
+    merged.sources.insert(list.clone(), Arc::new(spans));
+    merged.add(File::new(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries.into()));
+}
+
+fn write_line(entry: &CrtListEntry, text: &mut String) {
+    text.push_str(entry.certificate.as_str());
+    if !entry.options.is_empty() {
+        text.push_str(&format!(" [{}]", entry.options));
+    }
+    for name in &entry.sni {
+        text.push(' ');
+        text.push_str(name);
+    }
+    text.push('\n');
+}

@@ -1,0 +1,174 @@
+//! Checks certificates and private keys while rendering, so that a bad Secret never costs a reload.
+//!
+//! Only definite errors are reported. Whatever depends on the TLS library, such as key sizes and unusual encodings, is
+//! left to `haproxy -c`. No message quotes the PEM text.
+
+use pem::Pem;
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use rustls_pki_types::CertificateDer;
+use yasna::{ASN1Result, BERReader, Tag, models::TaggedDerValue};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CertificateError {
+    #[error("is not valid PEM")]
+    Encoding,
+    #[error("contains a damaged certificate")]
+    DamagedCertificate,
+    #[error("contains a damaged private key")]
+    DamagedKey,
+    #[error("contains a private key that needs a passphrase")]
+    EncryptedKey,
+    #[error("contains a private key that does not match the first certificate")]
+    KeyMismatch,
+}
+
+const CERTIFICATE: &str = "CERTIFICATE";
+const OID_RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01];
+const OID_EC: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
+const OID_ED25519: &[u8] = &[0x2b, 0x65, 0x70];
+
+/// The part of a key that a certificate and its private key have in common.
+#[derive(PartialEq, Eq)]
+struct PublicKey {
+    algorithm: Vec<u8>,
+    /// The RSA modulus, the x coordinate of an EC point or the Ed25519 key; `None` if the encoding omits it.
+    value: Option<Vec<u8>>,
+}
+
+/// Checks that a PEM bundle has intact certificates, and that its first private key matches the first of them.
+pub(crate) fn check_bundle(text: &str) -> Result<(), CertificateError> {
+    let blocks = blocks(text)?;
+    let certified = certified_keys(&blocks)?;
+    let key = blocks.iter().find(|block| block.tag().ends_with("PRIVATE KEY")).ok_or(CertificateError::Encoding)?;
+    if key.tag().starts_with("ENCRYPTED") || key.headers().get("DEK-Info").is_some() {
+        return Err(CertificateError::EncryptedKey);
+    }
+    let own = match key.tag() {
+        "PRIVATE KEY" => from_pkcs8(key.contents()),
+        "RSA PRIVATE KEY" => from_pkcs1(key.contents()).or_else(|| from_pkcs8(key.contents())),
+        "EC PRIVATE KEY" => from_sec1(key.contents()).or_else(|| from_pkcs8(key.contents())),
+        "DSA PRIVATE KEY" => return Ok(()),
+        _ => None,
+    };
+    let own = own.ok_or(CertificateError::DamagedKey)?;
+    match certified.first() {
+        Some(leaf) if leaf.contradicts(&own) => Err(CertificateError::KeyMismatch),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that every certificate of a PEM text is intact.
+pub(crate) fn check_chain(text: &str) -> Result<(), CertificateError> {
+    certified_keys(&blocks(text)?).map(drop)
+}
+
+/// Returns the DNS names of the first certificate's subjectAltName extension.
+pub(crate) fn dns_names(bundle: &[u8]) -> Vec<String> {
+    let blocks = pem::parse_many(bundle).unwrap_or_default();
+    let Some(leaf) = blocks.iter().find(|block| block.tag() == CERTIFICATE) else { return Vec::new() };
+    let der = CertificateDer::from(leaf.contents());
+    let parsed = webpki::EndEntityCert::try_from(&der);
+    parsed.map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
+}
+
+fn blocks(text: &str) -> Result<Vec<Pem>, CertificateError> {
+    let blocks = pem::parse_many(text).ok().filter(|blocks| blocks.len() == text.matches("-----BEGIN ").count());
+    blocks.ok_or(CertificateError::Encoding)
+}
+
+fn certified_keys(blocks: &[Pem]) -> Result<Vec<PublicKey>, CertificateError> {
+    let certificates = blocks.iter().filter(|block| block.tag() == CERTIFICATE);
+    certificates.map(|block| from_certificate(block.contents()).ok_or(CertificateError::DamagedCertificate)).collect()
+}
+
+/// RFC 5280, section 4.1.
+fn from_certificate(der: &[u8]) -> Option<PublicKey> {
+    let certificate = sequence(der)?;
+    let [signed, _algorithm, _signature] = certificate.as_slice() else { return None };
+    let fields = elements(signed)?;
+    let has_version = fields.first()?.tag() == Tag::context(0);
+    let info = elements(fields.get(5 + usize::from(has_version))?)?;
+    let algorithm = oid(info.first()?)?;
+    // A BIT STRING starts with the number of unused bits.
+    let bits = info.get(1)?.value().get(1..)?;
+    let value = match algorithm.as_slice() {
+        OID_RSA => Some(magnitude(sequence(bits)?.first()?)),
+        OID_EC => Some(x_coordinate(bits)?),
+        OID_ED25519 => Some(bits.to_vec()),
+        _ => None,
+    };
+    Some(PublicKey { algorithm, value })
+}
+
+/// RFC 5958, section 2.
+fn from_pkcs8(der: &[u8]) -> Option<PublicKey> {
+    let fields = sequence(der)?;
+    let algorithm = oid(fields.get(1)?)?;
+    let key = fields.get(2)?.value();
+    match algorithm.as_slice() {
+        OID_RSA => from_pkcs1(key),
+        OID_EC => from_sec1(key),
+        OID_ED25519 => {
+            let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).ok();
+            Some(PublicKey { algorithm, value: pair.map(|pair| pair.public_key().as_ref().to_vec()) })
+        }
+        _ => Some(PublicKey { algorithm, value: None }),
+    }
+}
+
+/// RFC 8017, appendix A.1.2.
+fn from_pkcs1(der: &[u8]) -> Option<PublicKey> {
+    let fields = sequence(der).filter(|fields| fields.len() >= 9)?;
+    Some(PublicKey { algorithm: OID_RSA.to_vec(), value: Some(magnitude(&fields[1])) })
+}
+
+/// RFC 5915, section 3.
+fn from_sec1(der: &[u8]) -> Option<PublicKey> {
+    let fields = sequence(der)?;
+    fields.get(1).filter(|key| key.tag() == yasna::tags::TAG_OCTETSTRING)?;
+    let value = match fields.iter().find(|field| field.tag() == Tag::context(1)) {
+        Some(point) => {
+            let bits = yasna::parse_ber(point.value(), read_any).ok()?;
+            Some(x_coordinate(bits.value().get(1..)?)?)
+        }
+        None => None,
+    };
+    Some(PublicKey { algorithm: OID_EC.to_vec(), value })
+}
+
+/// A point may be compressed in the certificate and uncompressed in the key.
+fn x_coordinate(point: &[u8]) -> Option<Vec<u8>> {
+    let (form, coordinates) = point.split_first()?;
+    let length = if matches!(form, 2 | 3) { coordinates.len() } else { coordinates.len() / 2 };
+    Some(coordinates[..length].to_vec())
+}
+
+fn magnitude(integer: &TaggedDerValue) -> Vec<u8> {
+    integer.value().iter().copied().skip_while(|byte| *byte == 0).collect()
+}
+
+fn oid(algorithm_identifier: &TaggedDerValue) -> Option<Vec<u8>> {
+    Some(elements(algorithm_identifier)?.first()?.value().to_vec())
+}
+
+fn sequence(der: &[u8]) -> Option<Vec<TaggedDerValue>> {
+    yasna::parse_ber(der, |reader| reader.collect_sequence_of(read_any)).ok()
+}
+
+fn read_any(reader: BERReader<'_, '_>) -> ASN1Result<TaggedDerValue> {
+    reader.read_tagged_der()
+}
+
+fn elements(value: &TaggedDerValue) -> Option<Vec<TaggedDerValue>> {
+    sequence(&yasna::construct_der(|writer| writer.write_tagged_der(value)))
+}
+
+impl PublicKey {
+    fn contradicts(&self, other: &Self) -> bool {
+        let known = |key: &Self| [OID_RSA, OID_EC, OID_ED25519].contains(&key.algorithm.as_slice());
+        if self.algorithm != other.algorithm {
+            return known(self) && known(other);
+        }
+        matches!((&self.value, &other.value), (Some(one), Some(two)) if one != two)
+    }
+}

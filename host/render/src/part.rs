@@ -1,0 +1,45 @@
+//! `try_part`: limits the cost of an error to a block of a template, such as one path of an Ingress.
+
+use haptic_model::{Finding, Severity};
+use minijinja::{Error, State, Value, value::Kwargs};
+
+use crate::{
+    failure::{self, Cause},
+    functions,
+    session::{self, safe, try_with, with},
+};
+
+/// `{% call try_part(field="spec.rules[0]") %}body{% endcall %}`: if a value makes the body fail, discards the text and the
+/// records of the body, reports the error and continues.
+pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error> {
+    let field: Option<String> = kwargs.get("field")?;
+    let caller: Option<Value> = kwargs.get("caller")?;
+    let severity = functions::severity(&kwargs, Severity::Error)?;
+    kwargs.assert_all_used()?;
+    let caller = caller.ok_or_else(|| Cause::usage("write `{% call try_part() %}…{% endcall %}`"))?;
+    let checkpoint = try_with(|session| {
+        let frame = session.frame();
+        if frame.backend.is_some() {
+            return Err(Cause::usage("`try_part` may not be used inside a `backend`; put the backend inside the part"));
+        }
+        frame.open_parts += 1;
+        Ok(frame.records.checkpoint())
+    })?;
+    let body = caller.call(state, &[]);
+    with(|session| session.frame().open_parts -= 1)?;
+    match body {
+        Ok(text) => Ok(safe(text.to_string())),
+        Err(error) if session::ends_the_render(&error) || failure::is_out_of_fuel(&error) => Err(error),
+        Err(error) => with(|session| {
+            let mut finding = Finding { severity, ..failure::finding(&session.names, &error, None) };
+            if let Some(field) = field {
+                finding.message = format!("{} is skipped: {}", functions::excerpt(&field), finding.message);
+            }
+            let frame = session.frame();
+            frame.records.roll_back(&checkpoint);
+            frame.failed |= severity == Severity::Error && !failure::is_quarantine(&error);
+            session.report(finding);
+            safe("")
+        }),
+    }
+}

@@ -1,0 +1,86 @@
+//! Content that HAProxy or a validator rejected.
+//!
+//! A rejection names content rather than an object, so it stops applying as soon as the templates produce something else,
+//! whichever object caused the change.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, LazyLock},
+};
+
+use haptic_model::{Digest, Entries, FilePath, Finding, Rendered, ServerLines};
+
+use crate::records::{Claims, UnitOutput};
+
+/// Everything that a render must exclude.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Quarantined {
+    /// Keys of units (`Origin::unit`) that are excluded whatever they produce.
+    pub units: BTreeSet<Arc<str>>,
+    /// Units that are excluded while their output has one of these digests.
+    pub outputs: BTreeMap<Arc<str>, BTreeMap<Digest, Finding>>,
+    /// Whole files, map entries and crt-list entries; see [`content_at`]. Declaring one fails the enclosing part or unit.
+    pub files: Arc<BTreeMap<(FilePath, Digest), Finding>>,
+}
+
+/// Identifies the content that a line of a rendered file belongs to: its entry in a map or crt-list, or else the whole file.
+pub fn content_at(rendered: &Rendered, path: &str, line: u32) -> Option<(FilePath, Digest)> {
+    let (path, record) = rendered.plan.files.get_key_value(path)?;
+    let index = usize::try_from(line).ok()?.checked_sub(1);
+    let digest = match &record.entries {
+        Entries::Map { entries, .. } => entries.get(index?).map(|entry| entry_digest(&entry.key, &entry.value))?,
+        Entries::CrtList(entries) => {
+            entries.get(index?).map(|entry| entry_digest(entry.certificate.as_str(), &entry.options))?
+        }
+        Entries::Opaque => record.digest,
+    };
+    Some((path.clone(), digest))
+}
+
+fn entry_digest(key: &str, value: &str) -> Digest {
+    Digest::of(format!("{key} {value}").as_bytes())
+}
+
+impl Quarantined {
+    pub fn is_empty(&self) -> bool {
+        self.units.is_empty() && self.outputs.is_empty() && self.files.is_empty()
+    }
+
+    pub fn extend(&mut self, other: &Self) {
+        self.units.extend(other.units.iter().cloned());
+        for (unit, outputs) in &other.outputs {
+            self.outputs.entry(Arc::clone(unit)).or_default().extend(outputs.clone());
+        }
+        let files = other.files.iter().map(|(file, finding)| (file.clone(), finding.clone()));
+        Arc::make_mut(&mut self.files).extend(files);
+    }
+
+    pub(crate) fn file(&self, path: &FilePath, digest: Digest) -> Option<&Finding> {
+        self.files.get(&(path.clone(), digest))
+    }
+
+    /// Looks up a map entry by key and value, or a crt-list entry by certificate and options.
+    pub(crate) fn entry(&self, path: &FilePath, key: &str, value: &str) -> Option<&Finding> {
+        // Usually nothing of this file is quarantined, which saves hashing every entry.
+        if self.concerns(path) { self.file(path, entry_digest(key, value)) } else { None }
+    }
+
+    fn concerns(&self, path: &FilePath) -> bool {
+        static ANY: LazyLock<Digest> = LazyLock::new(|| Digest::of(b""));
+        let pivot = (path.clone(), *ANY);
+        let neighbours = [self.files.range(..&pivot).next_back(), self.files.range(&pivot..).next()];
+        neighbours.into_iter().flatten().any(|((other, _), _)| other == path)
+    }
+
+    pub(crate) fn output(&self, unit: &str, output: &UnitOutput) -> Option<&Finding> {
+        let rejected = self.outputs.get(unit)?;
+        [ServerLines::Ignored, ServerLines::Included].into_iter().find_map(|lines| rejected.get(&output.digest(lines)))
+    }
+
+    pub(crate) fn contains_any(&self, claims: &Claims) -> bool {
+        let mut certificates = claims.crt_list_entries.iter();
+        claims.files.iter().any(|file| self.file(&file.path, file.digest).is_some())
+            || claims.map_entries.iter().any(|claim| self.entry(&claim.map, &claim.key, &claim.value).is_some())
+            || certificates.any(|claim| self.entry(&claim.list, claim.certificate.as_str(), &claim.options).is_some())
+    }
+}

@@ -1,0 +1,226 @@
+//! An error costs the smallest possible part, and a quarantine ends with its cause.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use haptic_model::{Finding, FindingCode, Rendered, ServerLines, SourceLocation};
+use haptic_store::{RawObject, Store};
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, findings, text};
+use crate::{Inputs, Memo, Quarantined, Renderer, UnitFailure, content_at};
+
+const MAIN: &str = "global\n{{ hook('units') }}";
+const UNITS: &str = "{{ render_each('unit', resources.things.select('role', ['unit'])) }}";
+
+/// Successive renders with one memo.
+pub(super) struct Scene {
+    renderer: Renderer,
+    store: Store,
+    memo: Memo,
+    pub(super) quarantined: Quarantined,
+}
+
+impl Scene {
+    pub(super) fn new(unit: &str, on_failure: UnitFailure) -> Self {
+        let mut fixture = Fixture::new(MAIN, &[("units/10", UNITS), ("unit", unit)]);
+        fixture.set.unit_failure = on_failure;
+        let store = Store::new(fixture.resources.clone());
+        Self { renderer: fixture.renderer(), store, memo: Memo::default(), quarantined: Quarantined::default() }
+    }
+
+    pub(super) fn render(&mut self, things: &[(&str, Value)]) -> Rendered {
+        let raw = |(name, fields): &(&str, Value)| {
+            let mut thing =
+                json!({ "apiVersion": "v1", "kind": "Thing", "role": "unit", "metadata": { "name": name } });
+            thing.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+            Arc::new(RawObject::new(&thing, "n", SourceLocation { file: "".into(), line: 0, column: 0 }).unwrap())
+        };
+        self.store.replace_all("things", &things.iter().map(raw).collect::<Vec<_>>()).unwrap();
+        let inputs = Inputs { snapshot: self.store.snapshot(), quarantined: self.quarantined.clone(), haproxy: (3, 4) };
+        self.renderer.render(&inputs, &mut self.memo).unwrap()
+    }
+
+    pub(super) fn reject_content(&mut self, rendered: &Rendered, path: &str, line: u32) {
+        Arc::make_mut(&mut self.quarantined.files).insert(content_at(rendered, path, line).unwrap(), rejection());
+    }
+
+    fn reject_output(&mut self, rendered: &Rendered, unit: &str) {
+        let digest = rendered.owners.as_ref().unwrap().unit_digest(unit, ServerLines::Ignored).unwrap();
+        self.quarantined.outputs.insert(unit.into(), BTreeMap::from([(digest, rejection())]));
+    }
+}
+
+fn rejection() -> Finding {
+    Finding::error(FindingCode::RefusedByHAProxy, "rejected")
+}
+
+fn codes(rendered: &Rendered) -> Vec<FindingCode> {
+    rendered.findings.iter().map(|finding| finding.code).collect()
+}
+
+const PER_KEY: &str = "{% for key in item.keys_of %}{% call try_part(field='key ' ~ loop.index) %}\
+    # part {{ key | length }}\n{% call backend('b' ~ key | length) %}{% endcall %}\
+    {{ map_entry('m.map', key=key, value='v') }}{% endcall %}{% endfor %}";
+
+#[test]
+fn a_failing_part_leaves_no_text_and_no_record_and_the_others_stay() {
+    let rendered =
+        Scene::new(PER_KEY, UnitFailure::LeaveOut).render(&[("a", json!({ "keys_of": ["x", "a b", "yy"] }))]);
+    assert_eq!(text(&rendered, "maps/m.map"), "x v\nyy v\n");
+    assert_eq!(rendered.plan.backends.keys().map(AsRef::as_ref).collect::<Vec<&str>>(), ["b1", "b2"]);
+    assert!(!text(&rendered, "haproxy.cfg").contains("part 3"));
+    assert_eq!(codes(&rendered), [FindingCode::UnsafeValue]);
+    assert!(
+        findings(&rendered)[0].starts_with("Thing n/a: snippet unit:2: key 2 is skipped"),
+        "{:?}",
+        rendered.findings
+    );
+}
+
+#[test]
+fn a_part_does_not_hide_an_error_of_the_template() {
+    let fixture = Fixture::new("{% call try_part() %}{{ nonsense() }}{% endcall %}", &[]);
+    assert!(fixture.failure("{}")[0].starts_with("config main:1: "));
+}
+
+#[test]
+fn a_rejected_map_entry_costs_its_part_until_the_rejection_is_lifted() {
+    let mut scene = Scene::new(PER_KEY, UnitFailure::LeaveOut);
+    let things = [("a", json!({ "keys_of": ["x", "yy"] }))];
+    let first = scene.render(&things);
+    scene.reject_content(&first, "maps/m.map", 2);
+    let second = scene.render(&things);
+    assert_eq!((text(&second, "maps/m.map").as_str(), codes(&second)), ("x v\n", vec![FindingCode::RefusedByHAProxy]));
+    scene.quarantined = Quarantined::default();
+    assert_eq!(scene.render(&things).files, first.files);
+}
+
+const READS_ANOTHER: &str = "{% set other = resources.things.get_single('n', 'other') %}\
+    {% call backend(item.metadata.name) %}timeout server {{ item.timeout or other.timeout }}\n\
+    {{ server('s', other.address, 80) }}{% endcall %}";
+
+fn with_other(own: &str, timeout: &str, address: &str) -> [(&'static str, Value); 2] {
+    [("a", json!({ "timeout": own })), ("other", json!({ "role": "data", "timeout": timeout, "address": address }))]
+}
+
+#[test]
+fn a_quarantine_ends_when_another_object_changes_the_rejected_text_and_not_with_endpoints() {
+    let mut scene = Scene::new(READS_ANOTHER, UnitFailure::LeaveOut);
+    let bad = scene.render(&with_other("", "bad", "10.0.0.1"));
+    scene.reject_output(&bad, "unit/Thing/n/a");
+    for address in ["10.0.0.1", "10.0.0.2"] {
+        let rendered = scene.render(&with_other("", "bad", address));
+        assert_eq!((rendered.plan.backends.len(), codes(&rendered)), (0, vec![FindingCode::RefusedByHAProxy]));
+    }
+    let rendered = scene.render(&with_other("", "5s", "10.0.0.2"));
+    assert_eq!((rendered.plan.backends.len(), codes(&rendered)), (1, vec![]));
+}
+
+#[test]
+fn keep_last_renders_the_last_good_object_with_current_endpoints() {
+    let mut scene = Scene::new(READS_ANOTHER, UnitFailure::KeepLast);
+    scene.render(&with_other("5s", "", "10.0.0.1"));
+    for address in ["10.0.0.1", "10.0.0.2"] {
+        let rendered = scene.render(&with_other("a\nb", "", address));
+        let config = text(&rendered, "haproxy.cfg");
+        assert!(config.contains("timeout server 5s") && config.contains(address), "{config}");
+        assert!(codes(&rendered).contains(&FindingCode::UnsafeValue));
+    }
+    assert_eq!(codes(&scene.render(&with_other("6s", "", "10.0.0.2"))), []);
+}
+
+#[test]
+fn keep_last_keeps_the_output_when_another_object_is_the_cause() {
+    let mut scene = Scene::new(READS_ANOTHER, UnitFailure::KeepLast);
+    let good = scene.render(&with_other("5s", "", "10.0.0.1"));
+    assert_eq!(scene.render(&with_other("5s", "", "no address")).files, good.files);
+}
+
+#[test]
+fn keep_last_skips_a_version_that_haproxy_rejected() {
+    let mut scene = Scene::new(READS_ANOTHER, UnitFailure::KeepLast);
+    let good = scene.render(&with_other("5s", "", "10.0.0.1"));
+    let bad = scene.render(&with_other("bad", "", "10.0.0.1"));
+    scene.reject_output(&bad, "unit/Thing/n/a");
+    assert_eq!(scene.render(&with_other("bad", "", "10.0.0.1")).files, good.files);
+}
+
+#[test]
+fn keep_last_forgets_a_deleted_object() {
+    let mut scene = Scene::new(READS_ANOTHER, UnitFailure::KeepLast);
+    scene.render(&with_other("5s", "", "10.0.0.1"));
+    scene.render(&with_other("", "", "10.0.0.1")[1..]);
+    assert!(scene.render(&with_other("a\nb", "", "10.0.0.1")).plan.backends.is_empty());
+}
+
+#[test]
+fn an_object_that_exhausts_the_fuel_costs_only_itself() {
+    let unit = "{% set ns = namespace(s='x') %}{% for i in range(item.doublings) %}{% set ns.s = ns.s ~ ns.s %}{% endfor %}\
+        {% call backend(item.metadata.name) %}{% endcall %}";
+    let things = [("huge", json!({ "doublings": 40 })), ("small", json!({ "doublings": 4 }))];
+    let rendered = Scene::new(unit, UnitFailure::LeaveOut).render(&things);
+    assert_eq!(rendered.plan.backends.keys().map(AsRef::as_ref).collect::<Vec<&str>>(), ["small"]);
+    assert!(findings(&rendered)[0].starts_with("Thing n/huge: snippet unit:1: out of fuel"), "{:?}", rendered.findings);
+}
+
+#[test]
+fn the_older_object_keeps_a_port() {
+    let unit = "frontend {{ item.metadata.name }}\n  {{ bind(item.metadata.name, 9000, address=item.address) }}\n\
+        {{ map_entry('m.map', key=item.metadata.name, value='v') }}";
+    for (old, young, conflict) in [
+        ("", "", true),
+        ("127.0.0.1", "", true),
+        ("", "127.0.0.1", true),
+        ("::", "127.0.0.1", true),
+        ("127.0.0.1", "::ffff:127.0.0.1", true),
+        ("127.0.0.1", "127.0.0.2", false),
+        ("", "::1", false),
+    ] {
+        let made = |name, day, address| {
+            let metadata = json!({ "name": name, "creationTimestamp": format!("2026-01-0{day}T00:00:00Z") });
+            (name, json!({ "address": address, "metadata": metadata }))
+        };
+        let things = [made("a-young", 2, young), made("b-old", 1, old)];
+        let mut scene = Scene::new(unit, UnitFailure::LeaveOut);
+        let rendered = scene.render(&things);
+        assert_eq!(scene.render(&things).files, rendered.files);
+        assert_eq!(rendered.plan.binds.len(), if conflict { 1 } else { 2 }, "{old} {young}");
+        assert_eq!(text(&rendered, "haproxy.cfg").contains("a-young"), !conflict);
+        assert_eq!(text(&rendered, "maps/m.map").contains("a-young"), !conflict);
+        assert_eq!(codes(&rendered), Vec::from_iter(conflict.then_some(FindingCode::RouteConflict)));
+        let released = scene.render(&things[..1]);
+        assert_eq!(&*released.bind_origin(&released.plan.binds[0]).unwrap().object.as_ref().unwrap().name, "a-young");
+    }
+}
+
+#[test]
+fn no_object_takes_a_port_of_the_configuration() {
+    let main = "frontend own\n  {{ bind('own', 80) }}\n{{ render_each('unit', resources.things.list()) }}";
+    let fixture = Fixture::new(main, &[("unit", "frontend x\n  {{ bind('x', 80, address='127.0.0.1') }}\n")]);
+    let rendered = fixture.render("things: [{metadata: {name: a, namespace: n}}]");
+    assert_eq!((rendered.plan.binds.len(), codes(&rendered)), (1, vec![FindingCode::RouteConflict]));
+}
+
+#[test]
+fn a_smaller_buffer_lowers_the_limit_of_map_lines_in_units_and_in_map_templates() {
+    let main = "global\n  tune.bufsize 8192\n{{ render_each('unit', resources.things.list()) }}";
+    let fixture = Fixture::new(main, &[("unit", "{{ map_entry('m.map', key='k' * item.length, value='v') }}")]).map(
+        "m.map",
+        "{{ 'x' * 9000 }} v\n",
+        false,
+    );
+    let things = "things: [{metadata: {name: a, namespace: n}, length: 8188}, {metadata: {name: b, namespace: n}, length: 8189}]";
+    let rendered = fixture.render(things);
+    assert_eq!(text(&rendered, "maps/m.map").len(), 8191);
+    assert_eq!(codes(&rendered), [FindingCode::UnsafeValue; 2]);
+}
+
+#[test]
+fn a_line_with_more_than_64_words_fails_its_unit() {
+    let words = "{% for i in range(item.words - 3) %} {{ 'a b' }}{% endfor %}\n\n";
+    for unit in [format!("acl a path{words}"), format!("{{% call backend('b') %}}acl a path{words}{{% endcall %}}")] {
+        let mut scene = Scene::new(&unit, UnitFailure::LeaveOut);
+        assert_eq!(codes(&scene.render(&[("a", json!({ "words": 64 }))])), []);
+        assert_eq!(codes(&scene.render(&[("a", json!({ "words": 65 }))])), [FindingCode::UnsafeValue]);
+    }
+}

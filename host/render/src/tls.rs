@@ -1,0 +1,136 @@
+//! Template functions for certificates, CA files and crt-lists.
+
+use std::sync::Arc;
+
+use haptic_model::{File, FileKind, FilePath, FindingCode};
+use minijinja::{Error, Value, value::Kwargs};
+
+use crate::{
+    certificates::{self, CertificateError},
+    failure::Cause,
+    functions::{declare, path, words},
+    records::CrtListClaim,
+    session::{safe, try_with, with},
+    sink,
+};
+
+const STORE_A_PAIR: &str =
+    "store a certificate and its matching private key, as PEM and without a passphrase, under tls.crt and tls.key";
+
+pub(crate) fn crt_list_file(name: &str) -> Result<Value, Error> {
+    let path = path("ssl", name)?;
+    with(|session| session.declare_crt_list(path.clone()))?;
+    Ok(safe(path.as_str()))
+}
+
+pub(crate) fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let sni: Option<Value> = kwargs.get("sni")?;
+    let options = kwargs.get::<Option<String>>("options")?.unwrap_or_default();
+    kwargs.assert_all_used()?;
+    sink::crt_list_options(&options).map_err(Cause::unsafe_value)?;
+    let list = path("ssl", list)?;
+    let certificate = FilePath::new(certificate).map_err(|error| Cause::unsafe_value(error.to_string()))?;
+    let mut names = sni.map_or_else(|| Ok(Vec::new()), |sni| words(&sni))?;
+    if names.iter().all(|name| name.starts_with('!')) {
+        names.extend(own_names(&certificate)?);
+    }
+    for name in &mut names {
+        sink::crt_list_word(name).map_err(Cause::unsafe_value)?;
+        // HAProxy ignores case, so two spellings are one claim.
+        name.make_ascii_lowercase();
+    }
+    names.sort();
+    names.dedup();
+    let (exclusions, sni): (Vec<Arc<str>>, _) =
+        names.into_iter().map(Arc::from).partition(|name: &Arc<str>| name.starts_with('!'));
+    if exclusions.len() > sink::MAX_CRT_LIST_EXCLUSIONS {
+        let message = format!("a crt-list entry may exclude {} names at most", sink::MAX_CRT_LIST_EXCLUSIONS);
+        return Err(Cause::unsafe_value(message).into());
+    }
+    try_with(|session| {
+        session.check_quarantine(|quarantined| quarantined.entry(&list, certificate.as_str(), &options))?;
+        let claim = CrtListClaim { list, certificate, options: options.into(), sni, exclusions };
+        session.records().crt_list_entries.push(claim);
+        Ok(())
+    })?;
+    Ok(safe(""))
+}
+
+/// Returns the names in a certificate of this unit, so that they are claimed like explicit ones. Left to HAProxy, a tenant's
+/// certificate could take any host by listing it.
+fn own_names(certificate: &FilePath) -> Result<Vec<String>, Error> {
+    try_with(|session| {
+        let in_unit = session.in_unit();
+        let file = session.records().files.iter().find(|file| file.path == *certificate);
+        let Some(file) = file.filter(|_| in_unit) else { return Ok(Vec::new()) };
+        let names = certificates::dns_names(&file.content);
+        if names.is_empty() {
+            let message = format!("no host is given for {certificate}, and the certificate has no DNS name");
+            return Err(Cause::data(FindingCode::InvalidValue, message).hint("list the hosts that it is for"));
+        }
+        Ok(names)
+    })
+}
+
+/// `certificate(name, certificate, key, keep_last=false)`: with `keep_last`, an unusable pair is reported and the last valid
+/// one of that name stays in use, if there is one.
+pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let keep_last = kwargs.get::<Option<bool>>("keep_last")?.unwrap_or(false);
+    kwargs.assert_all_used()?;
+    let path = path("ssl", name)?;
+    let checked = bundle(&path, certificate, key);
+    let file = try_with(|session| {
+        let usable = checked.and_then(|file| {
+            session.check_quarantine(|quarantined| quarantined.file(&file.path, file.digest)).map(|()| file)
+        });
+        let cause = match usable {
+            Err(cause) if keep_last => cause,
+            other => return other,
+        };
+        // The choice among earlier versions depends on the quarantine.
+        session.frame().depends_on_quarantine = true;
+        let mut finding = cause.finding();
+        let previous = session.memo.history.certificate(&path, &session.inputs.quarantined).cloned().ok_or(cause)?;
+        finding.message.push_str("; the previous certificate stays in use");
+        session.report(finding);
+        Ok(previous)
+    })?;
+    declare(&file)
+}
+
+pub(crate) fn ca_file(name: &str, pem: &str) -> Result<Value, Error> {
+    let path = path("ssl", name)?;
+    require_pem(&path, pem, "CERTIFICATE")?;
+    certificates::check_chain(pem).map_err(|error| unusable(&path, error).hint("store the CA certificates as PEM"))?;
+    declare(&File::new(path, FileKind::Ca, format!("{}\n", pem.trim())))
+}
+
+pub(crate) fn crl_file(name: &str, pem: &str) -> Result<Value, Error> {
+    let path = path("ssl", name)?;
+    require_pem(&path, pem, "X509 CRL")?;
+    declare(&File::new(path, FileKind::Crl, format!("{}\n", pem.trim())))
+}
+
+fn bundle(path: &FilePath, certificate: &str, key: &str) -> Result<File, Cause> {
+    require_pem(path, certificate, "CERTIFICATE")?;
+    require_pem(path, key, "PRIVATE KEY")?;
+    let content = format!("{}\n{}\n", certificate.trim(), key.trim());
+    certificates::check_bundle(&content).map_err(|error| unusable(path, error).hint(STORE_A_PAIR))?;
+    Ok(File::new(path.clone(), FileKind::Cert, content))
+}
+
+fn unusable(path: &FilePath, error: CertificateError) -> Cause {
+    Cause::data(FindingCode::InvalidValue, format!("{path} {error}"))
+}
+
+fn require_pem(path: &FilePath, pem: &str, label: &str) -> Result<(), Cause> {
+    let complete = pem.contains("-----BEGIN ") && pem.contains(&format!("{label}-----")) && pem.contains("-----END ");
+    let problem = if !complete {
+        format!("{path} has no complete {label} block")
+    } else if pem.chars().any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
+        format!("the {label} block of {path} contains control characters")
+    } else {
+        return Ok(());
+    };
+    Err(Cause::data(FindingCode::InvalidValue, problem).hint(STORE_A_PAIR))
+}
