@@ -18,6 +18,9 @@ spec:
     tunnel_timeout: 1h
     # Name servers (address:port) for Services of type ExternalName; none = such Services get no server.
     dns_servers: []
+    # Resolve dot segments, repeated slashes and needless percent-escapes before routing. With false, `/public/../internal`
+    # matches the rule for `/public`.
+    normalize_paths: true
   haproxyConfig:
     # `hook("NAME")` renders every snippet NAME/… in the order of the names; libraries and configurations add theirs.
     template: |
@@ -67,17 +70,42 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
-    # What a client sends about itself is replaced, never trusted.
+    # HAProxy classes `normalize-uri` as experimental.
+    global/10-normalize-path:
+      template: |
+        {% if normalize_paths %}
+        expose-experimental-directives
+        {% endif %}
+    # `normalize-uri` would also rewrite the query, so that is set aside meanwhile. Most paths skip all of this.
+    frontend/00-normalize-path:
+      template: |
+        {% if normalize_paths %}
+        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m sub % // /. }
+        http-request set-pathq %[path] if { var(txn.raw_query) -m found }
+        http-request normalize-uri percent-decode-unreserved strict if { var(txn.raw_query) -m found }
+        http-request normalize-uri percent-to-uppercase strict if { var(txn.raw_query) -m found }
+        http-request normalize-uri path-merge-slashes if { var(txn.raw_query) -m found }
+        http-request normalize-uri path-strip-dot if { var(txn.raw_query) -m found }
+        http-request normalize-uri path-strip-dotdot full if { var(txn.raw_query) -m found }
+        http-request set-pathq %[path]%[var(txn.raw_query)] if { var(txn.raw_query) -m found }
+        {% endif %}
+    # What a client sends about itself is replaced, never trusted. CGI-style servers read `_` as `-`.
     frontend/10-forwarded:
       template: |
+        http-request del-header x-forwarded -m beg
+        http-request del-header x_forwarded -m beg
         http-request set-header X-Forwarded-For %[src]
         http-request set-header X-Forwarded-Proto https if { ssl_fc }
         http-request set-header X-Forwarded-Proto http if !{ ssl_fc }
         http-request set-header X-Forwarded-Host %[req.hdr(host)]
         http-request del-header X-Real-IP
+        http-request del-header X_Real_IP
         http-request del-header Forwarded
+        http-request del-header X-Original-Forwarded-For
+        http-request del-header X-Scheme
+        http-request del-header Proxy
     # One route table for every frontend, looked up by maps: the cost of a request does not grow with the routes.
-    # The key is host and path; hosts hold no `/`, so the two never run into each other.
+    # The key is host and path; a host with a `/` is rejected, so the two never run into each other.
     frontend/50-routing:
       template: |
         {% macro lookup(host) %}
@@ -87,6 +115,7 @@ spec:
         http-request set-var(txn.backend) {{ host | literal }},map_str({{ map_file("host-default.map") }}) if !{ var(txn.backend) -m found }
         {% endmacro %}
         http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
+        http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
         http-request set-var(txn.key) var(txn.host),concat(,txn.path)
         {{ lookup("var(txn.host)") }}

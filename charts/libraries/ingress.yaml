@@ -27,11 +27,18 @@ spec:
     # An IngressClass with this spec.controller is ours.
     ingress_controller: haptic.rs/ingress
     server_weight: 100
+    # An Ingress may ask for a login, a client certificate or an address list by an annotation that no loaded library
+    # enforces. `close` answers its routes with 403; `serve` leaves them open to everybody.
+    unenforced_access_control: close
   templateSnippets:
     # Loaded from the start, so that an Ingress without annotations never needs a reload on HAProxy 3.4.
     backends/50-ingress:
       template: |
         {% call profile(from="haptic", balance="roundrobin") %}{% endcall %}
+    backends/40-ingress-closed:
+      template: |
+        backend haptic-closed from haptic
+          http-request return status 403 content-type text/plain string "this route is closed\n"
     units/50-ingress:
       template: |
         {% set classes = resources.ingressclasses.list() | selectattr("spec.controller", "eq", ingress_controller) | list %}
@@ -41,15 +48,105 @@ spec:
           {% set ns.default = true %}
         {% endfor %}
         {{ render_each("ingress", resources.ingresses.select("spec.ingressClassName", names)) }}
-        {% if ns.default %}
-        {{ render_each("ingress", resources.ingresses.list() | rejectattr("spec.ingressClassName") | list) }}
+        {# Without the field, the older annotation names the class. Without either, the default class applies. #}
+        {{ render_each("ingress",
+            resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"], names + ([none, ""] if ns.default else []))
+            | rejectattr("spec.ingressClassName") | list) }}
+    # Reports annotations that have no effect, and sets `state.closed` if one of them restricts access. A library that
+    # implements annotations prints their keys in a snippet of the hook `handled-annotations`.
+    ingress-unhandled-annotations:
+      template: |
+        {% set handled = hook("handled-annotations") | split | list %}
+        {% set found = namespace(access=[], foreign=[], unknown=[]) %}
+        {% for key, value in annotations | items if key not in handled %}
+          {% set name = key | regex_search("^(?:(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
+          {% if name is not none %}
+            {% set text = value | string | trim %}
+            {% if name in ["whitelist-source-range", "allowlist-source-range", "whitelist", "allowlist", "allow-list"] %}
+              {# cert-manager's solver allows every address. #}
+              {% set networks = text | split(",") | map("trim") | list %}
+              {% set restricts = text and not ("0.0.0.0/0" in networks and "::/0" in networks) %}
+            {% elif name in ["auth-tls-secret", "auth-tls-verify-client"] %}
+              {% set restricts = text and annotations | dig(key | replace("auth-tls-secret", "auth-tls-verify-client")) != "off" %}
+            {% elif name == "enable-global-auth" %}
+              {% set restricts = text | lower in ["true", "t", "1"] %}
+            {% elif name | regex_match("snippet$|^config-") %}
+              {% set restricts = text | regex_match("(?:^|[\\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request|"
+                  ~ "ssl_verify_client|access_by_lua\\w*|(?:return|status)\\s+4\\d\\d)(?:[\\s;{]|$)") %}
+            {% else %}
+              {% set restricts = text and name in ["auth-url", "auth-type", "auth-secret", "auth-tls-match-cn", "client-ca", "oauth",
+                  "denylist-source-range", "blacklist", "denylist", "deny-list"] %}
+            {% endif %}
+            {% if restricts %}
+              {% set found.access = found.access + [key] %}
+            {% else %}
+              {% set found.foreign = found.foreign + [key] %}
+            {% endif %}
+          {% elif key is startingwith("haptic.rs/")
+              and key[10:] not in ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check"] %}
+            {% set found.unknown = found.unknown + [key] %}
+          {% endif %}
+        {% endfor %}
+        {% if found.access and unenforced_access_control == "serve" %}
+          {{ warn("the routes are open to everybody, because no loaded library enforces " ~ found.access | sort | join(", "),
+              reason="InvalidValue", hint="enforce access control in the application, or set extraContext.unenforced_access_control to close") }}
+        {% elif found.access %}
+          {% set state.closed = true %}
+          {{ warn("the routes are closed with 403, because no loaded library enforces " ~ found.access | sort | join(", "),
+              reason="InvalidValue", severity="error",
+              hint="load a library that enforces it, remove the annotation, or set extraContext.unenforced_access_control to serve") }}
         {% endif %}
+        {% if found.foreign %}
+          {{ warn("annotations of another ingress controller have no effect: " ~ found.foreign | sort | join(", "),
+              hint="remove them, or use the haptic.rs/ annotations") }}
+        {% endif %}
+        {% if found.unknown %}
+          {{ warn("unknown annotations have no effect: " ~ found.unknown | sort | join(", "), reason="InvalidValue",
+              hint="use haptic.rs/load-balance, timeout-server, timeout-connect, request-header, backend-snippet or check") }}
+        {% endif %}
+    # The certificates of an Ingress. A bad Secret costs only its own entry of spec.tls.
+    ingress-tls:
+      template: |
+        {% for tls in spec.tls %}
+          {% set field = "spec.tls[" ~ loop.index0 ~ "]" %}
+          {% if tls | dig("secretName") %}
+            {% set secret_name = namespace_name ~ "/" ~ tls.secretName %}
+            {% set secret = resources.secrets.get_single(namespace_name, tls.secretName) if resources.secrets is defined else none %}
+            {% if resources.secrets is undefined %}
+              {{ warn(field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
+            {% elif not secret %}
+              {{ warn("Secret " ~ secret_name ~ " does not exist", reason="UnresolvedReference",
+                  hint="create the Secret; until then its hosts get the default certificate") }}
+            {% else %}
+              {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
+              {% set placeholder = not (secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt")) %}
+              {% call try_part(field=field ~ " (Secret " ~ secret_name ~ ")", severity="warning" if placeholder else "error") %}
+                {% set wanted = tls | dig("hosts") or ((spec | dig("rules") or []) | map("dig", "host") | select | list) %}
+                {% set hosts = wanted | map("regex_search", host_pattern) | select | list %}
+                {% if hosts | length < wanted | length %}
+                  {{ warn(field ~ ": hosts that are not lower-case DNS names are skipped: " ~ wanted | reject("in", hosts) | join(", "),
+                      reason="InvalidValue", severity="error", hint="correct the hosts") }}
+                {% endif %}
+                {% if hosts or not wanted %}
+                  {% set pem = certificate(namespace_name ~ "_" ~ tls.secretName ~ ".pem",
+                      secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
+                      secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
+                      keep_last=true) %}
+                  {# Without any host, the names in the certificate apply. #}
+                  {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
+                {% endif %}
+              {% endcall %}
+            {% endif %}
+          {% endif %}
+        {% endfor %}
     # One Ingress: `item`. Prints nothing; declares backends, map entries and certificates.
     ingress:
       template: |
         {% set namespace_name = item.metadata.namespace %}
         {% set spec = item.spec %}
         {% set annotations = item | dig("metadata", "annotations") or {} %}
+        {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
+        {% set state = namespace(closed=false, declared=[]) %}
 
         {% macro annotation(name, pattern, otherwise) %}
           {%- set value = annotations | dig("haptic.rs/" ~ name) %}
@@ -58,6 +155,23 @@ spec:
           {%- else %}{{ fail("annotation haptic.rs/" ~ name ~ " is not valid: it must match " ~ pattern,
               reason="InvalidValue", hint="correct or remove the annotation") }}
           {%- endif %}
+        {%- endmacro %}
+
+        {% macro timeout(name) %}
+          {%- set value = annotation(name, "[0-9]{1,9}(?:us|ms|s|m|h|d)?", "") | trim %}
+          {%- if value | regex_match("[0-9]$") %}
+            {#- HAProxy counts milliseconds and nginx seconds. Nobody limits responses to less than a second by a bare number. #}
+            {%- set unit = "s" if name == "timeout-server" and value | int < 1000 else "ms" %}
+            {{- warn("annotation haptic.rs/" ~ name ~ " has no unit and is read as " ~ value ~ unit, reason="InvalidValue",
+                hint="add a unit: ms, s, m or h") }}
+            {{- value }}{{ unit }}
+          {%- else %}{{ value }}
+          {%- endif %}
+        {%- endmacro %}
+
+        {# Kubernetes allows longer names than HAProxy's commands do. #}
+        {% macro shortened(name) %}
+          {{- name if name | length <= 250 else name[:200] ~ "_" ~ (name | sha256)[:32] }}
         {%- endmacro %}
 
         {% macro endpoint_servers(ref, service, service_port) %}
@@ -76,13 +190,16 @@ spec:
           {% endfor %}
           {% for slice in slices if slice | dig("addressType") in ["IPv4", "IPv6"] %}
             {% for port in slice | dig("ports") or []
-                if port | dig("port") is not none and (port | dig("name") or "") == (service_port | dig("name") or "") %}
+                if port | dig("port") is not none and port | dig("protocol") in [none, "TCP"] and (port | dig("name") or "") == (service_port | dig("name") or "") %}
               {% for endpoint in slice | dig("endpoints") or [] if endpoint | dig("addresses") %}
                 {% set ready = endpoint | dig("conditions", "ready") in [none, true] %}
                 {% set serving = endpoint | dig("conditions", "serving") in [none, true] %}
                 {% set terminating = endpoint | dig("conditions", "terminating") == true %}
                 {% set address = endpoint.addresses[0] %}
                 {% set name = endpoint | dig("targetRef", "name") or (address ~ "-" ~ port.port) %}
+                {% if name | length > 250 %}
+                  {% set name = shortened(name) %}
+                {% endif %}
                 {% if ready %}
                   {{ server(name, address, port.port, weight=server_weight, check=check, merge=true) }}
                 {% elif terminating and serving and not seen.ready %}
@@ -97,45 +214,107 @@ spec:
           {% endfor %}
         {% endmacro %}
 
+        {% macro no_port(ref, wanted) %}
+          {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " has no port " ~ wanted ~ " for TCP", reason="UnresolvedReference",
+              hint="name a port of the Service; until then clients get 503") }}
+        {% endmacro %}
+
         {% macro servers(ref) %}
           {% set service = resources.services.get_single(namespace_name, ref.name) %}
           {% set wanted = ref | dig("port", "name") or ref | dig("port", "number") %}
+          {% set matching = namespace(port=none) %}
+          {% for port in service | dig("spec", "ports") or [] if port | dig("protocol") in [none, "TCP"] %}
+            {% if matching.port is none and (port.port == wanted or port | dig("name") == wanted) %}
+              {% set matching.port = port %}
+            {% endif %}
+          {% endfor %}
           {% if not service %}
             {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " does not exist", reason="UnresolvedReference",
                 hint="create the Service or correct the backend; until then clients get 503") }}
           {% elif service | dig("spec", "type") == "ExternalName" %}
-            {% set target = service | dig("spec", "ports") or [] | selectattr("name", "eq", wanted) | first %}
-            {% set number = ref | dig("port", "number") or target | dig("port") %}
-            {% if not dns_servers %}
+            {% set number = ref | dig("port", "number") or (matching.port | dig("port")) %}
+            {% if not number %}
+              {{ no_port(ref, wanted) }}
+            {% elif not dns_servers %}
               {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " is an ExternalName, and no name server is configured",
                   reason="UnresolvedReference", hint="set extraContext.dns_servers in the HAProxyTemplateConfig") }}
             {% else %}
               {{ server(ref.name, service.spec.externalName, number, weight=server_weight) }}
             {% endif %}
+          {% elif matching.port is none %}
+            {{ no_port(ref, wanted) }}
           {% else %}
-            {% set matching = namespace(port=none) %}
-            {% for port in service | dig("spec", "ports") or [] %}
-              {% if matching.port is none and (port.port == wanted or port | dig("name") == wanted) %}
-                {% set matching.port = port %}
-              {% endif %}
-            {% endfor %}
-            {% if matching.port is none %}
-              {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " has no port " ~ wanted, reason="UnresolvedReference",
-                  hint="name a port of the Service; until then clients get 503") }}
-            {% else %}
-              {{ endpoint_servers(ref, service, matching.port) }}
-            {% endif %}
+            {{ endpoint_servers(ref, service, matching.port) }}
           {% endif %}
         {% endmacro %}
 
         {% macro declare(name, ref) %}
-          {% call backend(name, from="haptic", balance=annotation("load-balance", "roundrobin|leastconn|random|first|source|uri", "roundrobin") | trim,
-              hash_type="consistent" if annotations | dig("haptic.rs/load-balance") in ["source", "uri"] else none) %}
+          {% if not state.closed and name not in state.declared %}
+            {% call backend(name, from="haptic", balance=balance, hash_type="consistent" if balance in ["source", "uri"] else none) %}
+              {{ settings }}
+              {{ servers(ref) }}
+            {% endcall %}
+          {% endif %}
+        {% endmacro %}
+
+        {% macro name_of(ref) %}
+          {%- if state.closed %}haptic-closed
+          {%- elif not ref | dig("service") %}
+            {{- fail("a backend of an Ingress must be a Service", reason="InvalidValue", hint="set backend.service") }}
+          {%- else %}
+            {{- shortened([namespace_name, item.metadata.name, ref.service.name,
+                ref.service | dig("port", "name") or ref.service | dig("port", "number")] | join("_")) }}
+          {%- endif %}
+        {%- endmacro %}
+
+        {% macro route(host, path) %}
+          {% set text = encode_url_path(path | dig("path") or "/") %}
+          {% if not text | regex_match("^/(?:[A-Za-z0-9._~!$&()*+,;=:@/^|\\[\\]\\\\-]|%[0-9A-Fa-f]{2})*$") %}
+            {{ fail("a path must start with / and hold only characters of a URL path", reason="InvalidValue",
+                hint="correct spec.rules[].http.paths[].path; write other characters as %XX") }}
+          {% elif path.pathType == "ImplementationSpecific" and text | regex_match("[\\\\^$*()\\[\\]|]") %}
+            {{ warn("path " ~ text ~ " looks like a pattern; it is taken literally, as a prefix", reason="InvalidValue") }}
+          {% endif %}
+          {% if normalize_paths is defined and normalize_paths %}
+            {% set text = normalize_url_path(text) %}
+          {% endif %}
+          {% set name = name_of(path.backend) | trim %}
+          {{ declare(name, path.backend | dig("service")) }}
+          {% if path.pathType == "Exact" %}
+            {{ map_entry("path-exact.map", key=[host, text], value=name) }}
+          {% else %}
+            {% set prefix = text | regex_replace("/+$", "") %}
+            {% if prefix %}
+              {{ map_entry("path-prefix-exact.map", key=[host, prefix], value=name) }}
+            {% endif %}
+            {{ map_entry("path-prefix.map", key=[host, prefix, "/"], value=name) }}
+          {% endif %}
+          {# Last, because an error above discards the backend. #}
+          {% if name not in state.declared %}
+            {% set state.declared = state.declared + [name] %}
+          {% endif %}
+        {% endmacro %}
+
+        {% set balance = "roundrobin" %}
+        {% set check = annotations | dig("haptic.rs/check") == "true" or none %}
+        {% if annotations %}
+          {% include "ingress-unhandled-annotations" %}
+        {% endif %}
+        {# Annotations apply to every path, so a bad one fails the whole Ingress. A closed Ingress must keep its routes. #}
+        {% if annotations and not state.closed %}
+          {% set balance = annotation("load-balance", "roundrobin|leastconn|random|first|source|uri", "roundrobin") | trim %}
+          {% if annotations | dig("haptic.rs/check") not in [none, "true", "false"] %}
+            {{ warn("annotation haptic.rs/check is neither true nor false and is read as false", reason="InvalidValue",
+                hint="write true or false") }}
+          {% endif %}
+        {% endif %}
+        {% set settings %}
+          {% if annotations and not state.closed %}
             {% if annotations | dig("haptic.rs/timeout-server") %}
-              timeout server {{ annotation("timeout-server", "[0-9]{1,9}(?:us|ms|s|m|h|d)?", "50s") }}
+              timeout server {{ timeout("timeout-server") }}
             {% endif %}
             {% if annotations | dig("haptic.rs/timeout-connect") %}
-              timeout connect {{ annotation("timeout-connect", "[0-9]{1,9}(?:us|ms|s|m|h|d)?", "1s") }}
+              timeout connect {{ timeout("timeout-connect") }}
             {% endif %}
             {% if annotations | dig("haptic.rs/request-header") %}
               http-request set-header X-Haptic-Note {{ annotations["haptic.rs/request-header"] | log_format }}
@@ -143,65 +322,42 @@ spec:
             {% if annotations | dig("haptic.rs/backend-snippet") %}
               {{ annotations["haptic.rs/backend-snippet"] | raw }}
             {% endif %}
-            {{ servers(ref) }}
-          {% endcall %}
-        {% endmacro %}
-
-        {% macro name_of(ref) %}
-          {%- if not ref | dig("service") %}{{ fail("a backend of an Ingress must be a Service", reason="InvalidValue") }}{% endif %}
-          {{- [namespace_name, item.metadata.name, ref.service.name, ref.service | dig("port", "name") or ref.service | dig("port", "number")] | join("_") }}
-        {%- endmacro %}
-
-        {% set check = annotations | dig("haptic.rs/check") == "true" or none %}
-        {% for rule in spec | dig("rules") or [] %}
-          {% set host = rule | dig("host") or "" %}
-          {% if host and not (host | regex_match("^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$")) %}
-            {{ fail("host is not a lower-case DNS name: " ~ host, reason="InvalidValue", hint="correct spec.rules[].host") }}
           {% endif %}
-          {% for path in rule | dig("http", "paths") or [] %}
-            {% set name = name_of(path.backend) | trim %}
-            {{ declare(name, path.backend.service) }}
-            {% set text = path | dig("path") or "/" %}
-            {% if not text | regex_match("^/(?:[A-Za-z0-9._~!$&()*+,;=:@/^|\\[\\]\\\\-]|%[0-9A-Fa-f]{2})*$") %}
-              {{ fail("a path must start with / and hold only characters of a URL path", reason="InvalidValue",
-                  hint="correct spec.rules[].http.paths[].path; write other characters as %XX") }}
-            {% elif path.pathType == "ImplementationSpecific" and text | regex_match("[\\\\^$*()\\[\\]|]") %}
-              {{ warn("path " ~ text ~ " looks like a pattern; it is taken literally, as a prefix", reason="InvalidValue") }}
-            {% endif %}
-            {% if path.pathType == "Exact" %}
-              {{ map_entry("path-exact.map", key=[host, text], value=name) }}
-            {% else %}
-              {% set prefix = text | regex_replace("/+$", "") %}
-              {% if prefix %}
-                {{ map_entry("path-prefix-exact.map", key=[host, prefix], value=name) }}
-              {% endif %}
-              {{ map_entry("path-prefix.map", key=[host, prefix, "/"], value=name) }}
-            {% endif %}
-          {% endfor %}
-          {% if spec | dig("defaultBackend") %}
-            {{ map_entry("host-default.map", key=host or "*", value=name_of(spec.defaultBackend) | trim) }}
-          {% endif %}
-        {% endfor %}
+        {% endset %}
+
+        {% set default_backend %}
         {% if spec | dig("defaultBackend") %}
-          {{ declare(name_of(spec.defaultBackend) | trim, spec.defaultBackend.service) }}
-          {% if not spec | dig("rules") %}
-            {{ map_entry("host-default.map", key="*", value=name_of(spec.defaultBackend) | trim) }}
-          {% endif %}
+          {% call try_part(field="spec.defaultBackend") %}
+            {% set name = name_of(spec.defaultBackend) | trim %}
+            {{ declare(name, spec.defaultBackend | dig("service")) }}
+            {% if not spec | dig("rules") %}
+              {{ map_entry("host-default.map", key="*", value=name) }}
+            {% endif %}
+            {{ name }}
+          {% endcall %}
         {% endif %}
-
-        {% for tls in spec | dig("tls") or [] if tls | dig("secretName") %}
-          {% set secret = resources.secrets.get_single(namespace_name, tls.secretName) %}
-          {% set hosts = tls | dig("hosts") or (spec | dig("rules") or [] | map(attribute="host") | select | list) %}
-          {% if not secret %}
-            {{ warn("Secret " ~ namespace_name ~ "/" ~ tls.secretName ~ " does not exist", reason="UnresolvedReference",
-                hint="create the Secret; until then its hosts get the default certificate") }}
-          {% elif hosts %}
-            {% set pem = certificate(namespace_name ~ "_" ~ tls.secretName ~ ".pem",
-                secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt") | b64decode,
-                secret | dig("stringData", "tls.key") or secret | dig("data", "tls.key") | b64decode) %}
-            {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
+        {% endset %}
+        {% for rule in spec | dig("rules") or [] %}
+          {% set field = "spec.rules[" ~ loop.index0 ~ "]" %}
+          {% set host = rule | dig("host") or "" %}
+          {% if host and (host | length > 253 or not (host | regex_match(host_pattern))) %}
+            {% call try_part(field=field) %}
+              {{ fail("host is not a lower-case DNS name: " ~ host, reason="InvalidValue", hint="correct spec.rules[].host") }}
+            {% endcall %}
+          {% else %}
+            {% for path in rule | dig("http", "paths") or [] %}
+              {% call try_part(field=field ~ ".http.paths[" ~ loop.index0 ~ "]") %}
+                {{ route(host, path) }}
+              {% endcall %}
+            {% endfor %}
+            {% if default_backend | trim %}
+              {{ map_entry("host-default.map", key=host or "*", value=default_backend | trim) }}
+            {% endif %}
           {% endif %}
         {% endfor %}
+        {% if spec | dig("tls") %}
+          {% include "ingress-tls" %}
+        {% endif %}
   validationTests:
     ingress-prefix-matches-by-element:
       description: Prefix /foo takes /foo and /foo/x, and a trailing slash of the rule does not count.

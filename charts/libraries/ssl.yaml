@@ -28,10 +28,17 @@ spec:
       template: |
         {% set secret = resources.secrets.get_single(default_certificate.namespace, default_certificate.name)
           if default_certificate.name else none %}
-        {% set crt = certificate("default.pem",
-            secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt") | b64decode,
-            secret | dig("stringData", "tls.key") or secret | dig("data", "tls.key") | b64decode)
-          if secret else none %}
+        {% set path %}
+        {% if secret %}
+        {% call try_part(field="the default certificate (Secret " ~ default_certificate.namespace ~ "/" ~ default_certificate.name ~ ")") %}
+        {{ certificate("default.pem",
+            secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
+            secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
+            keep_last=true) }}
+        {% endcall %}
+        {% endif %}
+        {% endset %}
+        {% set crt = path | trim or none %}
         {% if default_certificate.name and not secret %}
         {{ warn("the default certificate Secret " ~ default_certificate.namespace ~ "/" ~ default_certificate.name ~ " does not exist",
             reason="UnresolvedReference", hint="create the Secret; until then clients without a matching certificate are refused") }}

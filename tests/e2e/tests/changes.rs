@@ -172,25 +172,23 @@ async fn wrong_key(haproxy: HaproxyBuild) -> Result<()> {
     .await;
     assert!(!objects.contains(web.key()), "{objects}");
 
-    // Only the Secret is mended, and its Ingress is served again.
+    // Only the Secret is fixed, and its certificate is served.
     let api = shop.issue("api-tls", "api.shop.localhost")?;
     shows(&shop, Sni::Name("api.shop.localhost"), &api).await;
 
     spoil()?;
     let renewed = shop.issue("shop-tls", "shop.localhost")?;
     shows(&shop, Sni::Name("shop.localhost"), &renewed).await;
-    eventually("the Ingress with the wrong key to be left out", async || {
-        get(shop.http(), "api.shop.localhost", "/").await.ok()?.served_by().is_none().then_some(())
-    })
-    .await;
+    shows(&shop, Sni::Name("api.shop.localhost"), &api).await;
+    assert!(get(shop.http(), "api.shop.localhost", "/").await?.served_by().is_some());
     assert!(get(shop.http(), "shop.localhost", "/").await?.served_by().is_some());
     Ok(())
 }
 
 on_haproxy!(wrong_key:
-    a_wrong_key_costs_only_its_own_ingress_on_3_0 = "3.0",
-    a_wrong_key_costs_only_its_own_ingress_on_3_2 = "3.2",
-    a_wrong_key_costs_only_its_own_ingress_on_3_4 = "3.4",
+    a_wrong_key_costs_only_its_own_certificate_on_3_0 = "3.0",
+    a_wrong_key_costs_only_its_own_certificate_on_3_2 = "3.2",
+    a_wrong_key_costs_only_its_own_certificate_on_3_4 = "3.4",
 );
 
 async fn flapping(haproxy: HaproxyBuild) -> Result<()> {

@@ -1,0 +1,122 @@
+//! A bad TLS Secret costs its own certificate and nothing else.
+
+use anyhow::Result;
+use haptic_e2e::{CONFIG, Certificate, HaproxyBuild, Haptic, Shop, on_haproxy};
+use serde_json::{Value, json};
+
+use crate::scene::{becomes, ingress, outcome, presents, reported, site, sync, tls_site, write};
+
+fn placeholder(name: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "data": { "tls.crt": "", "tls.key": "" },
+        "metadata": { "name": name, "namespace": "shop" },
+    })
+}
+
+async fn bad_secrets(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let (default, good) = (shop.issue("default-tls", "default.test")?, shop.issue("good", "a.test")?);
+    let (by_rule, hostless) = (shop.issue("by-rule", "other.test")?, shop.issue("hostless", "d.test")?);
+    let tls = json!([{ "hosts": ["a.test"], "secretName": "good" }, { "hosts": ["b.test"], "secretName": "empty" }]);
+    let mut objects = vec![
+        placeholder("empty"),
+        ingress("two", json!({ "rules": [site("a.test"), site("b.test")], "tls": tls })),
+        ingress("by-rule", json!({ "rules": [site("c.test")], "tls": [{ "secretName": "by-rule" }] })),
+        ingress("hostless", json!({ "rules": [{ "http": site("")["http"] }], "tls": [{ "secretName": "hostless" }] })),
+    ];
+    let mut mismatched = Vec::new();
+    for number in 0..200 {
+        let (name, host) = (format!("bad{number}"), format!("bad{number}.test"));
+        mismatched.push(Certificate::issue(&host)?.with_key_of(&good).manifest(&name));
+        objects.push(tls_site(&name, &host));
+    }
+    shop.write("common/mismatched.yaml", &mismatched.join("---\n"))?;
+    write(&shop, "sites", &objects)?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    for (host, certificate) in [
+        ("a.test", &good),
+        ("b.test", &default),
+        ("c.test", &by_rule),
+        ("d.test", &hostless),
+        ("bad199.test", &default),
+    ] {
+        presents(&shop, host, certificate).await;
+        assert_eq!(outcome(&shop, host, "/").await, "web", "{host}");
+    }
+    reported(&haptic, "does not match").await;
+
+    // A broken renewal changes nothing, so it costs no reload either.
+    let processes = haptic.processes()?;
+    for (name, file) in [("good", "good"), ("default-tls", "default-tls")] {
+        let broken = Certificate::issue("a.test")?.with_key_of(&by_rule);
+        shop.write(&format!("common/generated/{file}.yaml"), &broken.manifest(name))?;
+    }
+    reported(&haptic, "ssl/default.pem").await;
+    reported(&haptic, "ssl/shop_good.pem").await;
+    assert_eq!(haptic.processes()?, processes);
+    sync(&shop, "broken").await?;
+    presents(&shop, "a.test", &good).await;
+    presents(&shop, "b.test", &default).await;
+    presents(&shop, "a.test", &shop.issue("good", "a.test")?).await;
+    Ok(())
+}
+
+on_haproxy!(bad_secrets:
+    two_hundred_bad_secrets_cost_only_their_certificates_on_3_0 = "3.0",
+    two_hundred_bad_secrets_cost_only_their_certificates_on_3_4 = "3.4",
+);
+
+async fn empty_default(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let own = shop.issue("shop-tls", "shop.localhost")?;
+    write(&shop, "generated/default-tls", &[placeholder("default-tls")])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    presents(&shop, "shop.localhost", &own).await;
+    reported(&haptic, "shop/default-tls").await;
+    presents(&shop, "unknown.test", &shop.issue("default-tls", "default.test")?).await;
+    Ok(())
+}
+
+on_haproxy!(empty_default:
+    starts_with_an_empty_default_certificate_on_3_0 = "3.0",
+    starts_with_an_empty_default_certificate_on_3_4 = "3.4",
+);
+
+const PLUGIN: &str = "apiVersion: haptic.rs/v1alpha1
+kind: HAProxyPlugin
+metadata: {name: certificates, namespace: haptic}
+spec: {module: {builtin: {name: certificates}}}
+";
+
+async fn expired_certificates(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.write("common/certificates.yaml", PLUGIN)?;
+    shop.edit(CONFIG, "  plugins:\n", "  plugins:\n    - name: certificates\n")?;
+    shop.edit(CONFIG, "  validators:\n", "  validators:\n    - {plugin: certificates, files: ['ssl/*.pem']}\n")?;
+    let (default, valid) = (shop.issue("default-tls", "default.test")?, shop.issue("later", "later.test")?);
+    shop.write("common/generated/first.yaml", &Certificate::expired("first.test")?.manifest("first"))?;
+    write(&shop, "sites", &[tls_site("first", "first.test"), tls_site("later", "later.test")])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    presents(&shop, "first.test", &default).await;
+
+    shop.write("common/generated/later.yaml", &Certificate::expired("later.test")?.manifest("later"))?;
+    shop.write("common/generated/default-tls.yaml", &Certificate::expired("default.test")?.manifest("default-tls"))?;
+    reported(&haptic, "Secret shop/first").await;
+    reported(&haptic, "the previous certificate stays").await;
+    sync(&shop, "expired").await?;
+    presents(&shop, "later.test", &valid).await;
+    presents(&shop, "first.test", &default).await;
+
+    // Neither do they hold back a change of the configuration, which inherits the last valid certificates.
+    shop.edit(
+        CONFIG,
+        "  templateSnippets:\n",
+        "  templateSnippets:\n    frontend/45: {template: 'http-request deny if { path /x }'}\n",
+    )?;
+    becomes(&shop, "first.test", "/x", "403").await;
+    presents(&shop, "later.test", &valid).await;
+    presents(&shop, "first.test", &shop.issue("first", "first.test")?).await;
+    Ok(())
+}
+
+on_haproxy!(expired_certificates: a_certificate_that_a_validator_rejects_holds_back_nothing_else = "3.4");
