@@ -71,7 +71,7 @@ spec:
             {% elif name == "enable-global-auth" %}
               {% set restricts = text | lower in ["true", "t", "1"] %}
             {% elif name | regex_match("snippet$|^config-") %}
-              {% set restricts = text | regex_match("(?:^|[\\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request|"
+              {% set restricts = text | regex_match("(?:^|[\\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request\\w*|"
                   ~ "ssl_verify_client|access_by_lua\\w*|(?:return|status)\\s+4\\d\\d)(?:[\\s;{]|$)") %}
             {% else %}
               {% set restricts = text and name in ["auth-url", "auth-type", "auth-secret", "auth-tls-match-cn", "client-ca", "oauth",

@@ -215,6 +215,7 @@ fn annotations_that_restrict_access_close_the_route_and_others_only_warn() {
         (format!("{nginx}/whitelist-source-range: '0.0.0.0/0,::/0'"), false),
         (format!("{nginx}/server-snippet: 'location /admin {{ deny all; }}'"), true),
         (format!("{nginx}/configuration-snippet: 'add_header X-Frame-Options DENY;'"), false),
+        (format!("{nginx}/configuration-snippet: 'auth_request_set $groups admins;'"), true),
         (format!("{nginx}/enable-global-auth: 'false'"), false),
         (format!("{nginx}/proxy-body-size: 8m"), false),
         ("ingress.kubernetes.io/auth-secret: users".to_owned(), true),
