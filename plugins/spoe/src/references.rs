@@ -52,8 +52,17 @@ impl<'a> Check<'a> {
         };
         self.agent(agent);
         let messages: HashMap<&str, &'a Message> = scope.messages.iter().map(|m| (m.name.text.as_str(), m)).collect();
+        let used_groups = scope.groups.iter().filter(|group| agent.groups.contains(&group.name.text));
+        let sent_by_group: HashSet<&str> = used_groups.flat_map(|group| group.messages.texts()).collect();
         for name in agent.messages.iter() {
             match messages.get(name.text.as_str()) {
+                Some(message) if message.event.is_none() && sent_by_group.contains(name.text.as_str()) => self.warn(
+                    name,
+                    format!(
+                        "`{}` has no event, so only its group sends it; remove it from the agent's `messages`",
+                        name.text
+                    ),
+                ),
                 Some(message) => self.sent_at_event(message),
                 None => self.undeclared(name, "spoe-message", &scope.message_names),
             }
