@@ -160,8 +160,10 @@ impl<'a> Place<'a> {
     fn of(file: &'a str, line: u32, rendered: &'a Rendered, renderer: &Renderer) -> Self {
         let text = (line > 0).then(|| readable_line(file, line, rendered)).flatten();
         let origin = (line > 0).then(|| rendered.sources.origin(file, line)).flatten();
-        let written = (line > 0).then(|| line_of(file, line, rendered)).flatten();
-        let template = written.and_then(|written| renderer.locate(&written));
+        let template = line_of(file, line, rendered).and_then(|_| renderer.locate_line(rendered, file, line));
+        // A function wrote the whole line, so only the unit's snippet is known.
+        let unit = origin.filter(|origin| origin.unit.is_some());
+        let template = template.or_else(|| unit.map(|origin| (renderer.display(&origin.template), 0)));
         Self { file, line, text, origin, template }
     }
 

@@ -1,8 +1,58 @@
 //! Finds the template line that wrote a rendered line, for messages about text that HAProxy or a validator refused.
 
-use std::sync::Arc;
+use std::{cmp::Reverse, ptr, sync::Arc};
 
-use crate::compile::Compiled;
+use haptic_model::{CONFIG_PATH, Rendered};
+
+use crate::{Renderer, compile::Compiled};
+
+/// Neighbouring lines that are compared in each direction to choose between equal template lines.
+const CONTEXT_LINES: usize = 8;
+
+impl Renderer {
+    /// Finds the template and template line that wrote line `line` (1-based) of a rendered file.
+    ///
+    /// The template of the unit or of the file comes first, then the line with the most literal text, then the line
+    /// whose neighbours match. Templates of other files are never candidates.
+    pub fn locate_line(&self, rendered: &Rendered, file: &str, line: u32) -> Option<(Arc<str>, u32)> {
+        let names = &self.compiled.names;
+        let content = String::from_utf8_lossy(&rendered.files.get(file)?.content);
+        let output: Vec<&str> = content.lines().map(str::trim).collect();
+        let index = usize::try_from(line).ok()?.checked_sub(1)?;
+        let text = *output.get(index).filter(|text| !text.is_empty())?;
+
+        let file_template = names.template(&format!("@{file}"));
+        let unit = rendered.sources.origin(file, line).filter(|origin| origin.unit.is_some());
+        let writer = unit.and_then(|origin| names.template(&origin.template)).or(file_template);
+        let other_files = self.compiled.files.iter().filter(|source| source.path.as_str() != file);
+        let mut excluded: Vec<_> = other_files.filter_map(|source| names.template(&source.template)).collect();
+        excluded.extend(names.template(CONFIG_PATH).filter(|_| file_template.is_some()));
+
+        let mut candidates = Vec::new();
+        for template in names.templates().filter(|template| !excluded.iter().any(|other| ptr::eq(*other, *template))) {
+            let is_writer = writer.is_some_and(|writer| ptr::eq(writer, template));
+            let source: Vec<&str> = template.source.lines().map(str::trim).collect();
+            for (position, candidate) in source.iter().enumerate() {
+                let covered = coverage(candidate, text);
+                if covered * 2 < text.len() {
+                    continue;
+                }
+                let before = matching_lines(source[..position].iter().rev(), output[..index].iter().rev());
+                let after = matching_lines(source[position + 1..].iter(), output[index + 1..].iter());
+                candidates.push(((is_writer, covered, before + after), &template.name, position + 1));
+            }
+        }
+        let (_, name, line) = candidates.into_iter().min_by_key(|(rank, ..)| Reverse(*rank))?;
+        Some((Arc::clone(name), u32::try_from(line).unwrap_or(0)))
+    }
+}
+
+/// Counts the leading template lines that match the rendered lines one by one. Lines without literal text are skipped.
+fn matching_lines<'a>(source: impl Iterator<Item = &'a &'a str>, output: impl Iterator<Item = &'a &'a str>) -> usize {
+    let source = source.filter(|line| literals(line).any(|literal| !literal.trim().is_empty()));
+    let pairs = source.zip(output.filter(|line| !line.is_empty())).take(CONTEXT_LINES);
+    pairs.take_while(|(source, output)| coverage(source, output) > 0).count()
+}
 
 /// The template line whose literal text covers most of `text`. `None` when no line covers at least half of it.
 pub(crate) fn locate(compiled: &Compiled, text: &str) -> Option<(Arc<str>, u32)> {
