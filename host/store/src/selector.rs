@@ -127,14 +127,17 @@ impl FromStr for FieldSelector {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let refuse = |reason: String| InvalidSelector { selector: text.to_owned(), reason };
         let parse = |part: &str| {
-            let (path, value, negated) = match (part.split_once("!="), part.split_once("==")) {
-                (Some((path, value)), _) => (path, value, true),
-                (None, Some((path, value))) => (path, value, false),
-                (None, None) => {
-                    let missing = || refuse(format!("`{part}` is not `path=value` or `path!=value`"));
-                    part.split_once('=').map(|(path, value)| (path, value, false)).ok_or_else(missing)?
-                }
+            // The first operator counts: the value may contain others.
+            let missing = || refuse(format!("`{part}` is not `path=value` or `path!=value`"));
+            let (path, value) = part.split_once('=').ok_or_else(missing)?;
+            let (path, value, negated) = match path.strip_suffix('!') {
+                Some(path) => (path, value, true),
+                None => (path, value.strip_prefix('=').unwrap_or(value), false),
             };
+            // An unbalanced bracket would turn the requirements after it into a part of this value.
+            if value.contains(',') && value.matches(['(', '[']).count() != value.matches([')', ']']).count() {
+                return Err(refuse(format!("the brackets in `{part}` are not balanced")));
+            }
             let path: JsonPath = path.trim().parse().map_err(|error| refuse(format!("{error}")))?;
             Ok(FieldRequirement { path, value: value.trim().to_owned(), negated })
         };

@@ -71,3 +71,11 @@ fn a_selector_is_told_to_the_server_in_its_own_notation() {
     let expected = [("metadata.name", "metadata.name=a"), ("spec.x", "spec.x!=b")];
     assert_eq!(told, expected.map(|(path, text)| (path.to_owned(), text.to_owned())), "no lists, no dots in names");
 }
+
+#[test]
+fn a_value_cannot_widen_a_field_selector() {
+    let selector: FieldSelector = "spec.a=b!=c".parse().unwrap();
+    assert!(selector.matches(&json!({ "spec": { "a": "b!=c" } })));
+    assert!(!selector.matches(&json!({ "spec": { "a": "other" } })));
+    assert!("spec.a!=(,spec.b=c".parse::<FieldSelector>().is_err());
+}
