@@ -311,18 +311,23 @@ impl Walk<'_> {
     }
 
     fn shown(&self) -> String {
-        let mut shown = String::new();
-        for step in &self.path {
-            match step {
-                Step::Item(index) => write!(shown, "[{index}]"),
-                Step::Field(name) if name.contains(['.', '[', ' ', '"']) => write!(shown, "[{name:?}]"),
-                Step::Field(name) if shown.is_empty() => write!(shown, "{name}"),
-                Step::Field(name) => write!(shown, ".{name}"),
-            }
-            .expect("writing to a string does not fail");
-        }
-        if shown.is_empty() { "the manifest".to_owned() } else { shown }
+        display_path(&self.path)
     }
+}
+
+/// Formats a path as in `spec.rules[0].host`.
+pub(crate) fn display_path(path: &[Step]) -> String {
+    let mut shown = String::new();
+    for step in path {
+        match step {
+            Step::Item(index) => write!(shown, "[{index}]"),
+            Step::Field(name) if name.contains(['.', '[', ' ', '"']) => write!(shown, "[{name:?}]"),
+            Step::Field(name) if shown.is_empty() => write!(shown, "{name}"),
+            Step::Field(name) => write!(shown, ".{name}"),
+        }
+        .expect("writing to a string does not fail");
+    }
+    if shown.is_empty() { "the manifest".to_owned() } else { shown }
 }
 
 /// Whether it may be shown: a number, a unit, a name. What has other signs may be an address with a password or a query.
@@ -343,7 +348,7 @@ fn article(kind: &str) -> &str {
 }
 
 /// The known name that a person most likely meant, if any is near.
-fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+pub(crate) fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let lower = name.to_lowercase();
     known
         .iter()

@@ -2,12 +2,14 @@
 //!
 //! What: the types of [`HAProxyTemplateConfig`], [`HAProxyTemplateLibrary`], [`HAProxyPlugin`] and of the published
 //! output; their definitions ([`crds()`], the folder `crds/` is generated from them); a strict decoder for manifests
-//! that people write ([`decode()`]) and the YAML reader with positions it needs ([`yaml`]). What not: no Kubernetes
+//! that people write ([`decode()`]), strict checks of Kubernetes' own kinds ([`builtin`]) and the YAML
+//! reader with positions it needs ([`yaml`]). What not: no Kubernetes
 //! client, no merging of libraries, no template is compiled here. The store, the controller and the command line call
 //! it; it calls none of them.
 
 #![deny(missing_docs)]
 
+pub mod builtin;
 pub mod yaml;
 
 mod conditions;

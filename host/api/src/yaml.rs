@@ -1,16 +1,16 @@
 //! A YAML reader that knows where every value stands.
 //!
 //! It reads YAML 1.2 (core schema) and so JSON too: `yes` and `on` are texts, as are numbers with leading zeros.
-//! Anchors, aliases and merge keys (`<<`) work; what they expand to is bounded. A field that stands twice in one
-//! object is an error, because which of the two is meant nobody can tell.
+//! Anchors, aliases and merge keys (`<<`) work; their expansion is limited by values, bytes and depth. A duplicate
+//! field is an error.
 
-use std::{borrow::Cow, collections::HashMap};
+use std::{borrow::Cow, collections::HashMap, sync::Arc};
 
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInput, Tag};
 use serde_json::{Map, Number, Value};
 use thiserror::Error;
 
-/// One document of a file.
+/// One document of a file, or a part of one. Clones share the content.
 #[derive(Clone, Debug)]
 pub struct Document {
     root: Node,
@@ -40,16 +40,26 @@ pub enum Step {
 pub struct InvalidYaml {
     /// Where reading stopped.
     pub position: Position,
+    /// The next step, if the cause is known.
+    pub hint: Option<&'static str>,
+    /// The name of the field, if the error is a duplicate field.
+    pub duplicate: Option<String>,
     message: String,
 }
 
 /// Nodes that all aliases of a file may expand to together.
 const MAX_ALIASED_NODES: usize = 100_000;
+/// Bytes of names and strings that all aliases of a file may expand to together.
+const MAX_ALIASED_BYTES: usize = 16 << 20;
+/// Below the recursion limit of `serde_json`, which reads the objects back.
 const MAX_DEPTH: usize = 100;
+/// Lists below a longer path are not visited, because every item would repeat it.
+const MAX_PATH_BYTES: usize = 512;
 
 /// Reads all documents of a text. Empty documents are left out.
 pub fn read(text: &str) -> Result<Vec<Document>, InvalidYaml> {
-    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: HashMap::new(), aliased: 0 };
+    reject_nul(text)?;
+    let mut reader = Reader { parser: Parser::new_from_str(text), anchors: HashMap::new(), aliased: Size::default() };
     let mut documents = Vec::new();
     loop {
         let (event, span) = reader.next()?;
@@ -65,6 +75,14 @@ pub fn read(text: &str) -> Result<Vec<Document>, InvalidYaml> {
             }
         }
     }
+}
+
+/// The parser takes a NUL character for the end of the text and would drop the rest silently.
+fn reject_nul(text: &str) -> Result<(), InvalidYaml> {
+    let Some((before, _)) = text.split_once('\0') else { return Ok(()) };
+    let line = u32::try_from(before.split('\n').count()).unwrap_or(u32::MAX);
+    let error = InvalidYaml::new(Position { line, column: 1 }, "the line contains a NUL character".to_owned());
+    Err(error.hint("remove it; a file that was only partly written can end in NUL characters"))
 }
 
 // === impl Document ===
@@ -94,9 +112,33 @@ impl Document {
         position
     }
 
-    /// The document without positions.
+    /// Returns the items of the list in the top-level field `name`.
+    pub fn items(&self, name: &str) -> Vec<Self> {
+        let Content::Map(fields) = &self.root.content else { return Vec::new() };
+        match fields.iter().find(|field| field.name == name).map(|field| &field.value.content) {
+            Some(Content::List(items)) => items.iter().map(|item| Self { root: item.clone() }).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Calls `visit` for every scalar with the names of the fields that lead to it, and its position.
+    pub fn for_each_scalar(&self, visit: &mut dyn FnMut(&[&str], &Value, Position)) {
+        self.root.for_each_scalar(&mut Vec::new(), self.root.position, visit);
+    }
+
+    /// Calls `visit` for every object in a list with its path, such as `spec.rules[0]`, and its position.
+    pub fn for_each_list_object(&self, visit: &mut dyn FnMut(&str, Position)) {
+        self.root.for_each_list_object(&mut String::new(), visit);
+    }
+
+    /// Returns the document without positions.
+    pub fn to_value(&self) -> Value {
+        self.root.to_value()
+    }
+
+    /// Converts the document to a value without positions.
     pub fn into_value(self) -> Value {
-        self.root.into_value()
+        self.to_value()
     }
 }
 
@@ -109,8 +151,9 @@ struct Node {
 #[derive(Clone, Debug)]
 enum Content {
     Scalar(Value),
-    List(Vec<Node>),
-    Map(Vec<Field>),
+    // Shared, so that nested anchors do not copy their content once per level.
+    List(Arc<[Node]>),
+    Map(Arc<[Field]>),
 }
 
 #[derive(Clone, Debug)]
@@ -123,27 +166,87 @@ struct Field {
 struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
     anchors: HashMap<usize, Node>,
-    aliased: usize,
+    aliased: Size,
+}
+
+/// The size of a value with its aliases expanded.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    nodes: usize,
+    bytes: usize,
+    depth: usize,
 }
 
 // === impl Node ===
 
 impl Node {
-    fn into_value(self) -> Value {
-        match self.content {
-            Content::Scalar(value) => value,
-            Content::List(items) => Value::Array(items.into_iter().map(Self::into_value).collect()),
+    fn to_value(&self) -> Value {
+        match &self.content {
+            Content::Scalar(value) => value.clone(),
+            Content::List(items) => Value::Array(items.iter().map(Self::to_value).collect()),
             Content::Map(fields) => {
-                Value::Object(fields.into_iter().map(|f| (f.name, f.value.into_value())).collect::<Map<_, _>>())
+                Value::Object(fields.iter().map(|f| (f.name.clone(), f.value.to_value())).collect::<Map<_, _>>())
             }
         }
     }
 
-    fn count(&self) -> usize {
-        1 + match &self.content {
-            Content::Scalar(_) => 0,
-            Content::List(items) => items.iter().map(Self::count).sum(),
-            Content::Map(fields) => fields.iter().map(|field| field.value.count()).sum(),
+    fn for_each_scalar<'a>(
+        &'a self,
+        names: &mut Vec<&'a str>,
+        position: Position,
+        visit: &mut dyn FnMut(&[&str], &Value, Position),
+    ) {
+        match &self.content {
+            Content::Scalar(value) => visit(names, value, position),
+            Content::List(items) => items.iter().for_each(|item| item.for_each_scalar(names, item.position, visit)),
+            Content::Map(fields) => {
+                for field in fields.iter() {
+                    names.push(&field.name);
+                    field.value.for_each_scalar(names, field.position, visit);
+                    names.pop();
+                }
+            }
+        }
+    }
+
+    fn for_each_list_object(&self, path: &mut String, visit: &mut dyn FnMut(&str, Position)) {
+        let length = path.len();
+        match &self.content {
+            Content::List(items) if length <= MAX_PATH_BYTES => {
+                for (index, item) in items.iter().enumerate() {
+                    if matches!(item.content, Content::Map(_)) {
+                        path.push_str(&format!("[{index}]"));
+                        visit(path, item.position);
+                        item.for_each_list_object(path, visit);
+                        path.truncate(length);
+                    }
+                }
+            }
+            Content::Map(fields) => {
+                for field in fields.iter() {
+                    path.push_str(if length == 0 { "" } else { "." });
+                    path.push_str(&field.name);
+                    field.value.for_each_list_object(path, visit);
+                    path.truncate(length);
+                }
+            }
+            Content::List(_) | Content::Scalar(_) => {}
+        }
+    }
+
+    /// Adds this node, placed at `depth`, to `size`.
+    fn measure(&self, depth: usize, size: &mut Size) {
+        size.nodes += 1;
+        size.depth = size.depth.max(depth);
+        match &self.content {
+            Content::Scalar(value) => size.bytes += value.as_str().map_or(0, str::len),
+            Content::List(items) => items.iter().for_each(|item| item.measure(depth + 1, size)),
+            Content::Map(fields) => {
+                for field in fields.iter() {
+                    size.bytes += field.name.len();
+                    field.value.measure(depth + 1, size);
+                }
+            }
         }
     }
 }
@@ -168,9 +271,9 @@ impl<'a> Reader<'a> {
             Event::Scalar(text, style, anchor, tag) => {
                 (anchor, Content::Scalar(scalar(&text, style, tag.as_deref(), position)?))
             }
-            Event::SequenceStart(anchor, _) => (anchor, Content::List(self.list(depth)?)),
-            Event::MappingStart(anchor, _) => (anchor, Content::Map(self.map(depth)?)),
-            Event::Alias(id) => return self.alias(id, position),
+            Event::SequenceStart(anchor, _) => (anchor, Content::List(self.list(depth)?.into())),
+            Event::MappingStart(anchor, _) => (anchor, Content::Map(self.map(depth)?.into())),
+            Event::Alias(id) => return self.alias(id, position, depth),
             other => return Err(InvalidYaml::new(position, format!("unexpected {other:?}"))),
         };
         let node = Node { position, content };
@@ -180,16 +283,19 @@ impl<'a> Reader<'a> {
         Ok(node)
     }
 
-    fn alias(&mut self, id: usize, position: Position) -> Result<Node, InvalidYaml> {
+    fn alias(&mut self, id: usize, position: Position, depth: usize) -> Result<Node, InvalidYaml> {
         let Some(node) = self.anchors.get(&id) else {
             return Err(InvalidYaml::new(position, "an alias of a value that contains it".to_owned()));
         };
-        self.aliased = self.aliased.saturating_add(node.count());
-        if self.aliased > MAX_ALIASED_NODES {
-            let message = format!("aliases expand to more than {MAX_ALIASED_NODES} values");
-            return Err(InvalidYaml::new(position, message));
-        }
-        Ok(node.clone())
+        node.measure(depth, &mut self.aliased);
+        let limit = match self.aliased {
+            Size { nodes, .. } if nodes > MAX_ALIASED_NODES => format!("{MAX_ALIASED_NODES} values"),
+            Size { bytes, .. } if bytes > MAX_ALIASED_BYTES => format!("{MAX_ALIASED_BYTES} bytes"),
+            Size { depth, .. } if depth > MAX_DEPTH => format!("{MAX_DEPTH} levels of nesting"),
+            _ => return Ok(node.clone()),
+        };
+        let error = InvalidYaml::new(position, format!("aliases expand to more than the limit of {limit}"));
+        Err(error.hint("use fewer aliases, or split the file"))
     }
 
     fn list(&mut self, depth: usize) -> Result<Vec<Node>, InvalidYaml> {
@@ -212,18 +318,31 @@ impl<'a> Reader<'a> {
             let (name, style) = match event {
                 Event::MappingEnd => break,
                 Event::Scalar(name, style, ..) => (name, style),
-                _ => return Err(InvalidYaml::new(position, "the name of a field must be a text".to_owned())),
+                _ => {
+                    let error = InvalidYaml::new(position, "the name of a field must be a string".to_owned());
+                    return Err(error.hint("quote a value that starts with `{{`, or render the file with Helm first"));
+                }
             };
+            if style == ScalarStyle::Plain
+                && let Some(blank) = name.chars().next().filter(|c| is_unicode_blank(*c))
+            {
+                let message = format!("the line is indented with U+{:04X} instead of spaces", u32::from(blank));
+                return Err(InvalidYaml::new(position, message).hint("replace these characters with spaces"));
+            }
             let (event, span) = self.next()?;
             let value = self.node(event, span, depth + 1)?;
             if name == "<<" && style == ScalarStyle::Plain {
-                merge(&mut merged, value)?;
+                merge(&mut merged, &value)?;
                 continue;
             }
             let name = Cow::into_owned(name);
             if let Some(first) = seen.insert(name.clone(), position) {
-                let message = format!("the field `{name}` stands twice; first in line {}", first.line);
-                return Err(InvalidYaml::new(position, message));
+                let message = format!("duplicate field `{name}`, first set on line {}", first.line);
+                let hint = match name.as_str() {
+                    "apiVersion" | "kind" if depth == 0 => "separate the objects with a `---` line",
+                    _ => "remove one of the two",
+                };
+                return Err(InvalidYaml { duplicate: Some(name), ..InvalidYaml::new(position, message).hint(hint) });
             }
             fields.push(Field { name, position, value });
         }
@@ -237,11 +356,16 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn merge(into: &mut Vec<Field>, value: Node) -> Result<(), InvalidYaml> {
-    match value.content {
-        Content::Map(fields) => into.extend(fields),
+/// Reports whether `c` looks like indentation but is none in YAML, as in text copied from a web page.
+fn is_unicode_blank(c: char) -> bool {
+    !c.is_ascii() && (c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}'))
+}
+
+fn merge(into: &mut Vec<Field>, value: &Node) -> Result<(), InvalidYaml> {
+    match &value.content {
+        Content::Map(fields) => into.extend_from_slice(fields),
         Content::List(items) => {
-            for item in items {
+            for item in items.iter() {
                 merge(into, item)?;
             }
         }
@@ -309,7 +433,11 @@ fn number(text: &str) -> Option<Number> {
 
 impl InvalidYaml {
     fn new(position: Position, message: String) -> Self {
-        Self { position, message }
+        Self { position, hint: None, duplicate: None, message }
+    }
+
+    fn hint(self, hint: &'static str) -> Self {
+        Self { hint: Some(hint), ..self }
     }
 }
 

@@ -165,7 +165,7 @@ pub(crate) fn render_once(
             .pipeline
             .execute(&snapshot, haproxy, left_out, &mut memo, clock.now())
             .map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
-        output.findings = located(output.findings);
+        output.findings = core.store.lock().locate(located(output.findings));
         Ok(Render { seq, correlation, trigger, output, started, snapshot, pacing: core.settings.pacing })
     }
 }

@@ -245,18 +245,14 @@ impl Feed {
         let store = core.store.lock();
         for resource in store.resources().filter(|resource| changed.resources.contains(&resource.name)) {
             for (change, kind) in changes {
-                let (group, object) = match change {
-                    RawChange::Upsert(object) => (object.group(), object.reference()),
+                let object = match change {
+                    RawChange::Upsert(object) => object.reference(),
                     RawChange::Delete(key) => {
-                        let (kind, namespace, name) = (key.kind.clone(), key.namespace.clone(), key.name.clone());
-                        (&*key.group, ObjectRef { kind, namespace, name })
+                        ObjectRef { kind: key.kind.clone(), namespace: key.namespace.clone(), name: key.name.clone() }
                     }
                 };
-                let serves = |version: &String| {
-                    version.rsplit_once('/').map_or("", |(group, _)| group) == group
-                        && resource.serves(version, &object.kind)
-                };
-                if changed.objects.contains(&object) && resource.versions.iter().any(serves) {
+                // In any API version: one that is not watched changes the resource's findings.
+                if changed.objects.contains(&object) && resource.is_kind(&object.kind) {
                     self.watcher.changed(&self.bus, &resource.name, ChangedObject { object, change: *kind });
                 }
             }

@@ -56,8 +56,9 @@ pub struct Picture(BTreeMap<RawKey, Arc<RawObject>>);
 // === impl Directories ===
 
 impl Directories {
-    pub fn open(dirs: &[PathBuf]) -> Result<Self, haptic_store::OpenDirectoryError> {
-        let source = DirectorySource::open(dirs.iter().cloned())?;
+    /// Opens `dirs`. The last valid objects of their files are saved in `last_good`, for the next start.
+    pub fn open(dirs: &[PathBuf], last_good: PathBuf) -> Result<Self, haptic_store::OpenDirectoryError> {
+        let source = DirectorySource::open(dirs.iter().cloned())?.with_last_good(last_good);
         Ok(Self { source: Some(source), watcher: None, scan: None, known: BTreeSet::new() })
     }
 

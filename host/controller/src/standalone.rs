@@ -231,7 +231,7 @@ async fn first_load(
     supervisor: &mut Supervisor,
     stop: &CancellationToken,
 ) -> Result<Option<FirstLoad>, StandaloneError> {
-    let source = Box::new(Directories::open(dirs)?);
+    let source = Box::new(Directories::open(dirs, status_folder.with_file_name("last-good-manifests"))?);
     let plugins = tell_of_plugins(gate.plugins.subscribe(), gate.clock.clone(), status_folder.to_owned());
     tokio::select! {
         // First, because the fetcher ends by itself once it is told to stop.

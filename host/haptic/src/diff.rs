@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf, process::ExitCo
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
-use haptic_model::{FileKind, Plan, Rendered};
+use haptic_model::{FileKind, Finding, Plan, Rendered};
 use haptic_wire::AgentClient;
 
 use crate::{
@@ -63,15 +63,15 @@ impl DiffOptions {
                 (binary.minor.major, binary.minor.minor)
             }
         };
-        let next = match render(&self.manifests, haproxy)? {
+        let next = match self.manifests.render(haproxy)? {
             Ok(rendered) => rendered,
-            Err(code) => return Ok(code),
+            Err(findings) => return self.fail(&findings),
         };
         let running = match running {
             Some(running) => running,
-            None => match render(&Manifests { dirs: self.from.clone() }, haproxy)? {
+            None => match (Manifests { dirs: self.from.clone() }).render(haproxy)? {
                 Ok(rendered) => loaded(&rendered),
-                Err(code) => return Ok(code),
+                Err(findings) => return self.fail(&findings),
             },
         };
         let baseline = Baseline {
@@ -87,21 +87,22 @@ impl DiffOptions {
         let difference = diff(&next.plan, &next.files, &baseline);
         match self.output {
             Output::Text => cli::print(&text(&difference)),
-            Output::Json => cli::print(&format!("{}\n", serde_json::to_string_pretty(&json(&difference))?)),
+            Output::Json => {
+                cli::print(&format!("{}\n", serde_json::to_string_pretty(&json(&difference, &next.findings))?));
+            }
         }
-        Ok(ExitCode::SUCCESS)
+        Ok(offline::report(&next.findings))
     }
-}
 
-fn render(manifests: &Manifests, haproxy: (u16, u16)) -> anyhow::Result<Result<Rendered, ExitCode>> {
-    let rendered = match manifests.load()? {
-        Ok(loaded) => loaded.render(haproxy)?,
-        Err(findings) => Err(findings),
-    };
-    Ok(rendered.map_err(|findings| {
-        offline::complain_all(&findings);
-        ExitCode::from(exit::REFUSED)
-    }))
+    /// Reports that one side does not render, so that there is no verdict.
+    fn fail(&self, findings: &[Finding]) -> anyhow::Result<ExitCode> {
+        if matches!(self.output, Output::Json) {
+            let report = serde_json::json!({ "verdict": null, "findings": findings });
+            cli::print(&format!("{}\n", serde_json::to_string_pretty(&report)?));
+        }
+        offline::complain_all(findings);
+        Ok(ExitCode::from(exit::REFUSED))
+    }
 }
 
 /// What a worker that loaded this render has.
@@ -168,7 +169,7 @@ fn text(difference: &Diff) -> String {
     text
 }
 
-fn json(difference: &Diff) -> serde_json::Value {
+fn json(difference: &Diff, findings: &[Finding]) -> serde_json::Value {
     serde_json::json!({
         "verdict": difference.verdict,
         "reasons": difference.reasons,
@@ -176,6 +177,7 @@ fn json(difference: &Diff) -> serde_json::Value {
         "ops": difference.ops,
         "changedFiles": difference.changed_files,
         "removedFiles": difference.removed_files,
+        "findings": findings,
     })
 }
 

@@ -58,7 +58,7 @@ impl ExplainOptions {
             Ok(loaded) => loaded,
             Err(findings) => return Ok(refused(&findings)),
         };
-        let (rendered, prepared) = match loaded.render_and_keep(minor)? {
+        let (rendered, prepared) = match loaded.render(minor)? {
             Ok(rendered) => rendered,
             Err(findings) => return Ok(refused(&findings)),
         };
@@ -86,6 +86,7 @@ impl ExplainOptions {
             offline::complain_all(&rendered.findings);
             return Ok(ExitCode::from(exit::REFUSED));
         }
+        offline::complain_all(&loaded.findings);
         Ok(ExitCode::SUCCESS)
     }
 }

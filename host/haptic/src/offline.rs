@@ -3,6 +3,7 @@
 use std::{
     env,
     path::{Path, PathBuf},
+    process::ExitCode,
     sync::Arc,
     thread,
     time::{SystemTime, UNIX_EPOCH},
@@ -13,7 +14,7 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_controller::{
     check::{CheckBounds, Checkers},
-    config::{Candidate, ConfigObjects},
+    config::{self, Candidate, ConfigObjects},
     pipeline::Pipeline,
     plugin_loader::PluginLoader,
     quarantine::LeftOut,
@@ -22,13 +23,13 @@ use haptic_haproxy::{
     check::{CheckLimits, Checker, Starter},
     version::{HaproxyBinary, Search},
 };
-use haptic_model::{Finding, FindingCode, Rendered, ports::Now};
+use haptic_model::{Finding, FindingCode, Rendered, Severity, ports::Now};
 use haptic_modules::{Backoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugins::PluginSet;
 use haptic_render::{Memo, Renderer};
 use haptic_store::{DirectorySource, RawChange, Store, WatchedResource};
 
-use crate::{builtin, cli, plugin};
+use crate::{builtin, cli, exit, plugin};
 
 #[derive(Args, Debug)]
 pub(crate) struct Manifests {
@@ -48,6 +49,8 @@ pub(crate) struct HaproxyChoice {
 pub(crate) struct Loaded {
     pub(crate) objects: Vec<RawChange>,
     pub(crate) candidate: Candidate,
+    /// Problems in the files themselves.
+    pub(crate) findings: Vec<Finding>,
 }
 
 /// Compiled and filled.
@@ -62,19 +65,32 @@ pub(crate) struct Prepared {
 // === impl Manifests ===
 
 impl Manifests {
-    /// Reads the folders. Mistakes in manifests are printed; those of the configuration end it.
+    /// Reads the directories. Without a valid configuration, it returns the findings of all files.
     pub(crate) fn load(&self) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
-        let mut source = DirectorySource::open(self.dirs.iter().cloned())?;
-        let scan = source.scan();
-        for finding in &scan.findings {
-            cli::complain(&format!("{finding}"));
-        }
-        let objects = scan.changes.iter().filter_map(|change| match change {
-            RawChange::Upsert(object) => Some(Arc::clone(object)),
-            RawChange::Delete(_) => None,
-        });
-        let candidate = ConfigObjects::pick(objects).candidate();
-        Ok(candidate.map(|candidate| Loaded { objects: scan.changes, candidate }))
+        let scan = DirectorySource::open(self.dirs.iter().cloned())?.scan();
+        let mut findings = scan.findings;
+        findings.extend(config::mistakes(scan.objects.values()));
+        let objects = ConfigObjects::pick(scan.objects.values().cloned());
+        Ok(match objects.candidate() {
+            // The configuration is probably in the invalid file, so reporting it as missing would mislead.
+            Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
+            Ok(candidate) => Ok(Loaded { objects: scan.changes, candidate, findings }),
+            Err(errors) => Err(merged(findings, errors)),
+        })
+    }
+
+    /// Renders with every validator, but without `haproxy -c`.
+    ///
+    /// An invalid manifest fails the render. The output would lack its objects, while a controller keeps their last
+    /// valid version.
+    pub(crate) fn render(&self, haproxy: (u16, u16)) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        let rendered = match self.load()? {
+            Ok(loaded) => loaded.render(haproxy)?.map(|(rendered, _)| rendered),
+            Err(findings) => Err(findings),
+        };
+        Ok(rendered.and_then(|rendered| {
+            if rendered.findings.iter().any(is_invalid_manifest) { Err(rendered.findings) } else { Ok(rendered) }
+        }))
     }
 }
 
@@ -103,25 +119,23 @@ impl Loaded {
         Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, check })
     }
 
-    /// The render, every validator included, but not `haproxy -c`.
-    pub(crate) fn render(&self, haproxy: (u16, u16)) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
-        Ok(self.render_and_keep(haproxy)?.map(|(rendered, _)| rendered))
+    /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
+    pub(crate) fn complete_findings(&self, prepared: &Prepared, findings: Vec<Finding>) -> Vec<Finding> {
+        let mut findings = prepared.store.locate(self.candidate.sources.all_in_manifests(findings));
+        findings.extend(prepared.store.findings());
+        merged(self.findings.clone(), findings)
     }
 
-    /// As [`Self::render`], with what it was rendered from.
-    pub(crate) fn render_and_keep(
-        &self,
-        haproxy: (u16, u16),
-    ) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
+    /// Renders the valid objects with every validator, but without `haproxy -c`.
+    pub(crate) fn render(&self, haproxy: (u16, u16)) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
         let loader = plugin_loader()?;
-        Ok(self.prepare(&loader).and_then(|prepared| {
+        let prepared = self.prepare(&loader).map_err(|errors| merged(self.findings.clone(), errors));
+        Ok(prepared.and_then(|prepared| {
             let snapshot = prepared.store.snapshot();
             let mut memo = Memo::default();
             let output = prepared.pipeline().execute(&snapshot, haproxy, LeftOut::default(), &mut memo, now());
-            let output = output.map_err(|error| self.candidate.sources.all_in_manifests(error.findings))?;
-            let mut rendered = output.rendered;
-            rendered.findings = self.candidate.sources.all_in_manifests(output.findings);
-            rendered.findings.extend(prepared.store.findings());
+            let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
+            let rendered = Rendered { findings: self.complete_findings(&prepared, output.findings), ..output.rendered };
             Ok((rendered, prepared))
         }))
     }
@@ -187,6 +201,25 @@ fn fetch_once(loader: &PluginLoader, candidate: &Candidate) -> anyhow::Result<()
 
 pub(crate) fn now() -> Now {
     Now(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()))
+}
+
+fn is_invalid_manifest(finding: &Finding) -> bool {
+    finding.code == FindingCode::InvalidManifest && finding.severity == Severity::Error
+}
+
+/// Joins two lists of findings, sorted and without duplicates.
+pub(crate) fn merged(mut findings: Vec<Finding>, more: Vec<Finding>) -> Vec<Finding> {
+    findings.extend(more);
+    findings.sort();
+    findings.dedup();
+    findings
+}
+
+/// Prints findings and returns the exit code for them: 1 if any is an error.
+pub(crate) fn report(findings: &[Finding]) -> ExitCode {
+    complain_all(findings);
+    let has_errors = findings.iter().any(|finding| finding.severity == Severity::Error);
+    if has_errors { ExitCode::from(exit::REFUSED) } else { ExitCode::SUCCESS }
 }
 
 /// Prints findings, one a line, errors last.

@@ -2,14 +2,14 @@
 
 mod live;
 
-use std::{path::PathBuf, process::ExitCode, sync::Arc, time::Duration};
+use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use haptic_controller::{check::Cancellation, pipeline::Output};
-use haptic_model::{CONFIG_PATH, Finding, Severity};
+use haptic_model::{CONFIG_PATH, Finding};
 use haptic_render::Memo;
-use haptic_store::{DirectorySource, RawChange};
+use haptic_store::{DirectorySource, Scan};
 
 use crate::{
     cli, exit,
@@ -59,10 +59,11 @@ impl PreflightOptions {
         };
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = (binary.minor.major, binary.minor.minor);
-        let loaded = Loaded { objects: dumped(&self.resources)?, candidate };
+        let Scan { changes: objects, findings, .. } = dumped(&self.resources)?;
+        let loaded = Loaded { objects, candidate, findings };
         let mut prepared = match loaded.prepare(&offline::plugin_loader()?) {
             Ok(prepared) => prepared,
-            Err(findings) => return Ok(refused(&findings)),
+            Err(findings) => return Ok(refused(&offline::merged(loaded.findings, findings))),
         };
         let mut missing = Vec::new();
         let lines = match self.kubeconfig {
@@ -82,7 +83,7 @@ impl PreflightOptions {
         if !missing.is_empty() {
             return Ok(refused(&missing));
         }
-        let located = |findings| loaded.candidate.sources.all_in_manifests(findings);
+        let located = |findings| loaded.complete_findings(&prepared, findings);
         let strict = prepared.pipeline().execute_strict(
             &prepared.store.snapshot(),
             haproxy,
@@ -97,22 +98,15 @@ impl PreflightOptions {
                 cli::print(&summary(&output));
                 let mut findings = output.findings;
                 findings.extend(output.refused.into_iter().map(|refused| refused.finding));
-                findings.extend(prepared.store.findings());
-                Ok(told(&located(findings)))
+                Ok(offline::report(&located(findings)))
             }
         }
     }
 }
 
 /// What a dump holds; nothing without one.
-fn dumped(resources: &[PathBuf]) -> anyhow::Result<Vec<RawChange>> {
-    if resources.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut source = DirectorySource::open_files(resources.iter().cloned()).context("opening the dumped objects")?;
-    let scan = source.scan();
-    offline::complain_all(&scan.findings);
-    Ok(scan.objects.values().map(|object| RawChange::Upsert(Arc::clone(object))).collect())
+fn dumped(resources: &[PathBuf]) -> anyhow::Result<Scan> {
+    Ok(DirectorySource::open_files(resources.iter().cloned()).context("opening the dumped objects")?.scan())
 }
 
 fn summary(output: &Output) -> String {
@@ -124,13 +118,6 @@ fn summary(output: &Output) -> String {
         rendered.plan.backends.len(),
         rendered.files.len() - 1,
     )
-}
-
-/// Warnings alone are no refusal.
-fn told(findings: &[Finding]) -> ExitCode {
-    offline::complain_all(findings);
-    let wrong = findings.iter().any(|finding| finding.severity == Severity::Error);
-    if wrong { ExitCode::from(exit::REFUSED) } else { ExitCode::SUCCESS }
 }
 
 fn refused(findings: &[Finding]) -> ExitCode {

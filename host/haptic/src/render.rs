@@ -37,18 +37,14 @@ impl RenderOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let binary = self.haproxy.find()?;
         let minor = (binary.minor.major, binary.minor.minor);
-        let rendered = match self.manifests.load()? {
-            Ok(loaded) => loaded.render(minor)?,
-            Err(findings) => Err(findings),
-        };
-        let rendered = match rendered {
+        let rendered = match self.manifests.render(minor)? {
             Ok(rendered) => rendered,
             Err(findings) => {
                 offline::complain_all(&findings);
                 return Ok(ExitCode::from(exit::REFUSED));
             }
         };
-        offline::complain_all(&rendered.findings);
+        let code = offline::report(&rendered.findings);
         if let Some(folder) = &self.out {
             for file in rendered.files.values() {
                 let path = folder.join(file.path.as_str());
@@ -62,7 +58,7 @@ impl RenderOptions {
                 });
                 written.with_context(|| format!("writing {}", path.display()))?;
             }
-            return Ok(ExitCode::SUCCESS);
+            return Ok(code);
         }
         let wanted = self.file.as_deref().unwrap_or(haptic_model::CONFIG_PATH);
         let Some(file) = rendered.files.get(wanted) else {
@@ -74,7 +70,7 @@ impl RenderOptions {
             anyhow::bail!("`{wanted}` holds a private key; use --out to write it to a folder");
         }
         cli::print(&String::from_utf8_lossy(&file.content));
-        Ok(ExitCode::SUCCESS)
+        Ok(code)
     }
 }
 

@@ -9,12 +9,13 @@ use haptic_controller::{
     check::Cancellation,
     validation_tests::{TestResults, TestRun, TestSelection},
 };
-use haptic_model::{Finding, Severity};
+use haptic_model::Finding;
 use haptic_render::Memo;
 
 use crate::{
     cli, exit,
     offline::{self, HaproxyChoice, Loaded, Manifests},
+    validate::report::Report,
 };
 
 #[derive(Args, Debug)]
@@ -47,36 +48,32 @@ enum Output {
 
 impl ValidateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let loaded = match self.manifests.load()? {
-            Ok(loaded) => loaded,
-            Err(findings) => {
-                offline::complain_all(&findings);
-                return Ok(ExitCode::from(exit::REFUSED));
-            }
+        let (results, findings) = match self.manifests.load()? {
+            Ok(loaded) => self.validate(&loaded)?,
+            Err(findings) => (report::none(), findings),
         };
-        let (results, findings) = self.judge(&loaded)?;
+        let report = Report::new(&results, &findings);
         match self.output {
-            Output::Text => cli::print(&report::text(&results)),
-            Output::Json => cli::print(&format!("{}\n", serde_json::to_string_pretty(&results)?)),
-            Output::Yaml => cli::print(&serde_norway::to_string(&results)?),
-            Output::Junit => cli::print(&report::junit(&results)),
+            Output::Text => cli::print(&report.text()),
+            Output::Json => cli::print(&format!("{}\n", serde_json::to_string_pretty(&report)?)),
+            Output::Yaml => cli::print(&serde_norway::to_string(&report)?),
+            Output::Junit => cli::print(&report.junit()),
         }
         if self.dump_rendered {
             cli::complain(&report::rendered(&results));
         }
         offline::complain_all(&findings);
-        let refused = findings.iter().any(|finding| finding.severity == Severity::Error);
-        Ok(if refused || results.failed_tests > 0 { ExitCode::from(exit::REFUSED) } else { ExitCode::SUCCESS })
+        Ok(if report.valid { ExitCode::SUCCESS } else { ExitCode::from(exit::REFUSED) })
     }
 
     /// The tests, and then the strict path over the objects that are in the folders.
-    fn judge(&self, loaded: &Loaded) -> anyhow::Result<(TestResults, Vec<Finding>)> {
+    fn validate(&self, loaded: &Loaded) -> anyhow::Result<(TestResults, Vec<Finding>)> {
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = (binary.minor.major, binary.minor.minor);
         let loader = offline::plugin_loader()?;
         let prepared = match loaded.prepare(&loader) {
             Ok(prepared) => prepared,
-            Err(findings) => return Ok((report::none(), findings)),
+            Err(findings) => return Ok((report::none(), offline::merged(loaded.findings.clone(), findings))),
         };
         let cancelled = Cancellation::default();
         let selection = match self.tests.as_slice() {
@@ -103,7 +100,7 @@ impl ValidateOptions {
             &mut Memo::default(),
             &cancelled,
         );
-        let mut findings = match strict {
+        let findings = match strict {
             Ok(output) => {
                 let mut findings = output.findings;
                 findings.extend(output.refused.into_iter().map(|refused| refused.finding));
@@ -111,7 +108,6 @@ impl ValidateOptions {
             }
             Err(error) => error.findings,
         };
-        findings.extend(prepared.store.findings());
-        Ok((results, loaded.candidate.sources.all_in_manifests(findings)))
+        Ok((results, loaded.complete_findings(&prepared, findings)))
     }
 }

@@ -3,28 +3,34 @@
 //! A scan gives the whole picture and what changed since the last one; only files whose stamp (time, size, inode)
 //! changed are read again. [`DirectorySource::rescan`] looks only at paths that were notified.
 //!
-//! As long as a document of a file cannot be read, no object of that file is deleted: the last good ones stay. A file
-//! that is gone is a deletion, a file that cannot be read is not.
+//! An invalid object keeps its last valid version. While a document of a file cannot be identified, no object of that
+//! file is deleted. A file that is gone is a deletion, a file that cannot be read is not. With
+//! [`DirectorySource::with_last_good`] this also holds across restarts.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     io,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, Severity};
 use imbl::OrdMap;
 use thiserror::Error;
 
 use crate::{RawChange, RawKey, RawObject};
 
+mod documents;
+mod encoding;
+mod last_good;
 mod manifest;
 mod tree;
 mod watch;
 
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 
+use last_good::LastGood;
+use manifest::Parsed;
 use tree::{FileStamp, Read};
 
 /// Reads every manifest below its directories.
@@ -37,6 +43,9 @@ pub struct DirectorySource {
     claims: HashMap<RawKey, Vec<(Place, Arc<RawObject>)>>,
     contested: BTreeSet<RawKey>,
     objects: OrdMap<RawKey, Arc<RawObject>>,
+    last_good: Option<LastGood>,
+    /// The records of `last_good` have been read.
+    is_restored: bool,
 }
 
 /// The whole picture after a scan, and how it differs from the one before.
@@ -77,6 +86,8 @@ struct FileState {
     stamp: Option<FileStamp>,
     objects: Vec<Arc<RawObject>>,
     findings: Vec<Finding>,
+    /// The file's record in [`LastGood`] holds `objects`.
+    is_saved: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -133,12 +144,23 @@ impl DirectorySource {
             claims: HashMap::new(),
             contested: BTreeSet::new(),
             objects: OrdMap::new(),
+            last_good: None,
+            is_restored: false,
         })
+    }
+
+    /// Saves the last valid objects of every file in `directory`. The first scan restores them from there.
+    #[must_use]
+    pub fn with_last_good(self, directory: PathBuf) -> Self {
+        Self { last_good: Some(LastGood::new(directory)), ..self }
     }
 
     /// Looks at every file.
     pub fn scan(&mut self) -> Scan {
         let mut touched = BTreeSet::new();
+        if !std::mem::replace(&mut self.is_restored, true) {
+            self.restore(&mut touched);
+        }
         for (root, path) in self.roots.clone().into_iter().enumerate() {
             self.look(&FileId { root, path: path.into() }, Trust::Stamp, &mut touched);
         }
@@ -193,10 +215,11 @@ impl DirectorySource {
         for id in stale {
             self.walk_findings.remove(&id);
         }
-        for (path, problem) in walk.problems {
+        for (path, mut problem) in walk.problems {
             let id = FileId { root: place.root, path: path.into() };
             if problem.keeps_last_good || (is_root && id.path == place.path) {
-                known.retain(|file| !file.path.starts_with(&id.path));
+                let kept = known.extract_if(.., |file| file.path.starts_with(&id.path));
+                note_kept(&mut problem.finding, kept.map(|file| self.files[&file].objects.len()).sum());
             }
             self.walk_findings.insert(id, problem.finding);
         }
@@ -213,47 +236,58 @@ impl DirectorySource {
         }
     }
 
+    /// Starts from the saved objects, as if the previous process had not stopped.
+    fn restore(&mut self, touched: &mut BTreeSet<RawKey>) {
+        let records = self.last_good.as_ref().map(|last_good| last_good.restore(&self.roots));
+        for (id, objects) in records.unwrap_or_default() {
+            self.claim(&id, &objects, touched);
+            self.files.insert(id, FileState { objects, is_saved: true, ..FileState::default() });
+        }
+    }
+
     fn read(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         let shown: Arc<str> = id.path.to_string_lossy().into();
-        let (stamp, text) = match tree::read(&id.path) {
-            Read::Text { stamp, text } => (Some(stamp), text),
+        let (stamp, parsed) = match tree::read(&id.path) {
+            Read::Text { stamp, text } => (Some(stamp), manifest::parse(&shown, &text)),
             Read::Gone => return self.forget(id, touched),
             Read::Failed { stamp, message, hint, line } => {
-                let state = self.files.entry(id.clone()).or_default();
-                let finding = Finding::error(FindingCode::InvalidManifest, message).at(shown, line, 0).hint(hint);
-                state.stamp = stamp;
-                state.findings = vec![finding];
-                return;
+                let finding = Finding::error(FindingCode::InvalidManifest, message).at(Arc::clone(&shown), line, 0);
+                (stamp, Parsed::unreadable(finding.hint(hint)))
             }
         };
-        let parsed = manifest::parse(&shown, &text);
-        let state = self.files.entry(id.clone()).or_default();
-        state.stamp = stamp;
-        let previous = std::mem::take(&mut state.objects);
-        let mut objects: Vec<Arc<RawObject>> = Vec::with_capacity(parsed.objects.len());
-        for object in parsed.objects {
-            let same = |old: &&Arc<RawObject>| old.is_same(&object);
-            objects.push(previous.iter().find(same).cloned().unwrap_or_else(|| Arc::new(object)));
+        let previous = self.files.remove(id).unwrap_or_default();
+        let mut state = FileState { stamp, ..previous.updated(parsed) };
+        if let Some(last_good) = self.last_good.as_ref().filter(|_| !state.is_saved) {
+            match last_good.save(&id.path, &state.objects) {
+                Ok(()) => state.is_saved = true,
+                Err(error) => {
+                    let message = format!("cannot save the file's valid objects for a restart: {error}");
+                    let finding = Finding::warning(FindingCode::InvalidManifest, message).at(shown, 0, 0);
+                    state.findings.push(finding.hint("make the state directory writable, and free space in it"));
+                }
+            }
         }
-        if !parsed.complete {
-            let present: BTreeSet<RawKey> = objects.iter().map(|object| object.key()).collect();
-            objects.extend(previous.iter().filter(|old| !present.contains(&old.key())).cloned());
-        }
-        state.findings = parsed.findings;
-        state.objects.clone_from(&objects);
-        self.release(id, &previous, touched);
-        for (position, object) in objects.into_iter().enumerate() {
-            let key = object.key();
-            let place = Place { file: id.clone(), position };
-            let places = self.claims.entry(key.clone()).or_default();
-            places.insert(places.partition_point(|(other, _)| *other < place), (place, object));
-            touched.insert(key);
-        }
+        self.release(id, &previous.objects, touched);
+        self.claim(id, &state.objects, touched);
+        self.files.insert(id.clone(), state);
     }
 
     fn forget(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         if let Some(state) = self.files.remove(id) {
             self.release(id, &state.objects, touched);
+            if let Some(last_good) = &self.last_good {
+                last_good.forget(&id.path);
+            }
+        }
+    }
+
+    fn claim(&mut self, id: &FileId, objects: &[Arc<RawObject>], touched: &mut BTreeSet<RawKey>) {
+        for (position, object) in objects.iter().enumerate() {
+            let key = object.key();
+            let place = Place { file: id.clone(), position };
+            let places = self.claims.entry(key.clone()).or_default();
+            places.insert(places.partition_point(|(other, _)| *other < place), (place, Arc::clone(object)));
+            touched.insert(key);
         }
     }
 
@@ -314,6 +348,44 @@ impl DirectorySource {
         }
         findings.sort_by(|a, b| (&a.location, a).cmp(&(&b.location, b)));
         findings
+    }
+}
+
+// === impl FileState ===
+
+impl FileState {
+    /// Returns the state after the file was parsed again, with the last valid version of what is broken now.
+    fn updated(&self, parsed: Parsed) -> Self {
+        let Parsed { objects, mut findings, rejected, has_unidentified } = parsed;
+        // Reversed, because the first of two declarations counts.
+        let previous: HashMap<RawKey, &Arc<RawObject>> =
+            self.objects.iter().rev().map(|old| (old.key(), old)).collect();
+        let reuse = |object: RawObject| match previous.get(&object.key()) {
+            Some(old) if old.is_same(&object) => Arc::clone(old),
+            _ => Arc::new(object),
+        };
+        let mut objects: Vec<Arc<RawObject>> = objects.into_iter().map(reuse).collect();
+        let valid = objects.len();
+        if has_unidentified || !rejected.is_empty() {
+            let present: HashSet<RawKey> = objects.iter().map(|object| object.key()).collect();
+            let is_kept = |key: RawKey| !present.contains(&key) && (has_unidentified || rejected.contains(&key));
+            objects.extend(self.objects.iter().filter(|old| is_kept(old.key())).cloned());
+        }
+        if let Some(error) = findings.iter_mut().find(|finding| finding.severity == Severity::Error) {
+            note_kept(error, objects.len() - valid);
+        }
+        let is_unchanged = objects.len() == self.objects.len()
+            && objects.iter().zip(&self.objects).all(|(new, old)| new.json() == old.json() && new.source == old.source);
+        Self { stamp: self.stamp, objects, findings, is_saved: self.is_saved && is_unchanged }
+    }
+}
+
+/// Adds to an error how many objects stay active in spite of it.
+fn note_kept(error: &mut Finding, count: usize) {
+    match count {
+        0 => {}
+        1 => error.message.push_str("; 1 object keeps its last valid version"),
+        _ => error.message.push_str(&format!("; {count} objects keep their last valid version")),
     }
 }
 

@@ -11,6 +11,7 @@
 
 mod bodies;
 mod directory;
+mod field_lines;
 mod jsonpath;
 mod object;
 mod raw;
@@ -22,6 +23,7 @@ mod store;
 
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{DirectorySource, Notified, OpenDirectoryError, Scan, WatchDirectoryError, Watcher};
+pub(crate) use field_lines::FieldLines;
 pub use jsonpath::{InvalidJsonPath, JsonPath};
 pub use object::Object;
 pub use raw::{Extent, RawChange, RawKey, RawObject, Transcript};

@@ -14,6 +14,8 @@ use haptic_model::{Digest, ObjectRef, SourceLocation};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::FieldLines;
+
 /// What tells objects of a source apart: group (without the version), kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RawKey {
@@ -34,6 +36,8 @@ pub struct RawObject {
     pub source: SourceLocation,
     /// What a decoder needs to name lines; only of kinds of haptic's own group.
     pub manifest: Option<Arc<ManifestSource>>,
+    /// `None` unless the object came from a file.
+    pub(crate) field_lines: Option<FieldLines>,
     serial: u64,
     extent: Extent,
     /// Empty if the source has no versions.
@@ -85,6 +89,7 @@ impl RawObject {
             name: text("/metadata/name")?.into(),
             source,
             manifest: None,
+            field_lines: None,
             serial: NEXT.fetch_add(1, Ordering::Relaxed),
             extent: Extent::Whole,
             resource_version: text("/metadata/resourceVersion").unwrap_or_default().into(),
@@ -97,7 +102,19 @@ impl RawObject {
         let Transcript { api_version, kind, namespace, name, resource_version, extent, json } = transcript;
         let serial = NEXT.fetch_add(1, Ordering::Relaxed);
         let source = SourceLocation { file: Arc::clone(&NO_FILE), line: 0, column: 0 };
-        Self { api_version, kind, namespace, name, source, manifest: None, serial, extent, resource_version, json }
+        Self {
+            api_version,
+            kind,
+            namespace,
+            name,
+            source,
+            manifest: None,
+            field_lines: None,
+            serial,
+            extent,
+            resource_version,
+            json,
+        }
     }
 
     /// The same object in a manifest of which the text is kept.
@@ -110,6 +127,10 @@ impl RawObject {
     /// The object as JSON; parsed on every call.
     pub fn value(&self) -> Value {
         serde_json::from_str(&self.json).expect("it was written by serde_json")
+    }
+
+    pub(crate) fn json(&self) -> &str {
+        &self.json
     }
 
     /// The version that the API server gave this state of the object; empty if it came from somewhere else.
@@ -155,7 +176,10 @@ impl RawObject {
     /// The same content in the same place: a source keeps the object it has.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let text = |object: &Self| object.manifest.as_ref().map(|manifest| Arc::clone(&manifest.text));
-        self.json == other.json && self.source == other.source && text(self) == text(other)
+        self.json == other.json
+            && self.source == other.source
+            && self.field_lines == other.field_lines
+            && text(self) == text(other)
     }
 
     /// A number that no other raw object of this process has.

@@ -140,7 +140,8 @@ impl WatchedResource {
         self.kind.clone().unwrap_or_else(|| kind_of(&self.resources))
     }
 
-    fn is_kind(&self, kind: &str) -> bool {
+    /// Reports whether objects of this kind belong here, whatever their group and version.
+    pub fn is_kind(&self, kind: &str) -> bool {
         self.kind.as_ref().map_or_else(|| plural_of(kind) == self.resources, |expected| expected == kind)
     }
 }

@@ -1,5 +1,7 @@
 //! The one writer of the store.
 
+mod versions;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{
@@ -14,7 +16,7 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use crate::{
-    BodyReader, Extent, Object, RawChange, RawKey, RawObject, Snapshot, WatchedResource,
+    BodyReader, Extent, FieldLines, Object, RawChange, RawKey, RawObject, Snapshot, WatchedResource,
     bodies::Bodies,
     shape::{Interner, Shaped},
     snapshot::{Key, ResourceState},
@@ -26,6 +28,8 @@ use crate::{
 /// before. An object whose content did not change keeps its serial.
 pub struct Store {
     resources: Vec<Resource>,
+    /// Objects of a watched kind in an API version that no resource watches.
+    wrong_versions: BTreeMap<RawKey, WrongVersion>,
     interner: Interner,
     snapshot: Arc<Snapshot>,
 }
@@ -69,6 +73,14 @@ struct Entry {
     key: Key,
     object: Arc<Object>,
     raw: u64,
+    field_lines: Option<FieldLines>,
+}
+
+#[derive(PartialEq)]
+struct WrongVersion {
+    /// The resource that was meant to read the object.
+    resource: Arc<str>,
+    finding: Finding,
 }
 
 /// What a resource makes of an object.
@@ -91,7 +103,12 @@ impl Store {
     pub fn new(resources: Vec<WatchedResource>) -> Self {
         let mut resources: Vec<Resource> = resources.into_iter().map(Resource::new).collect();
         resources.sort_by(|a, b| a.spec.name.cmp(&b.spec.name));
-        let mut store = Self { resources, interner: Interner::default(), snapshot: Arc::default() };
+        let mut store = Self {
+            resources,
+            wrong_versions: BTreeMap::new(),
+            interner: Interner::default(),
+            snapshot: Arc::default(),
+        };
         store.publish(&Changed::default());
         store
     }
@@ -154,7 +171,27 @@ impl Store {
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings: Vec<_> =
             self.resources.iter().flat_map(|resource| resource.findings.values().cloned()).collect();
+        findings.extend(self.wrong_versions.values().map(|wrong| wrong.finding.clone()));
         findings.sort();
+        findings
+    }
+
+    /// Points findings about objects from files at their manifests. The previous location moves into the message.
+    #[must_use]
+    pub fn locate(&self, mut findings: Vec<Finding>) -> Vec<Finding> {
+        for finding in &mut findings {
+            // These codes already have the exact position.
+            if matches!(finding.code, FindingCode::InvalidManifest | FindingCode::DuplicateObject) {
+                continue;
+            }
+            let Some(entry) = finding.object.as_ref().and_then(|object| self.entry(object)) else { continue };
+            let Some(source) = entry.object.source() else { continue };
+            let line = entry.field_lines.as_ref().and_then(|lines| lines.line_quoted_in(&finding.message));
+            let location = SourceLocation { line: line.unwrap_or(source.line), column: 0, ..source };
+            if let Some(template) = finding.location.replace(location) {
+                finding.message.push_str(&format!(" (template at {template})"));
+            }
+        }
         findings
     }
 
@@ -165,6 +202,9 @@ impl Store {
             for change in changes {
                 resource.change(change, &mut self.interner, &mut changed);
             }
+        }
+        for change in changes {
+            self.check_version(change, &mut changed);
         }
         self.publish(&changed);
         changed
@@ -216,6 +256,36 @@ impl Store {
         self.interner.sweep();
         findings.sort();
         Ok(Overlay { snapshot: Arc::new(snapshot), findings })
+    }
+
+    fn entry(&self, object: &ObjectRef) -> Option<&Entry> {
+        let identity = Identity { namespace: Arc::clone(&object.namespace), name: Arc::clone(&object.name) };
+        let mut entries = self.resources.iter().filter_map(|resource| resource.entries.get(&identity));
+        entries.find(|entry| entry.object.reference() == object)
+    }
+
+    /// Updates the finding about the object's API version. That counts as a change, because findings are published
+    /// with a render.
+    fn check_version(&mut self, change: &RawChange, changed: &mut Changed) {
+        let (key, wrong) = match change {
+            RawChange::Delete(key) => (key.clone(), None),
+            RawChange::Upsert(object) => {
+                let is_watched = self.resources().any(|spec| spec.serves(&object.api_version, &object.kind));
+                let wrong = self.resources().filter(|_| !is_watched).find_map(|spec| {
+                    Some(WrongVersion { resource: Arc::clone(&spec.name), finding: versions::mismatch(spec, object)? })
+                });
+                (object.key(), wrong)
+            }
+        };
+        if self.wrong_versions.get(&key) == wrong.as_ref() {
+            return;
+        }
+        let previous = self.wrong_versions.remove(&key);
+        let object = ObjectRef::new(&key.kind, &key.namespace, &key.name);
+        for WrongVersion { resource, .. } in previous.iter().chain(&wrong) {
+            changed.note(resource, &object);
+        }
+        self.wrong_versions.extend(wrong.map(|wrong| (key, wrong)));
     }
 
     fn index(&self, name: &str) -> Result<usize, UnknownResource> {
@@ -276,8 +346,12 @@ impl Resource {
         let (key, reference, source, fields) = match self.shape(raw, interner) {
             Shaping::NotSelected => return self.remove(&identity, changed),
             Shaping::LeftOut(finding) => {
-                self.remove(&identity, changed);
-                self.findings.insert(identity, finding);
+                if self.findings.get(&identity) != Some(&finding) {
+                    self.remove(&identity, changed);
+                    // Findings are published with a render, so a new one must cause a render.
+                    changed.note(&self.spec.name, &raw.reference());
+                    self.findings.insert(identity, finding);
+                }
                 return;
             }
             Shaping::Object { key, reference, source, fields } => (key, reference, source, fields),
@@ -291,6 +365,7 @@ impl Resource {
         {
             entry.object.moved_to(source);
             entry.raw = raw.serial();
+            entry.field_lines.clone_from(&raw.field_lines);
             return;
         }
         changed.note(&self.spec.name, &reference);
@@ -298,7 +373,12 @@ impl Resource {
             Some(version) => Object::partial(reference, next(), version, fields),
             None => Object::new(reference, next(), source, fields),
         });
-        let entry = Entry { key: key.clone(), object: Arc::clone(&object), raw: raw.serial() };
+        let entry = Entry {
+            key: key.clone(),
+            object: Arc::clone(&object),
+            raw: raw.serial(),
+            field_lines: raw.field_lines.clone(),
+        };
         if let Some(previous) = self.entries.insert(identity, entry)
             && previous.key != key
         {
@@ -383,7 +463,9 @@ impl Resource {
     }
 
     fn remove(&mut self, identity: &Identity, changed: &mut Changed) {
-        self.findings.remove(identity);
+        if let Some(object) = self.findings.remove(identity).and_then(|finding| finding.object) {
+            changed.note(&self.spec.name, &object);
+        }
         if let Some(entry) = self.entries.remove(identity) {
             self.state.objects.remove(&entry.key);
             changed.note(&self.spec.name, entry.object.reference());

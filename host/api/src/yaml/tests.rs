@@ -56,7 +56,7 @@ fn knows_where_fields_and_items_stand() {
 fn refuses_a_field_that_stands_twice() {
     let error = read("a: 1\nb: 2\na: 3\n").unwrap_err();
     assert_eq!(error.position.line, 3);
-    assert_eq!(error.to_string(), "not valid YAML: the field `a` stands twice; first in line 1");
+    assert_eq!(error.to_string(), "not valid YAML: duplicate field `a`, first set on line 1");
 }
 
 #[test]
@@ -94,4 +94,28 @@ fn refuses_an_unknown_tag() {
     assert!(read("a: !ruby/object {}\n").is_ok(), "a tag of a collection changes nothing");
     assert!(read("a: !secret x\n").unwrap_err().to_string().contains("the tag"));
     assert_eq!(one("a: !!str 1\n"), json!({ "a": "1" }));
+}
+
+#[test]
+fn limits_alias_expansion_by_bytes() {
+    let long = "x".repeat(100_000);
+    for anchored in [long.clone(), format!("{{? {long} : 1}}")] {
+        let text = |count| format!("a: &a {anchored}\nb: [{}]\n", vec!["*a"; count].join(","));
+        assert!(read(&text(10)).is_ok());
+        assert!(read(&text(20_000)).unwrap_err().to_string().contains("16777216 bytes"));
+    }
+}
+
+#[test]
+fn limits_the_depth_that_aliases_add_up_to() {
+    let nested = |inner: &str| format!("{}{inner}{}", "[".repeat(70), "]".repeat(70));
+    let text = format!("a: &a {}\nb: {}\n", nested("x"), nested("*a"));
+    assert!(read(&text).unwrap_err().to_string().contains("levels of nesting"));
+}
+
+#[test]
+fn rejects_characters_that_would_hide_a_part_of_the_text() {
+    assert_eq!(read("a: 1\n\0\nb: 2\n").unwrap_err().position.line, 2);
+    let error = read("a:\n\u{a0}\u{a0}b: 2\n").unwrap_err();
+    assert!(error.to_string().contains("U+00A0") && error.position.line == 2, "{error}");
 }

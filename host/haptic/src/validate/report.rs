@@ -1,60 +1,116 @@
-//! Results of validation tests as text and JUnit.
+//! The result of `haptic validate` as text, JUnit and, through `serde`, JSON and YAML.
 
-use std::{fmt::Write as _, time::Duration};
+use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 use haptic_controller::validation_tests::{TestResult, TestResults};
+use haptic_model::{Finding, Severity};
+use serde::Serialize;
+
+#[derive(Serialize)]
+pub(super) struct Report<'a> {
+    /// Every test passed and no finding is an error.
+    pub(super) valid: bool,
+    #[serde(flatten)]
+    results: &'a TestResults,
+    errors: usize,
+    warnings: usize,
+    findings: &'a [Finding],
+}
 
 pub(super) fn none() -> TestResults {
     TestResults { total_tests: 0, passed_tests: 0, failed_tests: 0, duration: Duration::ZERO, tests: Vec::new() }
 }
 
-pub(super) fn text(results: &TestResults) -> String {
-    let mut text = String::new();
-    for test in &results.tests {
-        let _ = writeln!(text, "{} {} ({} ms)", mark(test.passed), test.test_name, test.duration.as_millis());
-        if test.passed {
-            continue;
-        }
-        for problem in problems(test) {
-            let _ = writeln!(text, "    {problem}");
-        }
+// === impl Report ===
+
+impl<'a> Report<'a> {
+    pub(super) fn new(results: &'a TestResults, findings: &'a [Finding]) -> Self {
+        let errors = findings.iter().filter(|finding| is_error(finding)).count();
+        let valid = errors == 0 && results.failed_tests == 0;
+        Self { valid, results, errors, warnings: findings.len() - errors, findings }
     }
-    let _ = writeln!(
-        text,
-        "{} tests, {} passed, {} failed, in {} ms",
-        results.total_tests,
-        results.passed_tests,
-        results.failed_tests,
-        results.duration.as_millis()
-    );
-    text
+
+    /// Formats the tests and the number of findings. The findings themselves go to standard error.
+    pub(super) fn text(&self) -> String {
+        let results = self.results;
+        let mut text = String::new();
+        for test in &results.tests {
+            let _ = writeln!(text, "{} {} ({} ms)", mark(test.passed), test.test_name, test.duration.as_millis());
+            if test.passed {
+                continue;
+            }
+            for problem in problems(test) {
+                let _ = writeln!(text, "    {problem}");
+            }
+        }
+        if !self.findings.is_empty() {
+            let _ = writeln!(
+                text,
+                "{} manifests (errors: {}, warnings: {})",
+                mark(self.errors == 0),
+                self.errors,
+                self.warnings
+            );
+        }
+        let _ = writeln!(
+            text,
+            "{} tests, {} passed, {} failed, in {} ms",
+            results.total_tests,
+            results.passed_tests,
+            results.failed_tests,
+            results.duration.as_millis()
+        );
+        text
+    }
+
+    /// Formats one test case for each validation test, and one for each object or file that has findings.
+    pub(super) fn junit(&self) -> String {
+        let results = self.results;
+        let mut subjects: BTreeMap<String, Vec<&Finding>> = BTreeMap::new();
+        for finding in self.findings {
+            let subject = match (&finding.object, &finding.location) {
+                (Some(object), _) => object.to_string(),
+                (None, Some(location)) => location.file.to_string(),
+                (None, None) => "configuration".to_owned(),
+            };
+            subjects.entry(subject).or_default().push(finding);
+        }
+        let failed = subjects.values().filter(|findings| findings.iter().copied().any(is_error)).count();
+        let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
+        let _ = writeln!(
+            xml,
+            "<testsuite name=\"haptic validate\" tests=\"{}\" failures=\"{}\" time=\"{:.3}\">",
+            results.total_tests + subjects.len(),
+            results.failed_tests + failed,
+            results.duration.as_secs_f64()
+        );
+        for test in &results.tests {
+            let (name, seconds) = (escaped(&test.test_name), test.duration.as_secs_f64());
+            let _ = write!(xml, "  <testcase name=\"{name}\" time=\"{seconds:.3}\"");
+            if test.passed {
+                xml.push_str("/>\n");
+            } else {
+                let _ = writeln!(xml, "><failure>{}</failure></testcase>", escaped(&problems(test).join("\n")));
+            }
+        }
+        for (subject, findings) in &subjects {
+            let _ = write!(xml, "  <testcase classname=\"manifests\" name=\"{}\">", escaped(subject));
+            for (severity, element) in [(Severity::Error, "failure"), (Severity::Warning, "system-out")] {
+                let lines: Vec<String> =
+                    findings.iter().filter(|finding| finding.severity == severity).map(ToString::to_string).collect();
+                if !lines.is_empty() {
+                    let _ = write!(xml, "<{element}>{}</{element}>", escaped(&lines.join("\n")));
+                }
+            }
+            xml.push_str("</testcase>\n");
+        }
+        xml.push_str("</testsuite>\n");
+        xml
+    }
 }
 
-pub(super) fn junit(results: &TestResults) -> String {
-    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(
-        xml,
-        "<testsuite name=\"haptic validate\" tests=\"{}\" failures=\"{}\" time=\"{:.3}\">",
-        results.total_tests,
-        results.failed_tests,
-        results.duration.as_secs_f64()
-    );
-    for test in &results.tests {
-        let _ = write!(
-            xml,
-            "  <testcase name=\"{}\" time=\"{:.3}\"",
-            escaped(&test.test_name),
-            test.duration.as_secs_f64()
-        );
-        if test.passed {
-            xml.push_str("/>\n");
-        } else {
-            let problems = problems(test).join("\n");
-            let _ = writeln!(xml, "><failure>{}</failure></testcase>", escaped(&problems));
-        }
-    }
-    xml.push_str("</testsuite>\n");
-    xml
+fn is_error(finding: &Finding) -> bool {
+    finding.severity == Severity::Error
 }
 
 /// Every rendered text but certificates, which hold keys.

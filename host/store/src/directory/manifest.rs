@@ -1,166 +1,164 @@
-//! The objects of one file.
+//! Turns the documents of one file into validated objects.
 
-use std::{path::Path, sync::Arc};
+use std::{collections::HashSet, sync::Arc};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_api::{
     GROUP, ManifestSource,
-    yaml::{self, Position, Step},
+    builtin::{self, Violation},
+    yaml::{Position, Step},
 };
-use haptic_model::{Finding, FindingCode, SourceLocation};
+use haptic_model::{Finding, FindingCode, Severity, SourceLocation};
 use serde_json::{Map, Value};
 
-use super::tree::line_of;
-use crate::RawObject;
+use super::documents::{self, Document};
+use crate::{RawKey, RawObject};
 
 #[derive(Default)]
 pub(super) struct Parsed {
     pub(super) objects: Vec<RawObject>,
     pub(super) findings: Vec<Finding>,
-    /// Every document of the file was understood.
-    pub(super) complete: bool,
+    /// Objects that the file declares, but that are invalid.
+    pub(super) rejected: HashSet<RawKey>,
+    /// A part of the file could be any object, so an object that seems absent may not have been deleted.
+    pub(super) has_unidentified: bool,
 }
+
+/// Violations that are reported for one object; the rest are counted.
+const MAX_VIOLATIONS: usize = 20;
 
 pub(super) fn parse(file: &Arc<str>, text: &str) -> Parsed {
-    let mut parsed = Parsed { complete: true, ..Parsed::default() };
-    let documents = if Path::new(&**file).extension().is_some_and(|extension| extension == "json") {
-        json_documents(text)
-    } else {
-        yaml_documents(text)
-    };
-    match documents {
-        Err((position, message)) => {
-            let finding =
-                Finding::error(FindingCode::InvalidManifest, format!("{message}; its last good objects stay"))
-                    .at(Arc::clone(file), position.line, position.column)
-                    .hint("correct the file");
-            parsed.findings.push(finding);
-            parsed.complete = false;
-        }
-        Ok(documents) => {
-            let mut reader = Reader { file, text, shared: None, parsed: &mut parsed };
-            for document in documents {
-                reader.document(document);
-            }
-        }
+    let mut reader = Reader { file, text, shared: None, parsed: Parsed::default() };
+    match documents::read(file, text) {
+        Ok(documents) => documents.into_iter().for_each(|document| reader.document(document)),
+        Err(finding) => return Parsed::unreadable(*finding),
     }
-    parsed
-}
-
-struct Document {
-    value: Value,
-    start: Position,
-    /// Where the items of a list stand.
-    items: Vec<Position>,
+    reader.parsed
 }
 
 struct Reader<'a> {
     file: &'a Arc<str>,
     text: &'a str,
     shared: Option<Arc<str>>,
-    parsed: &'a mut Parsed,
+    parsed: Parsed,
 }
 
-type Broken = (Position, String);
+// === impl Parsed ===
 
-fn yaml_documents(text: &str) -> Result<Vec<Document>, Broken> {
-    let documents = yaml::read(text).map_err(|error| (error.position, error.to_string()))?;
-    let documents = documents.into_iter().map(|document| {
-        let start = document.start();
-        let positions = document.clone();
-        let value = document.into_value();
-        let count = value["items"].as_array().map_or(0, Vec::len);
-        let item = |index| positions.position(&[Step::Field("items".to_owned()), Step::Item(index)]);
-        Document { start, items: (0..count).map(item).collect(), value }
-    });
-    Ok(documents.collect())
-}
-
-fn json_documents(text: &str) -> Result<Vec<Document>, Broken> {
-    let mut documents = Vec::new();
-    let mut stream = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    loop {
-        let from = stream.byte_offset();
-        let blank = text[from..].len() - text[from..].trim_start().len();
-        let start = Position { line: line_of(&text.as_bytes()[..from + blank]), column: 1 };
-        match stream.next() {
-            None => return Ok(documents),
-            Some(Ok(Value::Null)) => {}
-            Some(Ok(value)) => documents.push(Document { value, start, items: Vec::new() }),
-            Some(Err(error)) => {
-                let clamp = |number| u32::try_from(number).unwrap_or(u32::MAX);
-                let position = Position { line: clamp(error.line()), column: clamp(error.column()) };
-                return Err((position, format!("not valid JSON: {error}")));
-            }
-        }
+impl Parsed {
+    pub(super) fn unreadable(finding: Finding) -> Self {
+        Self { findings: vec![finding], has_unidentified: true, ..Self::default() }
     }
 }
 
 // === impl Reader ===
 
 impl Reader<'_> {
-    fn document(&mut self, document: Document) {
-        let Document { mut value, start, items } = document;
-        let list_kind = value["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
-        let (Some(item_kind), Some(list)) = (list_kind, value.get_mut("items").and_then(Value::as_array_mut)) else {
-            return self.object(value, start, start, Vec::new());
+    fn document(&mut self, mut document: Document) {
+        let line = document.start.line;
+        let item_kind = document.value["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).map(str::to_owned);
+        let Some((item_kind, items)) = item_kind.and_then(|kind| Some((kind, document.take_items()?))) else {
+            return self.object(document, line, Vec::new());
         };
-        let list = std::mem::take(list);
-        let api_version = value["apiVersion"].take();
-        for (index, mut item) in list.into_iter().enumerate() {
+        for (index, mut item) in items.into_iter().enumerate() {
             // The items of a typed list need not repeat what the list says.
-            if let Some(fields) = item.as_object_mut().filter(|_| !item_kind.is_empty()) {
-                fields.entry("apiVersion").or_insert_with(|| api_version.clone());
+            if let Some(fields) = item.value.as_object_mut().filter(|_| !item_kind.is_empty()) {
+                fields.entry("apiVersion").or_insert_with(|| document.value["apiVersion"].clone());
                 fields.entry("kind").or_insert_with(|| item_kind.clone().into());
             }
-            let position = items.get(index).copied().unwrap_or(start);
-            self.object(item, start, position, vec![Step::Field("items".to_owned()), Step::Item(index)]);
+            self.object(item, line, vec![Step::Field("items".to_owned()), Step::Item(index)]);
         }
     }
 
-    fn object(&mut self, mut value: Value, document: Position, position: Position, path: Vec<Step>) {
-        if !value.is_object() {
-            return self.refuse(position, "the document is no object");
+    /// Reads one object. `path` leads to it within the document that starts on `document_line`.
+    fn object(&mut self, mut document: Document, document_line: u32, path: Vec<Step>) {
+        let start = document.start;
+        if document.value["apiVersion"].as_str().is_some_and(|version| version.starts_with("kustomize.config.k8s.io/"))
+        {
+            let finding = Finding::warning(FindingCode::InvalidManifest, "haptic does not apply Kustomize files")
+                .hint("if this file changes the manifests, use the output of `kubectl kustomize` instead");
+            return self.report(finding, start);
         }
-        let required = [("apiVersion", "/apiVersion"), ("kind", "/kind"), ("metadata.name", "/metadata/name")];
-        for (field, pointer) in required {
-            match value.pointer(pointer) {
-                None | Some(Value::Null) => return self.refuse(position, &format!("{field} is missing")),
-                Some(Value::String(text)) if text.is_empty() => {
-                    return self.refuse(position, &format!("{field} is empty"));
-                }
-                Some(Value::String(_)) => {}
-                Some(_) => return self.refuse(position, &format!("{field} must be a text; put it in quotes")),
-            }
+        if let Err(message) = check_identity(&document.value) {
+            return self.reject_unidentified(start, &message);
         }
-        let Some(namespace) = place(&mut value) else {
-            return self.refuse(position, "metadata.namespace must be a text; put it in quotes");
+        // Before the default namespace is set, which would hide a misspelt one.
+        let violations = builtin::validate(&document.value);
+        let Some(namespace) = place(&mut document.value) else {
+            return self.reject_unidentified(start, "metadata.namespace must be a string; put it in quotes");
         };
-        if value["kind"] == "Secret" && value["apiVersion"] == "v1" {
-            encode_string_data(&mut value);
+        if document.value["kind"] == "Secret" && document.value["apiVersion"] == "v1" {
+            encode_string_data(&mut document.value);
         }
-        let source = SourceLocation { file: Arc::clone(self.file), line: position.line, column: position.column };
-        let Some(object) = RawObject::new(&value, &namespace, source) else { return };
-        let object = if object.group() == GROUP {
-            let text = self.shared.get_or_insert_with(|| self.text.into());
-            object.with_manifest(Arc::new(ManifestSource {
-                file: Arc::clone(self.file),
-                line: document.line,
-                text: Arc::clone(text),
-                path,
-            }))
-        } else {
-            object
-        };
+        let source = SourceLocation { file: Arc::clone(self.file), line: start.line, column: start.column };
+        let Some(mut object) = RawObject::new(&document.value, &namespace, source) else { return };
+
+        let errors = || violations.iter().filter(|violation| violation.severity == Severity::Error);
+        let is_valid = errors().next().is_none();
+        self.parsed.has_unidentified |= errors().any(may_affect_identity);
+        self.report_violations(violations, &object, &document);
+        if !is_valid {
+            self.parsed.rejected.insert(object.key());
+            return;
+        }
+        object.field_lines = Some(document.field_lines());
+        if object.group() == GROUP {
+            let text = Arc::clone(self.shared.get_or_insert_with(|| self.text.into()));
+            let file = Arc::clone(self.file);
+            object = object.with_manifest(Arc::new(ManifestSource { file, line: document_line, text, path }));
+        }
         self.parsed.objects.push(object);
     }
 
-    fn refuse(&mut self, position: Position, message: &str) {
-        let finding = Finding::error(FindingCode::InvalidManifest, format!("not a Kubernetes object: {message}"))
-            .at(Arc::clone(self.file), position.line, position.column)
-            .hint("correct the document");
-        self.parsed.findings.push(finding);
-        self.parsed.complete = false;
+    fn report_violations(&mut self, mut violations: Vec<Violation>, object: &RawObject, document: &Document) {
+        violations.sort_by_key(|violation| violation.severity == Severity::Warning);
+        let omitted = violations.len().saturating_sub(MAX_VIOLATIONS);
+        violations.truncate(MAX_VIOLATIONS);
+        if let Some(last) = violations.last_mut().filter(|_| omitted > 0) {
+            last.message.push_str(&format!(" (and {omitted} more problems in this object)"));
+        }
+        for Violation { severity, path, message, hint } in violations {
+            let finding = Finding { severity, ..Finding::error(FindingCode::InvalidManifest, message) };
+            self.report(finding.about(Some(object.reference())).hint(hint), document.position(&path));
+        }
+    }
+
+    fn reject_unidentified(&mut self, position: Position, message: &str) {
+        let finding = Finding::error(FindingCode::InvalidManifest, format!("not a Kubernetes object: {message}"));
+        self.report(finding.hint("correct the document, or move it out of the manifest directories"), position);
+        self.parsed.has_unidentified = true;
+    }
+
+    fn report(&mut self, finding: Finding, position: Position) {
+        self.parsed.findings.push(finding.at(Arc::clone(self.file), position.line, position.column));
+    }
+}
+
+fn check_identity(value: &Value) -> Result<(), String> {
+    if !value.is_object() {
+        return Err("the document is no object".to_owned());
+    }
+    for (field, pointer) in [("apiVersion", "/apiVersion"), ("kind", "/kind"), ("metadata.name", "/metadata/name")] {
+        match value.pointer(pointer) {
+            None | Some(Value::Null) => return Err(format!("{field} is missing")),
+            Some(Value::String(text)) if text.is_empty() => return Err(format!("{field} is empty")),
+            // No resource could watch such a version or kind, so the object would be skipped silently.
+            Some(Value::String(text)) if field != "metadata.name" && !text.bytes().all(|b| b.is_ascii_graphic()) => {
+                return Err(format!("{field} is {text:?}, but must be ASCII without spaces"));
+            }
+            Some(Value::String(_)) => {}
+            Some(_) => return Err(format!("{field} must be a string; put it in quotes")),
+        }
+    }
+    Ok(())
+}
+
+/// A misspelt or misplaced `namespace` or `kind` makes the document look like another object.
+fn may_affect_identity(violation: &Violation) -> bool {
+    match violation.path.as_slice() {
+        [Step::Field(_)] => true,
+        [Step::Field(parent), Step::Field(_)] => parent == "metadata",
+        _ => false,
     }
 }
 

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod broken_files;
+
 use std::{
     fs,
     io::Write as _,
@@ -141,7 +143,7 @@ fn reports_a_file_that_is_too_large_and_keeps_its_last_good_objects() {
     assert_eq!(
         findings,
         [
-            "a.yaml: the file has 10485760 bytes, more than the 8388608 that are read; its last good objects stay (next step: split the file)"
+            "a.yaml: the file has 10485760 bytes, more than the 8388608 that are read; 1 object keeps its last valid version (next step: split the file)"
         ]
     );
 }
@@ -185,7 +187,7 @@ fn reports_the_line_of_documents_that_are_no_objects_and_deletes_nothing_of_the_
     let starts = [
         "a.yaml:6:1: not a Kubernetes object: kind is missing",
         "a.yaml:10:1: not a Kubernetes object: the document is no object",
-        "a.yaml:12:1: not a Kubernetes object: metadata.name must be a text; put it in quotes",
+        "a.yaml:12:1: not a Kubernetes object: metadata.name must be a string; put it in quotes",
     ];
     for start in starts {
         assert!(findings.iter().any(|finding| finding.starts_with(start)), "{start}: {findings:?}");

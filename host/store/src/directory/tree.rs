@@ -11,6 +11,8 @@ use std::{
 
 use haptic_model::{Finding, FindingCode};
 
+use super::encoding;
+
 /// The largest manifest that is read, in bytes.
 pub(super) const MAX_FILE_BYTES: u64 = 8 << 20;
 
@@ -63,7 +65,7 @@ pub(super) fn read(path: &Path) -> Read {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Read::Gone,
         Err(error) => Read::Failed {
             stamp: None,
-            message: format!("reading the file failed: {error}; its last good objects stay"),
+            message: format!("reading the file failed: {error}"),
             hint: "make the file readable",
             line: 0,
         },
@@ -100,7 +102,7 @@ impl Walk {
                 Ok(entries) => entries.iter().for_each(|entry| self.visit(entry, false, ancestors)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound && !is_root => {}
                 Err(error) => {
-                    let message = format!("reading the directory failed: {error}; its last good objects stay");
+                    let message = format!("reading the directory failed: {error}");
                     self.problem(path, message, "make the directory readable", true);
                 }
             }
@@ -111,7 +113,7 @@ impl Walk {
     fn unreachable(&mut self, path: &Path, is_root: bool, error: &io::Error) {
         let is_link = path.symlink_metadata().is_ok_and(|link| link.is_symlink());
         if is_root {
-            let message = format!("reading the directory failed: {error}; its last good objects stay");
+            let message = format!("reading the directory failed: {error}");
             self.problem(path, message, "bring the directory back", true);
         } else if error.raw_os_error() == Some(ELOOP) {
             self.problem(path, "the link leads to itself, so it is not followed", "remove the link", false);
@@ -121,7 +123,7 @@ impl Walk {
                 self.problem(path, "the link leads to a file that does not exist", "remove the link", false);
             }
         } else {
-            let message = format!("looking at it failed: {error}; its last good objects stay");
+            let message = format!("looking at it failed: {error}");
             self.problem(path, message, "make it readable", true);
         }
     }
@@ -177,34 +179,23 @@ fn try_read(path: &Path) -> io::Result<Read> {
     }
     let size = stamp.size.max(bytes.len() as u64);
     if size > MAX_FILE_BYTES {
-        let message = format!(
-            "the file has {size} bytes, more than the {MAX_FILE_BYTES} that are read; its last good objects stay"
-        );
+        let message = format!("the file has {size} bytes, more than the {MAX_FILE_BYTES} that are read");
         return Ok(Read::Failed { stamp: Some(stamp), message, hint: "split the file", line: 0 });
     }
-    Ok(match String::from_utf8(bytes) {
+    Ok(match encoding::decode(bytes) {
         Ok(text) => Read::Text { stamp, text },
-        Err(error) => {
-            let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-            Read::Failed {
-                stamp: Some(stamp),
-                message: "the file is not UTF-8 text; its last good objects stay".to_owned(),
-                hint: "save the file as UTF-8",
-                line: line_of(valid),
-            }
-        }
+        Err(error) => Read::Failed {
+            stamp: Some(stamp),
+            message: error.to_string(),
+            hint: "save the file as UTF-8",
+            line: error.line,
+        },
     })
 }
 
-/// The line on which the text after `before` stands.
-pub(super) fn line_of(before: &[u8]) -> u32 {
-    #[allow(clippy::naive_bytecount, reason = "at most one file of bounded size, and only when it is broken")]
-    let breaks = before.iter().filter(|byte| **byte == b'\n').count();
-    u32::try_from(breaks).map_or(u32::MAX, |breaks| breaks.saturating_add(1))
-}
-
 pub(super) fn is_manifest(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "yaml" || extension == "yml" || extension == "json")
+    path.extension()
+        .is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known)))
 }
 
 fn identity(metadata: &Metadata) -> (u64, u64) {
