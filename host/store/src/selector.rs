@@ -126,22 +126,27 @@ impl FromStr for FieldSelector {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let refuse = |reason: String| InvalidSelector { selector: text.to_owned(), reason };
-        let parse = |part: &str| {
+        let mut requirements = Vec::new();
+        let mut rest = Some(text).filter(|text| !text.trim().is_empty());
+        while let Some(part) = rest {
             // The first operator counts: the value may contain others.
             let missing = || refuse(format!("`{part}` is not `path=value` or `path!=value`"));
-            let (path, value) = part.split_once('=').ok_or_else(missing)?;
-            let (path, value, negated) = match path.strip_suffix('!') {
-                Some(path) => (path, value, true),
-                None => (path, value.strip_prefix('=').unwrap_or(value), false),
+            let (path, after) =
+                part.split_once('=').filter(|(path, _)| split(path).count() <= 1).ok_or_else(missing)?;
+            let (path, after, negated) = match path.strip_suffix('!') {
+                Some(path) => (path, after, true),
+                None => (path, after.strip_prefix('=').unwrap_or(after), false),
             };
+            let value = split(after).next().unwrap_or(after);
             // An unbalanced bracket would turn the requirements after it into a part of this value.
             if value.contains(',') && value.matches(['(', '[']).count() != value.matches([')', ']']).count() {
-                return Err(refuse(format!("the brackets in `{part}` are not balanced")));
+                return Err(refuse(format!("the brackets in `{value}` are not balanced")));
             }
             let path: JsonPath = path.trim().parse().map_err(|error| refuse(format!("{error}")))?;
-            Ok(FieldRequirement { path, value: value.trim().to_owned(), negated })
-        };
-        split(text).map(parse).collect::<Result<_, _>>().map(Self)
+            requirements.push(FieldRequirement { path, value: value.trim().to_owned(), negated });
+            rest = after[value.len()..].strip_prefix(',');
+        }
+        Ok(Self(requirements))
     }
 }
 

@@ -77,5 +77,7 @@ fn a_value_cannot_widen_a_field_selector() {
     let selector: FieldSelector = "spec.a=b!=c".parse().unwrap();
     assert!(selector.matches(&json!({ "spec": { "a": "b!=c" } })));
     assert!(!selector.matches(&json!({ "spec": { "a": "other" } })));
+    let bracket_in_name: FieldSelector = "spec['[']!=x,spec.a=c".parse().unwrap();
+    assert!(!bracket_in_name.matches(&json!({ "spec": { "a": "other" } })));
     assert!("spec.a!=(,spec.b=c".parse::<FieldSelector>().is_err());
 }
