@@ -1,0 +1,125 @@
+//! A seeded model test of `haptic run --standalone`: random changes mixed with faults, under load.
+//!
+//! Changes come in rounds. Whenever the status says that a plan is deployed, the worker must equal a fresh HAProxy on the
+//! same files. A round ends when that state also matches the model, which shows that healthy tenants' changes arrive.
+//!
+//! `HAPTIC_MODEL_STEPS` sets the number of changes and `HAPTIC_MODEL_SEED` the seed. The seed fixes the changes and the
+//! faults, but not their timing.
+
+mod deployed;
+mod faults;
+mod traffic;
+mod verdicts;
+mod view;
+mod world;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
+use haptic_e2e::{HaproxyBuild, Haptic, Shop, on_haproxy};
+
+use crate::{
+    faults::{Fault, Schedule},
+    traffic::Traffic,
+    world::{Changes, World},
+};
+
+/// Enough rounds for every kind of fault.
+const DEFAULT_STEPS: u64 = 500;
+const STEPS_PER_ROUND: std::ops::RangeInclusive<u64> = 1..=70;
+/// Spreads the changes of a round over several renders.
+const STEP_INTERVAL: Duration = Duration::from_millis(8);
+/// Part of the log line with which drift prevention reports a difference in the worker.
+const DRIFT: &str = "differs from its plan";
+
+/// The system under test and its model.
+struct Run {
+    /// Declared before `shop`, so that it stops before its directory is removed. `None` only during a restart.
+    haptic: Option<Haptic>,
+    traffic: Traffic,
+    world: World,
+    shop: Shop,
+    haproxy: HaproxyBuild,
+    random: Rng,
+    comparisons: u64,
+}
+
+// === impl Run ===
+
+impl Run {
+    fn haptic(&self) -> &Haptic {
+        self.haptic.as_ref().expect("haptic is running")
+    }
+
+    async fn round(&mut self, steps: u64, fault: Option<Fault>) -> Result<()> {
+        // A reload would hide a wrong runtime command, so many rounds have only changes that must not reload.
+        let changes = if self.random.u8(..3) == 0 { Changes::Any } else { Changes::RuntimeOnly };
+        let (before, printed) = (self.haptic().processes()?, self.haptic().lines().len());
+        let fault_at = if fault.is_some_and(Fault::stops_the_worker) { 0 } else { self.random.u64(..steps) };
+        let mut ticks = tokio::time::interval(STEP_INTERVAL);
+        for step in 0..steps {
+            ticks.tick().await;
+            if let Some(fault) = fault.filter(|_| step == fault_at) {
+                fault.inject(self, before.worker).await?;
+            }
+            self.world.change(&self.shop, &mut self.random, changes)?;
+        }
+        self.world.end_round(&self.shop)?;
+        if let Some(fault) = fault {
+            fault.recover(self, before.worker).await?;
+        }
+        deployed::converge(self).await?;
+        self.traffic.check()?;
+        if fault.is_none() && changes == Changes::RuntimeOnly {
+            ensure!(self.haptic().processes()? == before, "changes that HAProxy takes at run time caused a reload");
+        }
+        let printed = if fault == Some(Fault::KillAgent) { 0 } else { printed };
+        let drift = self.haptic().lines_with(printed, &[DRIFT]);
+        ensure!(fault == Some(Fault::TamperWithMap) || drift.is_empty(), "haptic itself caused drift: {drift:#?}");
+        Ok(())
+    }
+}
+
+fn setting(name: &str, default: u64) -> Result<u64> {
+    std::env::var(name).map_or(Ok(default), |text| text.parse().with_context(|| format!("{name} must be a number")))
+}
+
+#[allow(clippy::print_stdout, reason = "the summary is the result of a long run")]
+async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild) -> Result<()> {
+    let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, setting("HAPTIC_MODEL_SEED", 1)?);
+    let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
+    let world = World::create(&shop, &mut random).await?;
+    let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
+    let mut run = Run { haptic, traffic: Traffic::start(shop.http()), world, shop, haproxy, random, comparisons: 0 };
+    deployed::converge(&mut run).await?;
+
+    let (started, mut schedule) = (Instant::now(), Schedule::default());
+    let (mut done, mut rounds) = (0, 0);
+    while done < steps || !schedule.has_covered_every_fault() {
+        let (count, fault) = (run.random.u64(STEPS_PER_ROUND), schedule.next(&mut run.random));
+        let printed = run.haptic().lines().len();
+        if let Err(error) = run.round(count, fault).await {
+            let lines = run.haptic().lines();
+            let log =
+                lines[printed.min(lines.len().saturating_sub(20)).max(lines.len().saturating_sub(80))..].join("\n");
+            return Err(error.context(format!("{log}\nseed {seed}, round {rounds} after step {done}, fault {fault:?}")));
+        }
+        (done, rounds) = (done + count, rounds + 1);
+    }
+    println!(
+        "HAProxy {}, seed {seed}: {done} steps in {rounds} rounds and {:.0?}; {} comparisons; {} requests; faults {:?}",
+        run.haproxy.version,
+        started.elapsed(),
+        run.comparisons,
+        run.traffic.answered(),
+        schedule.counts(),
+    );
+    ensure!(run.traffic.answered() > done / 10, "the run had no load");
+    Ok(())
+}
+
+on_haproxy!(worker_equals_a_fresh_haproxy:
+    a_deployed_worker_equals_a_fresh_haproxy_on_3_0 = "3.0",
+    a_deployed_worker_equals_a_fresh_haproxy_on_3_4 = "3.4",
+);
