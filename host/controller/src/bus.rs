@@ -103,7 +103,7 @@ impl EventBus {
         self.add(subscriber, kinds, Waiting::Every(VecDeque::new()))
     }
 
-    /// Never blocks. Before [`Self::start`] the event waits in the buffer.
+    /// Never blocks. Before [`Self::start`] the event waits in the buffer, unless it is a request or a response.
     pub fn publish(&self, event: Event) {
         let mut inner = self.shared.inner.lock();
         if self.is_closed(&inner) {
@@ -112,12 +112,12 @@ impl EventBus {
         self.shared.totals.published(event.kind());
         let Inner { phase, mailboxes, .. } = &mut *inner;
         match phase {
-            Phase::Buffering(queue) => {
+            Phase::Buffering(queue) if !event.kind().is_scatter_gather() => {
                 if queue.push(event).is_err() {
                     tracing::error!("the start buffer of the event bus is full");
                 }
             }
-            Phase::Started => self.shared.deliver(mailboxes, &event),
+            Phase::Buffering(_) | Phase::Started => self.shared.deliver(mailboxes, &event),
             Phase::Closed => {}
         }
     }

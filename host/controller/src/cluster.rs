@@ -458,10 +458,11 @@ impl Reinitialization {
         let successor = self.successor.insert(next);
         let Some(serving) = &mut self.serving else {
             // What is accepted meanwhile cancels the waits of the start-up.
+            let loader = successor.loader();
             return tokio::select! {
                 biased;
                 made = successor.make(attempt, None) => made.map_or_else(Built::Failed, |()| Built::Made),
-                newer = accepted_meanwhile(&self.shared, judged) => {
+                newer = accepted_meanwhile(&self.shared, &loader, judged) => {
                     tracing::info!("a newer configuration is accepted during the start-up, which begins anew");
                     self.next = Some(Box::new(newer));
                     Built::GivenUp
@@ -576,10 +577,6 @@ impl Reinitialization {
 // === impl Shared ===
 
 impl Shared {
-    fn loader(&self) -> Loader {
-        Loader { api: self.api.clone(), gate: self.gate.clone(), config: self.config.clone() }
-    }
-
     /// The newest complete picture of the configuration, once there is one.
     async fn picture(&self) -> Arc<ConfigPicture> {
         let mut pictures = self.pictures.clone();
@@ -655,7 +652,7 @@ async fn led_by_another(shared: &Shared, wanted: bool) {
 }
 
 /// A candidate that passes while the start-up with an older one waits. `older` = that one; `None` = the first picture.
-async fn accepted_meanwhile(shared: &Shared, older: Option<Arc<ConfigPicture>>) -> AcceptedSnapshot {
+async fn accepted_meanwhile(shared: &Shared, loader: &Loader, older: Option<Arc<ConfigPicture>>) -> AcceptedSnapshot {
     let mut pictures = shared.pictures.clone();
     let mut judged = match older {
         Some(older) => older,
@@ -676,7 +673,7 @@ async fn accepted_meanwhile(shared: &Shared, older: Option<Arc<ConfigPicture>>) 
         };
         let Some(picture) = newest.filter(|picture| is_news(picture)) else { continue };
         judged = picture.clone();
-        match shared.loader().load(picture).await {
+        match loader.load(picture).await {
             Ok(snapshot) => return snapshot,
             Err(error) => {
                 tracing::warn!("a newer configuration came during the start-up: {}", Chain(&error));

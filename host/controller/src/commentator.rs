@@ -238,6 +238,10 @@ fn detail(event: &Event) -> String {
         Event::RenderGateCompleted { outcome, .. } => {
             format!("{} plan {}", outcome.verdict.label(), outcome.plan.0.short())
         }
+        Event::ConfigValidationRequest { request, .. } => request.candidate.name.to_string(),
+        Event::ConfigValidationResponse { validator, findings, .. } => {
+            format!("validator {}, findings: {}", validator.name(), findings.len())
+        }
         Event::InstanceDeploymentFailed { report, .. } => format!("pod {}", report.pod),
         Event::ConfigParsed { name, .. } | Event::ConfigValidated { name, .. } | Event::ConfigInvalid { name, .. } => {
             name.to_string()

@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::{
+    load_gate::{ConfigValidationRequest, ConfigValidator},
     pipeline::{PipelineError, Render},
     pod::{Pod, PodReport},
 };
@@ -31,13 +32,24 @@ pub enum Event {
         correlation: Correlation,
         name: Arc<str>,
     },
-    /// A candidate passed the load gate and serves from now on.
+    /// A candidate for the config validators. Each sends one [`Event::ConfigValidationResponse`].
+    ConfigValidationRequest {
+        correlation: Correlation,
+        request: Arc<ConfigValidationRequest>,
+    },
+    /// One validator's result for the request with the same correlation. It has no findings if the candidate passed.
+    ConfigValidationResponse {
+        correlation: Correlation,
+        validator: ConfigValidator,
+        findings: Arc<[Finding]>,
+    },
+    /// A candidate passed the load gate and is the active configuration.
     ConfigValidated {
         correlation: Correlation,
         name: Arc<str>,
         warnings: Arc<[Finding]>,
     },
-    /// A candidate did not pass; the last good configuration goes on serving.
+    /// A candidate did not pass; the active configuration does not change.
     ConfigInvalid {
         correlation: Correlation,
         name: Arc<str>,
@@ -114,6 +126,8 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum EventKind {
     ConfigParsed,
+    ConfigValidationRequest,
+    ConfigValidationResponse,
     ConfigValidated,
     ConfigInvalid,
     ResourceIndexUpdated,
@@ -219,6 +233,8 @@ impl Event {
     pub fn kind(&self) -> EventKind {
         match self {
             Self::ConfigParsed { .. } => EventKind::ConfigParsed,
+            Self::ConfigValidationRequest { .. } => EventKind::ConfigValidationRequest,
+            Self::ConfigValidationResponse { .. } => EventKind::ConfigValidationResponse,
             Self::ConfigValidated { .. } => EventKind::ConfigValidated,
             Self::ConfigInvalid { .. } => EventKind::ConfigInvalid,
             Self::ResourceIndexUpdated { .. } => EventKind::ResourceIndexUpdated,
@@ -242,6 +258,8 @@ impl Event {
     pub fn correlation(&self) -> Correlation {
         match self {
             Self::ConfigParsed { correlation, .. }
+            | Self::ConfigValidationRequest { correlation, .. }
+            | Self::ConfigValidationResponse { correlation, .. }
             | Self::ConfigValidated { correlation, .. }
             | Self::ConfigInvalid { correlation, .. }
             | Self::ResourceIndexUpdated { correlation, .. }
@@ -263,11 +281,15 @@ impl Event {
     }
 
     /// Events of one kind with the same key coalesce. Keys come from small sets only (watched resources, pods,
-    /// verdicts), which is what bounds a mailbox.
+    /// verdicts, candidates under validation), which is what bounds a mailbox.
     pub fn key(&self) -> Arc<str> {
         match self {
             Self::ConfigParsed { name, .. } | Self::ConfigValidated { name, .. } | Self::ConfigInvalid { name, .. } => {
                 name.clone()
+            }
+            Self::ConfigValidationRequest { correlation, .. } => correlation.to_string().into(),
+            Self::ConfigValidationResponse { correlation, validator, .. } => {
+                format!("{correlation} {}", validator.name()).into()
             }
             Self::ResourceIndexUpdated { change, .. } => change.resource.clone(),
             Self::InstanceDeploymentFailed { report, .. } => report.pod.clone(),
@@ -304,8 +326,10 @@ impl Event {
 // === impl EventKind ===
 
 impl EventKind {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 20] = [
         Self::ConfigParsed,
+        Self::ConfigValidationRequest,
+        Self::ConfigValidationResponse,
         Self::ConfigValidated,
         Self::ConfigInvalid,
         Self::ResourceIndexUpdated,
@@ -325,10 +349,18 @@ impl EventKind {
         Self::RenderGateCompleted,
     ];
 
+    /// Returns whether this is a request or a response. The bus never buffers those: the first configuration is
+    /// validated before the bus starts.
+    pub fn is_scatter_gather(self) -> bool {
+        matches!(self, Self::ConfigValidationRequest | Self::ConfigValidationResponse)
+    }
+
     /// The seed's name.
     pub fn name(self) -> &'static str {
         match self {
             Self::ConfigParsed => "ConfigParsedEvent",
+            Self::ConfigValidationRequest => "ConfigValidationRequest",
+            Self::ConfigValidationResponse => "ConfigValidationResponse",
             Self::ConfigValidated => "ConfigValidatedEvent",
             Self::ConfigInvalid => "ConfigInvalidEvent",
             Self::ResourceIndexUpdated => "ResourceIndexUpdatedEvent",

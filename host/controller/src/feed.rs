@@ -17,11 +17,11 @@ use crate::{
     bus::EventBus,
     check::{Cancellation, ConfigCheck},
     clock::{WallClock, until},
-    config::{self, Candidate, ConfigObjects},
+    config::{self, ConfigObjects},
     core::{ActiveCore, Core, fingerprint},
     events::{Change, ChangedObject, Event},
     feed::trial::{Judge, Trial, Verdict, ended},
-    load_gate::{Accepted, ConfigValidationRequest, Serving},
+    load_gate::{Accepted, Serving},
     plugin_loader::{PluginLoader, PluginState, PluginStates},
     quarantine::Quarantine,
     source::{Picture, Source, SourceError, SourceUpdate},
@@ -117,6 +117,7 @@ impl FirstLoad {
     /// whether to wait for a better one.
     pub async fn wait(
         mut source: Box<dyn Source>,
+        bus: &Arc<EventBus>,
         gate: &GateParts,
         findings: &SourceFindings,
         rejected: impl Fn(&[Finding]) -> Patience,
@@ -127,7 +128,7 @@ impl FirstLoad {
         take(&mut picture, &update, findings);
         loop {
             let judged = ConfigObjects::pick(picture.objects().cloned());
-            let trial = Judge { objects: judged.clone(), gate: gate.clone(), serving: None };
+            let trial = Judge { objects: judged.clone(), bus: bus.clone(), gate: gate.clone(), serving: None };
             // A change that comes meanwhile waits: nothing serves that it could make better.
             let (waiting, cancelled) = (CancellationToken::new(), Cancellation::new());
             let verdict = trial.run(picture.as_changes(), waiting, cancelled).await.map_err(FeedError::Gate)?;
@@ -271,7 +272,7 @@ impl Feed {
             Some(Serving { quarantined: self.quarantine.all(), core: self.core.get(), haproxy: self.gate.haproxy });
         let changes = self.picture.as_changes();
         let waiting = CancellationToken::new();
-        let judge = Judge { objects, gate: self.gate.clone(), serving };
+        let judge = Judge { objects, bus: self.bus.clone(), gate: self.gate.clone(), serving };
         let verdict = tokio::spawn(judge.run(changes, waiting.clone(), cancellation.clone()));
         self.trial = Some(Trial { verdict, waiting, cancellation, since: Vec::new(), outdated: false });
         let name = self.core.get().name.clone();
@@ -351,16 +352,6 @@ fn take(picture: &mut Picture, update: &SourceUpdate, findings: &SourceFindings)
 // === impl GateParts ===
 
 impl GateParts {
-    /// What the validators are asked about a candidate, at this moment.
-    pub(crate) fn request<'a>(
-        &'a self,
-        candidate: &'a Candidate,
-        cancelled: &'a Cancellation,
-    ) -> ConfigValidationRequest<'a> {
-        let now = self.clock.now();
-        ConfigValidationRequest { candidate, check: &*self.check, haproxy: self.haproxy, now, cancelled }
-    }
-
     /// Brings up to date what is known about missing modules. Says whether one came.
     pub(crate) fn look_again(&self) -> bool {
         let mut came = false;

@@ -51,5 +51,7 @@ pub mod watcher;
 
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod validation_sequence_tests;
 
 pub use standalone::{RunMode, StandaloneError, StandaloneOptions, StandaloneReport, run_standalone};

@@ -1,37 +1,50 @@
-//! The load gate: what a configuration candidate must pass before it serves.
+//! The load gate: the checks that a configuration candidate must pass before it becomes active.
 //!
-//! A [`ConfigValidationRequest`] is scattered to the validators Basic, Template, JSONPath and validationTests and
-//! their answers are gathered, so one attempt tells everything that is wrong. What passes is proved once more by the
-//! strict path against the objects that are there: a candidate that HAProxy refuses for an object which serves today
-//! does not replace what serves today. Blocks.
+//! A [`ConfigValidationRequest`] goes to the validators Basic, Template, JSONPath and validationTests by scatter-gather
+//! on the event bus, so one attempt reports every error. A candidate that passes then takes the strict path with the
+//! current objects. It is rejected if it would lose an object that the active configuration handles.
 
-use std::{collections::BTreeSet, sync::Arc, thread};
+mod scatter;
+mod validators;
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 use haptic_model::{Finding, FindingCode, ObjectRef, Severity, ports::Now};
 use haptic_plugins::PluginSet;
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
-use haptic_store::{RawChange, Store, WatchedResource};
+use haptic_store::{Store, WatchedResource};
 use parking_lot::Mutex;
 
 use crate::{
     check::{Cancellation, ConfigCheck},
     config::Candidate,
     core::Core,
+    feed::GateParts,
     pipeline::{Output, Pipeline},
     quarantine::{LeftOut, RefusedUnit},
-    validation_tests::{TestRun, TestSelection},
 };
+
+pub use scatter::Rejection;
+pub use validators::{ConfigValidator, spawn_validators};
 
 /// Findings that name what a candidate would lose; one mistake of a template has one for every object.
 const SHOWN: usize = 5;
 
-/// What the validators of the load gate are asked.
-pub struct ConfigValidationRequest<'a> {
-    pub candidate: &'a Candidate,
-    pub check: &'a dyn ConfigCheck,
-    pub haproxy: (u16, u16),
-    pub now: Now,
-    pub cancelled: &'a Cancellation,
+/// A candidate and the inputs of its validation.
+pub struct ConfigValidationRequest {
+    pub candidate: Candidate,
+    plugins: Arc<PluginSet>,
+    check: Arc<dyn ConfigCheck>,
+    haproxy: (u16, u16),
+    now: Now,
+    cancelled: Cancellation,
+    /// Compiled once, by the first validator that needs it.
+    renderer: OnceLock<Result<Arc<Renderer>, Vec<Finding>>>,
+    resources: OnceLock<Result<Vec<WatchedResource>, Vec<Finding>>>,
 }
 
 /// What passed, ready to serve.
@@ -40,15 +53,6 @@ pub struct Accepted {
     pub warnings: Vec<Finding>,
     /// Units that HAProxy refuses now.
     pub refused: Vec<RefusedUnit>,
-}
-
-/// The validators, by the names that findings and metrics use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConfigValidator {
-    Basic,
-    Template,
-    JsonPath,
-    ValidationTests,
 }
 
 /// What serves today, for comparison: a candidate may not lose an object that serves.
@@ -66,23 +70,6 @@ pub struct Vetted {
     pub plugins: Arc<PluginSet>,
 }
 
-/// Runs the whole gate with the plugins of the candidate. `objects` is everything the source has; `serving` is what
-/// serves today, if anything does.
-///
-/// # Errors
-/// Everything that is wrong, located in manifests.
-pub fn admit(
-    request: &ConfigValidationRequest<'_>,
-    plugins: Arc<PluginSet>,
-    objects: &[RawChange],
-    serving: Option<&Serving>,
-) -> Result<Accepted, Vec<Finding>> {
-    let vetted = request.vet(plugins)?;
-    let mut store = Store::new(vetted.resources.clone());
-    store.sync(objects);
-    vetted.prove(request, store, serving)
-}
-
 // === impl Vetted ===
 
 impl Vetted {
@@ -92,11 +79,11 @@ impl Vetted {
     /// Everything that is wrong, located in manifests.
     pub fn prove(
         self,
-        request: &ConfigValidationRequest<'_>,
+        request: &ConfigValidationRequest,
         store: Store,
         serving: Option<&Serving>,
     ) -> Result<Accepted, Vec<Finding>> {
-        let candidate = request.candidate;
+        let candidate = &request.candidate;
         let located = |findings| candidate.sources.all_in_manifests(findings);
         let check = candidate.settings.check;
         let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check };
@@ -104,7 +91,7 @@ impl Vetted {
         // What the proof rendered is warm when it serves.
         let mut memo = serving.map_or_else(Memo::default, |serving| serving.core.memo.lock().for_successor());
         let proof = pipeline
-            .execute_strict(&snapshot, request.haproxy, request.check, request.now, &mut memo, request.cancelled)
+            .execute_strict(&snapshot, request.haproxy, &*request.check, request.now, &mut memo, &request.cancelled)
             .map_err(|error| located(error.findings))?;
         let lost = lost(&proof, serving, request.now);
         if !lost.is_empty() {
@@ -184,78 +171,37 @@ impl Serving {
 
 // === impl ConfigValidationRequest ===
 
-impl ConfigValidationRequest<'_> {
-    /// Asks all validators, but proves nothing against objects.
-    ///
-    /// # Errors
-    /// Everything that is wrong, located in manifests.
-    pub fn vet(&self, plugins: Arc<PluginSet>) -> Result<Vetted, Vec<Finding>> {
-        let (renderer, resources) =
-            self.scatter(&plugins).map_err(|findings| self.candidate.sources.all_in_manifests(findings))?;
-        Ok(Vetted { renderer, resources, plugins })
+impl ConfigValidationRequest {
+    pub fn new(gate: &GateParts, candidate: Candidate, plugins: Arc<PluginSet>, cancelled: Cancellation) -> Arc<Self> {
+        Arc::new(Self {
+            candidate,
+            plugins,
+            check: gate.check.clone(),
+            haproxy: gate.haproxy,
+            now: gate.clock.now(),
+            cancelled,
+            renderer: OnceLock::new(),
+            resources: OnceLock::new(),
+        })
     }
 
-    /// Asks all validators; the tests need what Template and JSONPath made, so they come second.
-    fn scatter(&self, plugins: &Arc<PluginSet>) -> Result<(Arc<Renderer>, Vec<WatchedResource>), Vec<Finding>> {
-        let candidate = self.candidate;
-        let (basic, renderer, resources) = thread::scope(|scope| {
-            let basic = scope.spawn(|| candidate.check_basics());
-            let resources = scope.spawn(|| candidate.resources());
-            let renderer = Renderer::compile(candidate.templates.clone(), plugins.clone());
-            (basic.join(), renderer, resources.join())
-        });
-        let mut findings = basic.unwrap_or_else(|_| vec![ended_early(ConfigValidator::Basic)]);
-        let resources = resources.unwrap_or_else(|_| Err(vec![ended_early(ConfigValidator::JsonPath)]));
-        match (renderer, resources) {
-            (Ok(renderer), Ok(resources)) if findings.is_empty() => {
-                let renderer = Arc::new(renderer);
-                self.run_tests(&renderer, &resources, plugins)?;
-                Ok((renderer, resources))
-            }
-            (renderer, resources) => {
-                findings.extend(renderer.err().into_iter().flatten());
-                findings.extend(resources.err().into_iter().flatten());
-                Err(findings)
-            }
-        }
+    /// Compiles the templates on the first call. Blocks.
+    fn renderer(&self) -> &Result<Arc<Renderer>, Vec<Finding>> {
+        let compile = || Renderer::compile(self.candidate.templates.clone(), self.plugins.clone()).map(Arc::new);
+        self.renderer.get_or_init(compile)
     }
 
-    fn run_tests(
-        &self,
-        renderer: &Arc<Renderer>,
-        resources: &[WatchedResource],
-        plugins: &Arc<PluginSet>,
-    ) -> Result<(), Vec<Finding>> {
-        let run = TestRun {
-            candidate: self.candidate,
-            renderer: renderer.clone(),
-            resources,
-            plugins: plugins.clone(),
-            check: self.check,
-            haproxy: self.haproxy,
-            now: self.now,
-            cancelled: self.cancelled,
-        };
-        let results = run.run(&TestSelection::All);
-        let findings: Vec<_> = results.failures().collect();
-        if findings.is_empty() { Ok(()) } else { Err(findings) }
+    /// Parses the watched resources on the first call. Blocks.
+    fn resources(&self) -> &Result<Vec<WatchedResource>, Vec<Finding>> {
+        self.resources.get_or_init(|| self.candidate.resources())
     }
 }
 
-// === impl ConfigValidator ===
-
-impl ConfigValidator {
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Basic => "basic",
-            Self::Template => "template",
-            Self::JsonPath => "jsonpath",
-            Self::ValidationTests => "validationtests",
-        }
+impl fmt::Debug for ConfigValidationRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConfigValidationRequest").field("candidate", &self.candidate.name).finish_non_exhaustive()
     }
 }
 
-fn ended_early(validator: ConfigValidator) -> Finding {
-    Finding::error(FindingCode::ConfigInvalid, format!("the validator {} ended early", validator.name()))
-        .hint("report this with the configuration that causes it")
-}
+#[cfg(test)]
+mod tests;

@@ -160,7 +160,7 @@ impl Pipeline {
             let began = Instant::now();
             let answer = check.check(&rendered.files, ask, cancelled);
             semantic += began.elapsed();
-            self.semantic(answer, rendered)
+            self.semantic(unless_cancelled(answer, cancelled), rendered)
         })?;
         output.timing.semantic = semantic;
         Ok(output)
@@ -324,6 +324,14 @@ impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.label())
     }
+}
+
+/// Discards the result of a check that was cancelled, also if `haproxy -c` had already exited successfully.
+fn unless_cancelled(answer: Answer, cancelled: &Cancellation) -> Answer {
+    if !cancelled.is_cancelled() {
+        return answer;
+    }
+    Answer::Unfinished { reason: haptic_model::Reason::new(haptic_model::ReasonCode::Note, "the check was cancelled") }
 }
 
 fn sorted(mut findings: Vec<Finding>) -> Vec<Finding> {

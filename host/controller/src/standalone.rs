@@ -32,6 +32,7 @@ use crate::{
     events::{Correlation, Event},
     feed::{FeedError, FirstLoad, GateParts, Patience, SourceFindings},
     iteration::{Parts, wire},
+    load_gate::spawn_validators,
     metrics::Metrics,
     overview::{IterationFacts, ProcessFacts},
     plugin_loader::{FETCH_PATIENCE, FetchingError, PluginLoader, fetching},
@@ -125,7 +126,7 @@ pub async fn run_standalone(
     };
     // Who is alone leads.
     metrics.set_leads(true);
-    let findings = Arc::new(watch::Sender::default());
+    let findings: Arc<SourceFindings> = Arc::new(watch::Sender::default());
     let modules = fetching(&options.state_dir)?;
     let gate = GateParts {
         check: Arc::new(Checkers::new(options.checkers)),
@@ -142,6 +143,7 @@ pub async fn run_standalone(
     let stop = options.stop.child_token();
     let mut supervisor = Supervisor::default();
     supervisor.spawn("ModuleFetcher", fetch_until(stop.clone(), modules));
+    spawn_validators(&bus, &mut supervisor);
 
     let overview = options.debugged.overview().clone();
     overview.begin(ProcessFacts {
@@ -156,7 +158,9 @@ pub async fn run_standalone(
         overview.waits(mistakes);
         rejected(mistakes, options.run)
     };
-    let first = first_load(&options.dirs, rejected, &gate, &findings, &status_folder, &mut supervisor, &stop).await?;
+    let source = Box::new(Directories::open(&options.dirs, options.state_dir.join("last-good-manifests"))?);
+    let loading = FirstLoad::wait(source, &bus, &gate, &findings, rejected);
+    let first = first_load(loading, &gate, &status_folder, &mut supervisor, &stop).await?;
     let Some(FirstLoad { start, accepted }) = first else { return stopped_early(options.run) };
     tracing::info!(target: "haptic::config", "{} is accepted and serves", accepted.core.name);
 
@@ -223,15 +227,12 @@ pub async fn run_standalone(
 /// The first configuration passes the load gate before any stage runs; HAProxy serves its last known good meanwhile.
 /// `None` = it was told to stop.
 async fn first_load(
-    dirs: &[PathBuf],
-    rejected: impl Fn(&[Finding]) -> Patience,
+    loading: impl Future<Output = Result<Result<FirstLoad, Vec<Finding>>, FeedError>>,
     gate: &GateParts,
-    findings: &SourceFindings,
     status_folder: &Path,
     supervisor: &mut Supervisor,
     stop: &CancellationToken,
 ) -> Result<Option<FirstLoad>, StandaloneError> {
-    let source = Box::new(Directories::open(dirs, status_folder.with_file_name("last-good-manifests"))?);
     let plugins = tell_of_plugins(gate.plugins.subscribe(), gate.clock.clone(), status_folder.to_owned());
     tokio::select! {
         // First, because the fetcher ends by itself once it is told to stop.
@@ -239,7 +240,7 @@ async fn first_load(
         () = stop.cancelled() => Ok(None),
         ended = supervisor.ended_early() => Err(ended.into()),
         never = plugins => match never {},
-        first = FirstLoad::wait(source, gate, findings, rejected) => {
+        first = loading => {
             first?.map(Some).map_err(StandaloneError::ConfigInvalid)
         }
     }

@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use crate::{
+    bus::EventBus,
     check::CancelOnDrop,
     cluster::{
         config_watch::{ConfigName, ConfigPicture, CredentialsSecret},
@@ -22,7 +23,7 @@ use crate::{
     },
     config::{Candidate, ConfigObjects},
     feed::GateParts,
-    load_gate::Vetted,
+    load_gate::{ConfigValidationRequest, Rejection, Vetted},
     plugin_loader::Loading,
 };
 
@@ -60,6 +61,8 @@ pub(crate) enum NotAccepted {
 #[derive(Clone)]
 pub(crate) struct Loader {
     pub api: Api,
+    /// The bus of the iteration whose validators respond.
+    pub bus: Arc<EventBus>,
     pub gate: GateParts,
     pub config: ConfigName,
 }
@@ -91,18 +94,14 @@ impl Loader {
         let Loading { set, warnings, states } = loading;
         let waits = states.iter().any(|state| state.missing.is_some());
         self.gate.plugins.send_replace(Arc::new(states));
-        let (gate, cancelled) = (self.gate.clone(), cancelled.cancellation());
-        let (candidate, vetted) = spawn_blocking(move || {
-            let request = gate.request(&candidate, &cancelled);
-            let vetted = set.and_then(|plugins| request.vet(plugins));
-            (candidate, vetted)
-        })
-        .await?;
-        // A filter is unknown because its plugin is left out: both are told.
-        let vetted = vetted.map_err(|findings| NotAccepted::Refused {
+        // A filter may be unknown because its plugin was skipped, so both are reported.
+        let rejected = |Rejection { findings, incomplete }| NotAccepted::Refused {
             findings: findings.into_iter().chain(warnings.clone()).collect(),
-            waits,
-        })?;
+            waits: waits || incomplete,
+        };
+        let plugins = set.map_err(|findings| rejected(Rejection { findings, incomplete: false }))?;
+        let request = ConfigValidationRequest::new(&self.gate, candidate.clone(), plugins, cancelled.cancellation());
+        let vetted = request.scatter(&self.bus).await.map_err(rejected)?;
         let resolution = match Resolution::of(&self.api, &vetted.resources).await {
             Ok(resolution) => resolution,
             Err(Unresolved::Refused(findings)) => return Err(NotAccepted::Refused { findings, waits: true }),

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How long a hand-over waits for the successor's first render.
-pub(crate) const WARM_UP: Duration = Duration::from_secs(30);
+const WARM_UP: Duration = Duration::from_secs(30);
 
 /// How long the first render waits for the versions of the pods.
 const DISCOVERED: Duration = Duration::from_secs(10);
@@ -33,6 +33,14 @@ pub(crate) struct FollowerWarmer {
     leads: watch::Receiver<bool>,
     warm: watch::Sender<bool>,
     overview: Option<Overview>,
+}
+
+/// Waits for the warmer's first render, for [`WARM_UP`] at most. After that the hand-over continues, and the first
+/// render of the term may be cold.
+pub(crate) async fn warm_up(mut warm: watch::Receiver<bool>) {
+    if timeout(WARM_UP, warm.wait_for(|warm| *warm)).await.is_err() {
+        tracing::warn!(limit = ?WARM_UP, "the first render has not finished; entering the election without it");
+    }
 }
 
 // === impl FollowerWarmer ===
@@ -93,3 +101,6 @@ impl FollowerWarmer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -30,7 +30,7 @@ use crate::{
         credentials::AgentCredentials,
         discovery::{Discovery, DiscoverySettings, Fleet},
         fault::HandOverFault,
-        follower::{FollowerWarmer, WARM_UP},
+        follower::{FollowerWarmer, warm_up},
         leader::{LeaderElection, Leading, Retired, TermParts, lowest_version},
         on_demand::OnDemandReader,
         probes::{IterationHealth, Stage, Variables},
@@ -46,7 +46,7 @@ use crate::{
     core::{ActiveCore, fingerprint},
     events::Event,
     feed::GateParts,
-    load_gate::{Accepted, Serving, Vetted},
+    load_gate::{Accepted, ConfigValidationRequest, Serving, Vetted, spawn_validators},
     metrics::MetricsObserver,
     overview::{ClusterFacts, IterationFacts},
     quarantine::Quarantine,
@@ -133,6 +133,7 @@ impl Iteration {
         let bus = EventBus::counted(&shared.cluster_metrics.buses);
         let mut supervisor = Supervisor::default();
         let stop = shared.stop.child_token();
+        spawn_validators(&bus, &mut supervisor);
         let commentator = Commentator::new(&bus, shared.clock.clone(), shared.history.clone());
         supervisor.spawn("Commentator", commentator.run());
         let observer = MetricsObserver::new(&bus, shared.metrics.clone(), shared.clock.clone());
@@ -155,13 +156,19 @@ impl Iteration {
         }
     }
 
+    /// Returns a loader that sends its requests to the validators of this iteration.
+    pub(crate) fn loader(&self) -> Loader {
+        let Shared { api, gate, config, .. } = &*self.shared;
+        Loader { api: api.clone(), bus: self.bus.clone(), gate: gate.clone(), config: config.clone() }
+    }
+
     /// Stages 2 to 5 and the warm-up. `serving` is what serves today.
     /// A future that is dropped has started tasks: [`Self::tear_down`] ends them.
     ///
     /// # Errors
     /// When the configuration does not pass or a stage ends. What serves is not touched.
     pub(crate) async fn make(&mut self, attempt: Attempt, serving: Option<Predecessor>) -> Result<(), StartError> {
-        let mut loader = self.shared.loader();
+        let mut loader = self.loader();
         if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
             loader.gate.haproxy = version;
         }
@@ -258,7 +265,7 @@ impl Iteration {
         self.supervisor.spawn_fallible("Discovery", discovery.run());
         self.supervisor.spawn("Reconciler", Reconciler::new(&self.bus).run());
         let (leads, rests) = watch::channel(false);
-        let (warmer, mut warm) = FollowerWarmer::new(
+        let (warmer, warm) = FollowerWarmer::new(
             &self.bus,
             core.clone(),
             quarantine.clone(),
@@ -298,14 +305,10 @@ impl Iteration {
             connect,
             pinned,
         });
-        // A render that is not warm by then is cold in the term; that costs time and nothing else.
-        let warmed = async {
-            let _ = warm.wait_for(|warm| *warm).await;
-        };
         tokio::select! {
             ended = self.supervisor.ended_early() => Err(ended.into()),
             failure = self.bus.failed() => Err(IterationError::from(failure).into()),
-            _ = timeout(WARM_UP, warmed) => Ok(()),
+            () = warm_up(warm) => Ok(()),
         }
     }
 
@@ -492,20 +495,16 @@ impl Iteration {
         store: Store,
         serving: Option<Predecessor>,
     ) -> Result<Accepted, StartError> {
-        let gate = loader.gate.clone();
+        let gate = &loader.gate;
         let serving = serving.map(|serving| Serving {
             quarantined: serving.quarantine.all(),
             core: serving.core.get(),
             haproxy: gate.haproxy,
         });
-        let candidate = candidate.clone();
         let guard = CancelOnDrop::default();
-        let cancelled = guard.cancellation();
-        let proved = spawn_blocking(move || {
-            let request = gate.request(&candidate, &cancelled);
-            vetted.prove(&request, store, serving.as_ref())
-        })
-        .await;
+        let request =
+            ConfigValidationRequest::new(gate, candidate.clone(), vetted.plugins.clone(), guard.cancellation());
+        let proved = spawn_blocking(move || vetted.prove(&request, store, serving.as_ref())).await;
         proved.map_err(StartError::Proof)?.map_err(StartError::NotProved)
     }
 }

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use haptic_model::Finding;
-use haptic_store::RawChange;
+use haptic_store::{RawChange, Store};
 use tokio::{
-    task::{JoinError, JoinHandle},
+    task::{JoinError, JoinHandle, spawn_blocking},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    bus::EventBus,
     check::Cancellation,
     config::ConfigObjects,
     feed::GateParts,
-    load_gate::{Accepted, Serving, admit},
+    load_gate::{Accepted, ConfigValidationRequest, Serving},
     plugin_loader::Loading,
 };
 
@@ -40,6 +41,7 @@ pub(super) struct Verdict {
 /// What one trial of a candidate needs.
 pub(super) struct Judge {
     pub(super) objects: ConfigObjects,
+    pub(super) bus: Arc<EventBus>,
     pub(super) gate: GateParts,
     pub(super) serving: Option<Serving>,
 }
@@ -73,7 +75,7 @@ impl Judge {
     ) -> Result<Verdict, JoinError> {
         let name = self.objects.name();
         let objects = self.objects;
-        let decoded = tokio::task::spawn_blocking(move || objects.candidate()).await?;
+        let decoded = spawn_blocking(move || objects.candidate()).await?;
         let candidate = match decoded {
             Ok(candidate) => candidate,
             Err(findings) => return Ok(Verdict { name, outcome: Err(findings), waits: false }),
@@ -83,22 +85,45 @@ impl Judge {
             () = gate.loader.want(&candidate, Instant::now() + gate.fetch_patience) => {}
             () = waiting.cancelled() => {}
         }
-        tokio::task::spawn_blocking(move || {
-            let Loading { set, warnings, states } = gate.loader.load(&candidate);
-            let waits = states.iter().any(|state| state.missing.is_some());
-            gate.plugins.send_replace(Arc::new(states));
-            let request = gate.request(&candidate, &cancelled);
-            let outcome = set.and_then(|plugins| admit(&request, plugins, &changes, serving.as_ref()));
-            let outcome = match outcome {
-                Ok(mut accepted) => {
-                    accepted.warnings.splice(0..0, warnings);
-                    Ok(accepted)
-                }
-                // A filter is unknown because its plugin is left out: both are told.
-                Err(findings) => Err(findings.into_iter().chain(warnings).collect()),
-            };
-            Verdict { name: candidate.name.clone(), outcome, waits }
-        })
-        .await
+        let (name, loader) = (candidate.name.clone(), gate.loader.clone());
+        let (Loading { set, warnings, states }, candidate) =
+            spawn_blocking(move || (loader.load(&candidate), candidate)).await?;
+        let waits = states.iter().any(|state| state.missing.is_some());
+        gate.plugins.send_replace(Arc::new(states));
+        let outcome = match set {
+            Ok(plugins) => {
+                let request = ConfigValidationRequest::new(&gate, candidate, plugins, cancelled);
+                admit(&self.bus, request, changes, serving).await?
+            }
+            Err(findings) => Err(findings),
+        };
+        let outcome = match outcome {
+            Ok(mut accepted) => {
+                accepted.warnings.splice(0..0, warnings);
+                Ok(accepted)
+            }
+            // A filter may be unknown because its plugin was skipped, so both are reported.
+            Err(findings) => Err(findings.into_iter().chain(warnings).collect()),
+        };
+        Ok(Verdict { name, outcome, waits })
     }
+}
+
+/// Runs the validators, then the strict path with `objects`.
+async fn admit(
+    bus: &EventBus,
+    request: Arc<ConfigValidationRequest>,
+    objects: Vec<RawChange>,
+    serving: Option<Serving>,
+) -> Result<Result<Accepted, Vec<Finding>>, JoinError> {
+    let vetted = match request.scatter(bus).await {
+        Ok(vetted) => vetted,
+        Err(rejection) => return Ok(Err(rejection.findings)),
+    };
+    spawn_blocking(move || {
+        let mut store = Store::new(vetted.resources.clone());
+        store.sync(&objects);
+        vetted.prove(&request, store, serving.as_ref())
+    })
+    .await
 }

@@ -1,0 +1,109 @@
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::{collections::BTreeMap, pin::pin, sync::mpsc};
+
+use futures_util::FutureExt as _;
+use haptic_kubernetes::{Jitter, SourceSettings};
+use haptic_store::RawChange;
+use prometheus_client::registry::Registry;
+use serde_json::json;
+use tokio::{task::spawn_blocking, time};
+use tokio_util::sync::CancellationToken;
+
+use super::*;
+use crate::{
+    agents,
+    cluster::{Discovery, DiscoveryMetrics, DiscoverySettings},
+    config::ConfigObjects,
+    coordinator::Coordinator,
+    pipeline::CacheState,
+    testing::{FakeApi, core_of, next, raw, trigger},
+};
+
+/// Returns a configuration that renders one unit for each of three Services.
+fn three_units() -> ActiveCore {
+    let config = json!({
+        "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig",
+        "metadata": { "namespace": "default", "name": "test" },
+        "spec": {
+            "watchedResources": { "services": { "apiVersion": "v1", "resources": "services" } },
+            "templateSnippets": { "service": { "template": "# {{ item.metadata.name }}\n" } },
+            "haproxyConfig": { "template": "global\n{{ render_each('service', resources.services.list()) }}\n" },
+        },
+    });
+    let core = core_of(&ConfigObjects::pick([raw(&config)]).candidate().unwrap());
+    let service =
+        |name| json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "namespace": "shop", "name": name } });
+    core.store.lock().sync(&["a", "b", "c"].map(|name| RawChange::Upsert(raw(&service(name)))));
+    ActiveCore::new(Arc::new(core))
+}
+
+/// Starts a successor's warmer with its initial trigger, as Stage 5 does.
+async fn start_warmer(core: &ActiveCore) -> watch::Receiver<bool> {
+    let bus = EventBus::new();
+    let labels = BTreeMap::from([("app".to_owned(), "haproxy".to_owned())]);
+    let metrics = DiscoveryMetrics::register(&mut Registry::default());
+    let settings = DiscoverySettings::new("shop", &labels, 5555, SourceSettings::new(Jitter::new(|| 0.0)), metrics);
+    let (api, connect) = (FakeApi::start().await.api, agents::connect(None));
+    let (_, fleet) = Discovery::new(&bus, api, settings.unwrap(), connect, CancellationToken::new());
+    let (_, leads) = watch::channel(false);
+    let (warmer, warm) =
+        FollowerWarmer::new(&bus, core.clone(), Arc::default(), WallClock::fixed(0), fleet, (3, 2), leads);
+    tokio::spawn(warmer.run());
+    bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+    bus.start();
+    warm
+}
+
+async fn first_render_as_leader(core: &ActiveCore) -> (CacheState, u64) {
+    let bus = EventBus::new();
+    let mut events = bus.observe("test", &[EventKind::TemplateRendered, EventKind::ReconciliationFailed]);
+    tokio::spawn(Coordinator::new(&bus, core.clone(), Arc::default(), WallClock::fixed(0), (3, 2)).run());
+    bus.publish(Event::BecameLeader { correlation: bus.correlate(), epoch: 2 });
+    bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+    bus.start();
+    match next(&mut events).await {
+        Event::TemplateRendered { render, .. } => {
+            (render.output.timing.cache_state(), render.output.timing.units_rendered)
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn the_first_render_as_leader_reuses_every_unit_of_the_warm_up() {
+    assert_eq!(first_render_as_leader(&three_units()).await, (CacheState::Cold, 3), "without a warm-up");
+
+    let core = three_units();
+    let warm = start_warmer(&core).await;
+    warm_up(warm.clone()).await;
+    assert!(*warm.borrow());
+    assert_eq!(first_render_as_leader(&core).await, (CacheState::Replay, 0));
+}
+
+#[tokio::test]
+async fn a_hand_over_waits_30_seconds_for_a_stuck_render_and_no_longer() {
+    // The render blocks on the memo until `release` is dropped.
+    let (core, (release, released)) = (three_units(), mpsc::channel::<()>());
+    let (locked, is_locked) = tokio::sync::oneshot::channel();
+    let held = core.get();
+    spawn_blocking(move || {
+        let _memo = held.memo.lock();
+        locked.send(()).unwrap();
+        released.recv().unwrap_err();
+    });
+    is_locked.await.unwrap();
+    let mut warm = start_warmer(&core).await;
+
+    time::pause();
+    let mut waiting = pin!(warm_up(warm.clone()));
+    assert!((&mut waiting).now_or_never().is_none());
+    time::advance(Duration::from_millis(29_990)).await;
+    assert!((&mut waiting).now_or_never().is_none(), "the limit is not reached");
+    time::advance(Duration::from_millis(20)).await;
+    assert!(waiting.now_or_never().is_some(), "the limit is reached");
+    assert!(!*warm.borrow(), "the render is still stuck");
+
+    drop(release);
+    warm.wait_for(|warm| *warm).await.unwrap();
+}

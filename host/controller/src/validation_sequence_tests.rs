@@ -1,0 +1,173 @@
+//! The order and the effect of validators on the strict path and on the reconcile path, with a real HAProxy.
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use haptic_haproxy::check::{CheckLimits, Checker};
+use haptic_model::{
+    CONFIG_PATH, Digest, FileSet, FindingCode,
+    ports::{Contract, Diagnostic, FailurePolicy, Now, OutputValidators, PluginReport},
+};
+use haptic_render::Memo;
+use parking_lot::Mutex;
+
+use crate::{
+    bus::EventBus,
+    check::{Answer, Cancellation, CheckAsk, Checkers, ConfigCheck},
+    clock::WallClock,
+    coordinator::Coordinator,
+    core::{ActiveCore, Core},
+    events::{Event, EventKind},
+    pipeline::{Output, Phase, PipelineError},
+    scheduler::DeploymentScheduler,
+    testing::{core, next, pod, trigger},
+};
+
+const VERSIONS: [(u16, u16); 2] = [(3, 0), (3, 4)];
+/// No unit writes any of this text, so an error in it cannot be quarantined.
+const VALID: &str = "defaults\n  mode http\n  timeout connect 1s\n  timeout client 1s\n  timeout server 1s\n\
+    frontend web\n  {{ bind('web', 18080, address='127.0.0.1') }}\n";
+
+/// Both kinds of validator and `haproxy -c`, with a log of their calls.
+#[derive(Default)]
+struct Recorder {
+    haproxy: Checkers,
+    /// Each call with the digest of the haproxy.cfg that it received.
+    calls: Mutex<Vec<(Phase, Digest)>>,
+    rejects: Mutex<Option<Phase>>,
+    cancels_after_exit: bool,
+}
+
+impl Recorder {
+    fn with_haproxy((major, minor): (u16, u16)) -> Self {
+        let default = || std::env::home_dir().unwrap().join(".cache/haptic/haproxy/bin");
+        let directory = std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(default, PathBuf::from);
+        let checker = Checker::new(directory.join(format!("haproxy-{major}.{minor}")), CheckLimits::STANDARD);
+        Self { haproxy: Checkers::new([checker.expect("run `make haproxies`")]), ..Self::default() }
+    }
+
+    fn core(self: &Arc<Self>, template: &str) -> Core {
+        let mut core = core(template);
+        core.pipeline.validators = self.clone();
+        core
+    }
+
+    fn strict(&self, core: &Core, version: (u16, u16), memo: &mut Memo) -> Result<Output, PipelineError> {
+        let snapshot = core.store.lock().snapshot();
+        core.pipeline.execute_strict(&snapshot, version, self, Now(0), memo, &Cancellation::new())
+    }
+
+    fn take_phases(&self) -> Vec<Phase> {
+        self.calls.lock().drain(..).map(|(phase, _)| phase).collect()
+    }
+
+    fn validate(&self, phase: Phase, contract: Contract, files: &FileSet) -> Vec<PluginReport> {
+        self.calls.lock().push((phase, files[CONFIG_PATH].digest));
+        let error = Diagnostic { path: CONFIG_PATH.to_owned(), line: 2, column: 0, message: "not allowed".to_owned() };
+        vec![PluginReport {
+            plugin: "recorder".into(),
+            contract,
+            path: CONFIG_PATH.to_owned(),
+            warnings: Vec::new(),
+            errors: (*self.rejects.lock() == Some(phase)).then_some(error).into_iter().collect(),
+            failure: None,
+            failure_policy: FailurePolicy::Fail,
+            elapsed: Duration::ZERO,
+        }]
+    }
+}
+
+impl OutputValidators for Recorder {
+    fn validate_auxiliary(&self, files: &FileSet, _: Now) -> Vec<PluginReport> {
+        self.validate(Phase::Auxiliary, Contract::AuxiliaryFile, files)
+    }
+
+    fn validate_output(&self, files: &FileSet, _: Now) -> Vec<PluginReport> {
+        self.validate(Phase::External, Contract::RenderedOutput, files)
+    }
+}
+
+impl ConfigCheck for Recorder {
+    fn check(&self, files: &FileSet, ask: CheckAsk, cancelled: &Cancellation) -> Answer {
+        self.calls.lock().push((Phase::Semantic, files[CONFIG_PATH].digest));
+        let answer = self.haproxy.check(files, ask, cancelled);
+        if self.cancels_after_exit {
+            assert!(matches!(answer, Answer::Passed { .. }), "{answer:?}");
+            cancelled.cancel();
+        }
+        answer
+    }
+}
+
+#[test]
+fn the_strict_path_calls_every_validator_in_order_also_for_exact_repeats() {
+    for version in VERSIONS {
+        let recorder = Arc::new(Recorder::with_haproxy(version));
+        let (core, mut memo) = (recorder.core(VALID), Memo::default());
+        let outputs = [(); 3].map(|()| recorder.strict(&core, version, &mut memo).unwrap());
+        let digest = outputs[0].rendered.files[CONFIG_PATH].digest;
+        let once = [Phase::Auxiliary, Phase::Semantic, Phase::External].map(|phase| (phase, digest));
+        assert_eq!(*recorder.calls.lock(), once.repeat(3));
+
+        *recorder.rejects.lock() = Some(Phase::External);
+        let error = recorder.strict(&core, version, &mut memo).unwrap_err();
+        assert_eq!(error.phase, Phase::External, "an earlier pass of the same output does not count");
+    }
+}
+
+#[test]
+fn a_rejection_on_the_strict_path_skips_the_later_validators() {
+    for version in VERSIONS {
+        let recorder = Arc::new(Recorder::with_haproxy(version));
+        let invalid = recorder.core(&format!("{VALID}  bogus keyword\n"));
+        assert_eq!(recorder.strict(&invalid, version, &mut Memo::default()).unwrap_err().phase, Phase::Semantic);
+        assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::Semantic]);
+
+        *recorder.rejects.lock() = Some(Phase::Auxiliary);
+        let error = recorder.strict(&recorder.core(VALID), version, &mut Memo::default()).unwrap_err();
+        assert_eq!(error.phase, Phase::Auxiliary);
+        assert_eq!(recorder.take_phases(), [Phase::Auxiliary]);
+    }
+}
+
+#[test]
+fn cancellation_just_after_haproxy_exits_successfully_prevents_a_result() {
+    for version in VERSIONS {
+        let recorder = Arc::new(Recorder { cancels_after_exit: true, ..Recorder::with_haproxy(version) });
+        let error = recorder.strict(&recorder.core(VALID), version, &mut Memo::default()).unwrap_err();
+        assert_eq!(error.phase, Phase::Semantic);
+        assert!(error.to_string().contains("cancelled"), "{error}");
+        assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::Semantic]);
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_on_the_reconcile_path_publishes_no_render_until_the_validator_passes() {
+    let recorder = Arc::new(Recorder::default());
+    let core = ActiveCore::new(Arc::new(recorder.core(VALID)));
+    let bus = EventBus::new();
+    let kinds = [EventKind::TemplateRendered, EventKind::ReconciliationFailed, EventKind::DeploymentScheduled];
+    let mut events = bus.observe("test", &kinds);
+    tokio::spawn(Coordinator::new(&bus, core, Arc::default(), WallClock::fixed(0), (3, 2)).run());
+    tokio::spawn(DeploymentScheduler::new(&bus).run());
+    bus.publish(Event::BecameLeader { correlation: bus.correlate(), epoch: 1 });
+    bus.publish(Event::HAProxyPodsDiscovered { correlation: bus.correlate(), pods: [pod("one")].into() });
+    bus.start();
+    let reconcile = |rejects| {
+        *recorder.rejects.lock() = rejects;
+        bus.publish(Event::ReconciliationTriggered { correlation: bus.correlate(), trigger: trigger() });
+    };
+
+    for (phase, calls) in [(Phase::Auxiliary, 1), (Phase::External, 2)] {
+        reconcile(Some(phase));
+        let Event::ReconciliationFailed { error, .. } = next(&mut events).await else { panic!("{phase} passed") };
+        assert_eq!((error.phase, error.findings[0].code), (phase, FindingCode::RefusedByValidator));
+        assert!(error.to_string().contains("recorder") && error.to_string().contains("not allowed"), "{error}");
+        assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::External][..calls]);
+    }
+
+    reconcile(None);
+    let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!("it was rejected") };
+    assert_eq!(render.seq, 3, "the rejected executions published nothing");
+    assert_eq!(recorder.take_phases(), [Phase::Auxiliary, Phase::External]);
+}
