@@ -21,7 +21,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The newest configuration is refused ({{ $labels.reason }}); the one before goes on serving.
+          summary: The newest configuration is rejected ({{ $labels.reason }}) and is not deployed.
           runbook: host/controller/docs/observability.md#hapticconfigrefused
       - alert: HapticReconciliationFails
         expr: >-

@@ -509,7 +509,7 @@ impl Reinitialization {
             self.lost().await;
             return;
         }
-        tracing::info!(iteration = successor.number, "serving");
+        tracing::info!(iteration = successor.number, "the iteration is active");
         self.shared.cluster_metrics.reinitialized(Reinitialized::Served);
         (self.failures, self.failed, self.retry) = (0, None, None);
         self.served = successor.picture.clone().map(|picture| (picture, Instant::now()));

@@ -89,7 +89,7 @@ impl Commentator {
                 tracing::error!(
                     target: "haptic::reconciliation", %correlation, phase = %error.phase,
                     findings = error.findings.len(),
-                    "not reconciled: {trigger} → {error}; the last good configuration goes on serving"
+                    "not reconciled: {trigger} → {error}; nothing new is deployed"
                 );
             }
             Event::RenderGateCompleted { outcome, .. } => match &outcome.verdict {
@@ -111,14 +111,14 @@ impl Commentator {
                 let words = findings.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
                 tracing::error!(
                     target: "haptic::config", %correlation,
-                    "{name} is not accepted: {words}; the last good configuration goes on serving"
+                    "{name} is not accepted: {words}; the active configuration is unchanged"
                 );
             }
             Event::ConfigValidated { name, warnings, .. } => {
                 for warning in warnings.iter() {
                     tracing::warn!(target: "haptic::config", %correlation, code = %warning.code, "{warning}");
                 }
-                tracing::info!(target: "haptic::config", %correlation, "{name} is accepted and serves");
+                tracing::info!(target: "haptic::config", %correlation, "{name} passed the load gate");
             }
             _ => {}
         }

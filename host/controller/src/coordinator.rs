@@ -172,7 +172,7 @@ pub(crate) fn render_once(
 
 fn panicked(error: &JoinError) -> PipelineError {
     let finding = Finding::error(FindingCode::TemplateFailed, format!("the render stopped unexpectedly: {error}"))
-        .hint("report this with the configuration that causes it; the last good configuration goes on serving");
+        .hint("report this with the configuration that causes it");
     PipelineError { phase: Phase::Render, findings: vec![finding] }
 }
 

@@ -162,7 +162,7 @@ pub async fn run_standalone(
     let loading = FirstLoad::wait(source, &bus, &gate, &findings, rejected);
     let first = first_load(loading, &gate, &status_folder, &mut supervisor, &stop).await?;
     let Some(FirstLoad { start, accepted }) = first else { return stopped_early(options.run) };
-    tracing::info!(target: "haptic::config", "{} is accepted and serves", accepted.core.name);
+    tracing::info!(target: "haptic::config", "{} passed the load gate", accepted.core.name);
 
     // Leadership and discovery, which a cluster decides, are facts here.
     let connect = agents::connect(None);

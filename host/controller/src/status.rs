@@ -165,6 +165,8 @@ impl StatusApplier {
         let core = self.core.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&core.plugins), self.clock.timestamp());
+        self.config.deployed =
+            Condition::deployed(self.config.observed_plan, &self.pods, &self.config.deployed, self.clock.timestamp());
         self.files.write("config.yaml", &self.config).await;
         self.files.write("pods.yaml", &self.pods).await;
         self.files.write("objects.yaml", &objects).await;

@@ -41,7 +41,7 @@ async fn guards(shop: &Shop, haptic: &Haptic) -> Result<()> {
     haptic.said(printed, &["503.http", "error-file"]).await;
     let printed = haptic.lines().len();
     shop.edit(CONFIG, "        503 Service Unavailable", "        HTTP/1.1 503 Service Unavailable")?;
-    haptic.said(printed, &["is accepted and serves"]).await;
+    haptic.said(printed, &["passed the load gate"]).await;
     Ok(())
 }
 
@@ -107,7 +107,7 @@ async fn from_a_registry(haproxy: HaproxyBuild) -> Result<()> {
     let printed = haptic.lines().len();
     let by_digest = fs::read_to_string(shop.manifests().join(PLUGINS)).context("read the plugins")?;
     shop.write(PLUGINS, &by_digest.replace(&sha256(&other), &sha256(&good)).replace(&image, &pushed))?;
-    haptic.said(printed, &["is accepted and serves"]).await;
+    haptic.said(printed, &["passed the load gate"]).await;
     haptic.stop().await;
     Ok(())
 }

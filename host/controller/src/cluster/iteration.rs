@@ -330,7 +330,7 @@ impl Iteration {
         let Some(last_good) = last_good.filter(|last_good| !last_good.makes_the_same(&picture)) else {
             return Err(refused);
         };
-        tracing::warn!("the configuration that served last is taken: {refused}");
+        tracing::warn!("using the last active configuration: {refused}");
         // Why the newest one is refused is what a person can mend.
         loader.load(last_good).await.map_err(|_| refused)
     }

@@ -73,7 +73,7 @@ impl BodyReader for OnDemandReader {
             let next = if trouble.is_forbidden() {
                 "; the service account may not get it: `haptic rbac` prints what it needs"
             } else {
-                "; the last good configuration serves until the API server answers"
+                "; nothing new is deployed until the API server responds"
             };
             UnreadableBody(format!("{trouble}{next}"))
         })

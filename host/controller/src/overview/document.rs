@@ -36,7 +36,7 @@ pub struct StatusDocument {
     pub health: Health,
     pub leadership: Role,
     pub config: Config,
-    /// `None` = no pod has taken a render of this process.
+    /// `None` = no current pod is known to run a render of this process.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serving: Option<Serving>,
     /// The newest render, whether it serves or not.
@@ -118,6 +118,8 @@ pub struct RefusedConfig {
 pub struct Serving {
     pub plan: PlanId,
     pub since: Timestamp,
+    /// The number of pods that run this plan.
+    pub pods: usize,
     pub backends: usize,
     pub servers: usize,
     /// `haproxy.cfg` included.
@@ -204,7 +206,7 @@ impl StatusDocument {
             health: Health { ok: health.ok, report: health },
             leadership: Role::of(iteration, cluster),
             config: Config::of(process, iteration, record),
-            serving: record.deployed.as_ref().map(|(render, since)| Serving::of(render, *since)),
+            serving: Serving::of(record),
             rendered: newest.map(|render| render.plan()),
             render_error: record.failure.as_ref().map(|failure| RenderError {
                 phase: failure.phase,
@@ -280,16 +282,20 @@ impl Config {
 // === impl Serving ===
 
 impl Serving {
-    fn of(render: &Render, since: Timestamp) -> Self {
+    fn of(record: &Record) -> Option<Self> {
+        let (render, since) = record.deployed.as_ref()?;
         let plan = &render.output.rendered.plan;
-        Self {
+        let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
+        let pods = statuses.filter(|status| status.running_plan == Some(plan.id)).count();
+        (pods > 0).then(|| Self {
             plan: plan.id,
-            since,
+            since: *since,
+            pods,
             backends: plan.backends.len(),
             servers: plan.backends.values().map(|backend| backend.servers.len()).sum(),
             files: plan.files.len(),
             bytes: plan.files.values().map(|file| file.size).sum(),
-        }
+        })
     }
 }
 

@@ -118,7 +118,8 @@ impl Record {
             Event::RenderGateCompleted { outcome, .. } => self.gate = Some((outcome, now)),
             Event::DeploymentCompleted { correlation, render, reports } => {
                 reports.iter().for_each(|report| self.reported(report, now));
-                if reports.iter().any(|report| report.outcome != PodOutcome::Failed) {
+                // A scheduled reload has not happened yet, and coalesced reports may be about an older render.
+                if reports.iter().any(|report| report.outcome == PodOutcome::Serving && report.plan == render.plan()) {
                     let since = self.deployed.as_ref().filter(|(known, _)| known.plan() == render.plan());
                     let since = since.map_or(now, |(_, since)| *since);
                     self.deployed = Some((render, since));
@@ -158,7 +159,10 @@ impl Record {
     }
 
     fn discovered(&mut self, pods: &[Pod]) {
-        self.pods.retain(|name, _| pods.iter().any(|pod| pod.name == *name));
+        // A pod that was replaced under the same name starts without a configuration.
+        self.pods.retain(|name, record| {
+            pods.iter().any(|pod| pod.name == *name && record.pod.as_ref().is_none_or(|known| known.uid == pod.uid))
+        });
         for pod in pods {
             self.pod(&pod.name).pod = Some(pod.clone());
         }

@@ -189,3 +189,18 @@ fn searches_are_about_what_serves_and_not_about_what_no_pod_took() {
     let found = |text: &str| overview.explained(|explained| explained.lines(text).total).unwrap();
     assert_eq!((found("first"), found("second")), (1, 0));
 }
+
+#[test]
+fn a_plan_is_reported_as_running_only_while_a_pod_runs_it() {
+    let (overview, clock) = (overview(None), WallClock::fixed(60));
+    let discover = |pod| {
+        overview.take(Event::HAProxyPodsDiscovered { correlation: Correlation(1), pods: [pod].into() }, &clock);
+    };
+    discover(pod("one"));
+    deployed(&overview, 1, "a", PodOutcome::Scheduled, 60);
+    assert_eq!(document(&overview)["serving"], Value::Null, "the reload is only scheduled");
+    deployed(&overview, 1, "a", PodOutcome::Serving, 60);
+    assert_eq!(document(&overview)["serving"]["pods"], 1);
+    discover(crate::pod::Pod { uid: "replacement".into(), ..pod("one") });
+    assert_eq!(document(&overview)["serving"], Value::Null, "the pod that ran it is gone");
+}

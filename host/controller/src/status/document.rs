@@ -14,6 +14,7 @@ use crate::{
 
 /// Reasons that a pod's status keeps.
 const REASONS: usize = 8;
+const NOT_RENDERED: &str = "nothing has been rendered yet";
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -23,11 +24,13 @@ pub(super) struct ConfigStatus {
     pub(super) accepted: Condition,
     /// HAProxy's verdict about the newest render that was checked.
     pub(super) validated: Condition,
+    /// HAProxy runs the newest render.
+    pub(super) deployed: Condition,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) observed_plan: Option<PlanId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_reconciliation: Option<LastReconciliation>,
-    /// Why the newest input could not be rendered; what was deployed before goes on serving.
+    /// Why the newest input could not be rendered; nothing new is deployed meanwhile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) render_error: Option<RenderError>,
 }
@@ -57,6 +60,10 @@ enum ConditionReason {
     CheckUnfinished,
     LoadGatePassed,
     LoadGateFailed,
+    AllPodsServe,
+    Deploying,
+    ReloadScheduled,
+    DeploymentFailed,
     Pending,
 }
 
@@ -146,7 +153,7 @@ impl ConfigStatus {
         let accepted = Condition {
             status: ConditionStatus::True,
             reason: ConditionReason::LoadGatePassed,
-            message: "the configuration serves".to_owned(),
+            message: "the configuration passed the load gate".to_owned(),
             since: now,
         };
         let validated = Condition {
@@ -155,7 +162,16 @@ impl ConfigStatus {
             message: "no render has been checked yet".to_owned(),
             since: now,
         };
-        Self { config, accepted, validated, observed_plan: None, last_reconciliation: None, render_error: None }
+        let deployed = Condition { message: NOT_RENDERED.to_owned(), ..validated.clone() };
+        Self {
+            config,
+            accepted,
+            validated,
+            deployed,
+            observed_plan: None,
+            last_reconciliation: None,
+            render_error: None,
+        }
     }
 }
 
@@ -164,14 +180,14 @@ impl ConfigStatus {
 impl Condition {
     pub(super) fn accepted(warnings: &[Finding], before: &Self, now: Timestamp) -> Self {
         let message = match warnings {
-            [] => "the configuration serves".to_owned(),
-            warnings => format!("the configuration serves, with warnings: {}", joined(warnings)),
+            [] => "the configuration passed the load gate".to_owned(),
+            warnings => format!("the configuration passed the load gate, with warnings: {}", joined(warnings)),
         };
         Self::new(ConditionStatus::True, ConditionReason::LoadGatePassed, message, before, now)
     }
 
     pub(super) fn rejected(findings: &[Finding], before: &Self, now: Timestamp) -> Self {
-        let message = format!("the last good configuration goes on serving: {}", joined(findings));
+        let message = format!("the configuration is rejected, and the previous one stays active: {}", joined(findings));
         Self::new(ConditionStatus::False, ConditionReason::LoadGateFailed, message, before, now)
     }
 
@@ -195,6 +211,34 @@ impl Condition {
             }
         };
         Self::new(status, reason, message, before, now)
+    }
+
+    /// Compares the newest render with the last report of every pod.
+    pub(super) fn deployed(
+        newest: Option<PlanId>,
+        pods: &BTreeMap<Arc<str>, PodStatus>,
+        before: &Self,
+        now: Timestamp,
+    ) -> Self {
+        let Some(newest) = newest else {
+            return Self::new(ConditionStatus::Unknown, ConditionReason::Pending, NOT_RENDERED.to_owned(), before, now);
+        };
+        let behind = pods.values().find(|pod| pod.outcome != PodOutcome::Serving || pod.running_plan != Some(newest));
+        let (status, reason, message) = match behind.map(|pod| pod.outcome) {
+            None if !pods.is_empty() => {
+                (ConditionStatus::True, ConditionReason::AllPodsServe, "HAProxy runs the newest render")
+            }
+            Some(PodOutcome::Failed) => {
+                (ConditionStatus::False, ConditionReason::DeploymentFailed, "the last deployment failed; see pods.yaml")
+            }
+            Some(PodOutcome::Scheduled) => {
+                (ConditionStatus::False, ConditionReason::ReloadScheduled, "the newest render waits for a reload")
+            }
+            Some(PodOutcome::Serving) | None => {
+                (ConditionStatus::False, ConditionReason::Deploying, "HAProxy does not run the newest render yet")
+            }
+        };
+        Self::new(status, reason, message.to_owned(), before, now)
     }
 
     fn new(status: ConditionStatus, reason: ConditionReason, message: String, before: &Self, now: Timestamp) -> Self {

@@ -74,6 +74,39 @@ async fn writes_what_a_person_needs_and_keeps_the_first_time_of_an_error() {
     assert_eq!(read(folder.path(), "plugins.yaml").await.trim(), "[]");
 }
 
+#[tokio::test]
+async fn an_accepted_configuration_is_deployed_only_when_the_pod_runs_the_newest_render() {
+    let (old, newest) = (render(1, "a"), render(2, "b"));
+    for (reported, expected) in [
+        (None, ["False", "Deploying"]),
+        (Some((&old, PodOutcome::Serving)), ["False", "Deploying"]),
+        (Some((&newest, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
+        (Some((&newest, PodOutcome::Scheduled)), ["False", "ReloadScheduled"]),
+        (Some((&newest, PodOutcome::Serving)), ["True", "AllPodsServe"]),
+    ] {
+        let (folder, bus, correlation) = (tempfile::tempdir().unwrap(), EventBus::new(), Correlation(1));
+        let applier = StatusApplier::new(
+            &bus,
+            ActiveCore::new(Arc::new(core("global\n"))),
+            watch::Sender::default().subscribe(),
+            watch::Sender::default().subscribe(),
+            WallClock::fixed(0),
+            folder.path().to_owned(),
+        );
+        bus.start();
+        bus.publish(Event::TemplateRendered { correlation, render: newest.clone() });
+        if let Some((render, outcome)) = reported {
+            let reports = [pod_report("local", render.plan(), outcome)].into();
+            bus.publish(Event::DeploymentCompleted { correlation, render: render.clone(), reports });
+        }
+        bus.close();
+        applier.run().await;
+        let config: serde_json::Value = serde_norway::from_str(&read(folder.path(), "config.yaml").await).unwrap();
+        assert_eq!(config["accepted"]["status"], "True");
+        assert_eq!([&config["deployed"]["status"], &config["deployed"]["reason"]], expected);
+    }
+}
+
 async fn read(folder: &Path, name: &str) -> String {
     tokio::fs::read_to_string(folder.join(name)).await.unwrap()
 }

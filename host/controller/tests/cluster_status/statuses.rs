@@ -69,7 +69,7 @@ async fn a_refused_candidate_and_a_pod_that_stays_behind_are_told_until_they_are
     scene.standing.send_replace(refused(&scene, 2));
     let accepted = scene.condition("Accepted", "False", "HAProxyValidationFailed").await?;
     let message = accepted["message"].as_str().unwrap_or_default();
-    assert!(message.contains("generation 1 goes on serving") && message.contains("haproxyConfig:3"), "{message}");
+    assert!(message.contains("generation 1 stays active") && message.contains("haproxyConfig:3"), "{message}");
     assert_eq!(
         (&accepted["observedGeneration"], &scene.config().await?["status"]["observedGeneration"]),
         (&json!(2), &json!(2))
@@ -161,7 +161,7 @@ async fn replicas_tell_together_how_a_configuration_stands_while_nobody_leads() 
         })
         .collect();
     let accepted = scene.condition("Accepted", "False", "HAProxyValidationFailed").await?;
-    assert!(accepted["message"].as_str().unwrap_or_default().contains("nothing serves yet"), "{accepted}");
+    assert!(accepted["message"].as_str().unwrap_or_default().contains("no configuration is active"), "{accepted}");
     let conditions = scene.config().await?["status"]["conditions"].as_array().map(Vec::len);
     assert_eq!(conditions, Some(1), "what only a leader knows is left to it");
     // A replica that is behind does not take back what another one knows.

@@ -48,7 +48,7 @@ async fn check_facts(scene: &Scene) -> Result<()> {
     for resource in ["ingresses 2 synced", "endpointslices 2 synced", "secrets 3 synced"] {
         ensure!(resources.contains(resource), "{resource}:\n{resources}");
     }
-    ensure!(browser.text("#configuration").await?.contains("serves"), "the configuration is accepted");
+    ensure!(browser.text("#configuration").await?.contains("active"), "the configuration is accepted");
     ensure!(browser.text("#identity").await?.contains("standalone"), "there is no leader");
 
     // The same as data.

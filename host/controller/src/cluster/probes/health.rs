@@ -135,18 +135,20 @@ impl Health {
                 newest,
                 &match newest {
                     None => "no iteration has begun".to_owned(),
-                    Some(_) => format!("nothing serves for {} s", since.elapsed().as_secs()),
+                    Some(_) => format!("no iteration has been active for {} s", since.elapsed().as_secs()),
                 },
             );
         }
         let hangs = matches!(newest, Some((_, Iteration { phase: Phase::Starting, .. })));
         match state.reload_since.filter(|since| hangs && since.elapsed() > self.0.grace) {
             Some(since) => {
-                let reason =
-                    format!("a reload is under way for {} s; the one before serves", since.elapsed().as_secs());
+                let reason = format!(
+                    "a reload is under way for {} s; the previous iteration is active",
+                    since.elapsed().as_secs()
+                );
                 state.report(false, newest, &reason)
             }
-            None => state.report(true, newest, "an iteration serves"),
+            None => state.report(true, newest, "an iteration is active"),
         }
     }
 
@@ -161,8 +163,8 @@ impl Health {
             return state.report(false, serving, &format!("{who}: {reason}"));
         }
         match serving {
-            Some(_) => state.report(true, serving, "an iteration serves"),
-            None => state.report(false, state.iterations.last_key_value(), "no iteration serves"),
+            Some(_) => state.report(true, serving, "an iteration is active"),
+            None => state.report(false, state.iterations.last_key_value(), "no iteration is active"),
         }
     }
 
@@ -172,7 +174,7 @@ impl Health {
         let dead = state.silent_since.filter(|since| state.served && since.elapsed() > self.0.grace);
         match dead {
             Some(since) if !state.stopping => {
-                let reason = format!("nothing serves for {} s", since.elapsed().as_secs());
+                let reason = format!("no iteration has been active for {} s", since.elapsed().as_secs());
                 state.report(false, state.iterations.last_key_value(), &reason)
             }
             _ => state.report(true, state.serving(), "the process runs"),

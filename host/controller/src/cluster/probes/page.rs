@@ -114,7 +114,7 @@ async fn explain(State(shown): State<Shown>, Query(search): Query<Search>) -> Re
     match answers {
         Ok(Some(answers)) => Json(answers).into_response(),
         Ok(None) => {
-            (StatusCode::SERVICE_UNAVAILABLE, "nothing is rendered yet; ask again once a configuration serves\n")
+            (StatusCode::SERVICE_UNAVAILABLE, "nothing is rendered yet; try again when a configuration is active\n")
                 .into_response()
         }
         Err(error) => broken(&error),

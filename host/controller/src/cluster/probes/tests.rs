@@ -185,7 +185,7 @@ async fn probes_tell_stage_and_reasons() {
     assert_eq!(status, 503);
     let expected = json!({
         "status": "unavailable",
-        "reason": "no iteration serves",
+        "reason": "no iteration is active",
         "iteration": 3,
         "stage": "Stage 3: Waiting for resource watchers",
         "components": { "ResourceWatcher": "waits for ingresses" },

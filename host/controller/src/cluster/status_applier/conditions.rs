@@ -28,21 +28,21 @@ pub(in crate::cluster) fn accepted(standing: &ConfigStanding) -> Draft {
     if let Some(refused) = &standing.refused {
         let goes_on = match serving {
             Some(serving) if serving.generation == refused.generation => {
-                format!("generation {} goes on serving as it was accepted", serving.generation)
+                format!("generation {} stays active as it was accepted", serving.generation)
             }
-            Some(serving) => format!("generation {} goes on serving", serving.generation),
-            None => "nothing serves yet".to_owned(),
+            Some(serving) => format!("generation {} stays active", serving.generation),
+            None => "no configuration is active".to_owned(),
         };
         let message = format!("generation {} is refused, {goes_on}: {}", refused.generation, told(&refused.findings));
         return Draft::new(Kind::Accepted, False, refusal(&refused.findings), message, Some(refused.generation));
     }
     match serving {
         Some(serving) if serving.warnings.is_empty() => {
-            let message = "the configuration passed the load gate and serves";
+            let message = "the configuration passed the load gate";
             Draft::new(Kind::Accepted, True, Reason::Accepted, message, Some(serving.generation))
         }
         Some(serving) => {
-            let message = format!("the configuration serves, with warnings: {}", told(&serving.warnings));
+            let message = format!("the configuration passed the load gate, with warnings: {}", told(&serving.warnings));
             Draft::new(Kind::Accepted, True, Reason::AcceptedWithWarnings, message, Some(serving.generation))
         }
         None => Draft::pending(Kind::Accepted, Reason::Pending, "the load gate has not judged it yet", None),
@@ -58,7 +58,7 @@ pub(super) fn validated(picture: &Picture, gate: Gate, generation: Option<i64>) 
             Phase::Semantic => Reason::HAProxyValidationFailed,
         };
         let message = format!(
-            "the newest input stops in phase {}; what is deployed goes on serving: {}",
+            "the newest input stops in phase {}; nothing new is deployed: {}",
             error.phase,
             told(&error.findings)
         );
@@ -93,7 +93,14 @@ pub(super) enum Gate {
 pub(super) fn deployed(picture: &Picture, generation: Option<i64>) -> Draft {
     let draft = |status, reason, message: String| Draft::new(Kind::Deployed, status, reason, message, generation);
     let pending = |message| Draft::pending(Kind::Deployed, Reason::Pending, message, generation);
-    let Some(newest) = &picture.newest else { return pending("nothing has been rendered yet") };
+    let Some(newest) = &picture.newest else {
+        // A pending condition would leave the previous leader's `True` in place for as long as rendering fails.
+        if picture.failed.is_some() {
+            let message = "this leader cannot render, so no change reaches the pods; see the condition Validated";
+            return draft(False, Reason::RenderFailed, message.to_owned());
+        }
+        return pending("nothing has been rendered yet");
+    };
     let apart = match picture.deployed.of(newest.plan()) {
         Standing::Unknown => return pending("pods are being looked for"),
         Standing::NoPods => {
@@ -128,6 +135,12 @@ pub(super) fn deployed(picture: &Picture, generation: Option<i64>) -> Draft {
     }
     let silent: Vec<_> = apart.iter().filter(|apart| apart.why == Why::Silent).collect();
     draft(False, Reason::Deploying, named(&silent))
+}
+
+/// Returns the replacement for a `Deployed=True` that no leader maintains any more.
+pub(super) fn deployed_without_leader() -> Draft {
+    let message = "no controller leads, so the state of the pods is unknown; see the condition Accepted";
+    Draft::new(Kind::Deployed, Unknown, Reason::Pending, message, None)
 }
 
 pub(super) fn degraded(picture: &Picture, generation: Option<i64>) -> Draft {

@@ -14,7 +14,7 @@ use crate::{
         objects::{CONFIG, record},
         revise::{Revised, revise},
         status_applier::{
-            conditions::{Gate, accepted, degraded, deployed, validated},
+            conditions::{Gate, accepted, degraded, deployed, deployed_without_leader, validated},
             pass::Pass,
             picture::Picture,
         },
@@ -93,7 +93,16 @@ impl Pass for ConfigPass {
         let objects = CONFIG.objects(&self.api, &owner.namespace);
         let generation = asserted.drafts.iter().filter_map(|draft| draft.generation).max();
         let revised = revise(&objects, &owner.name, Some(&owner.uid), |object| {
-            let conditions = merged(object.pointer("/status/conditions"), &asserted.drafts, now)?;
+            let present = object.pointer("/status/conditions");
+            let mut drafts = asserted.drafts.clone();
+            if self.core.is_none() && picture.standing.refused.is_some() {
+                let retraction = deployed_without_leader();
+                let mut known = present.and_then(Value::as_array).into_iter().flatten();
+                if known.any(|condition| condition["type"] == retraction.kind && condition["status"] == "True") {
+                    drafts.push(retraction);
+                }
+            }
+            let conditions = merged(present, &drafts, now)?;
             let known = object.pointer("/status/observedGeneration").and_then(Value::as_i64);
             Some(json!({ "conditions": conditions, "observedGeneration": known.max(generation) }))
         });

@@ -64,7 +64,7 @@ enum NoVerdict {
     )]
     Unregistered { group: String, resource: String },
     #[error(
-        "no configuration serves yet, so nobody can judge this write; look at the conditions of the \
+        "no configuration is active yet, so nobody can judge this write; look at the conditions of the \
          HAProxyTemplateConfig and at /healthz of the controller, and try again"
     )]
     NobodyServes,

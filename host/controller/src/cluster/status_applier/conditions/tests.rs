@@ -33,8 +33,7 @@ fn a_refused_candidate_says_what_goes_on_serving_who_refused_it_and_what_to_do()
     let draft = accepted(&ConfigStanding { serving: Some(serving(3)), refused, ..ConfigStanding::default() });
     assert_eq!(said(&draft), (False, "ValidatorRefused"));
     assert_eq!(draft.generation, Some(4));
-    for words in
-        ["generation 4 is refused", "generation 3 goes on serving", "ssl.yaml:7", "`policy`", "raise the minimum"]
+    for words in ["generation 4 is refused", "generation 3 stays active", "ssl.yaml:7", "`policy`", "raise the minimum"]
     {
         assert!(draft.message.contains(words), "{}", draft.message);
     }

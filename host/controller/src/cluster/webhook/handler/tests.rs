@@ -43,7 +43,7 @@ async fn without_an_iteration_there_is_no_verdict_but_a_reason() {
     });
     let (status, text) = ask(&handler, &review.to_string()).await;
     assert_eq!(status, StatusCode::INTERNAL_SERVER_ERROR);
-    assert!(text.contains("no configuration serves") && text.contains("try again"), "{text}");
+    assert!(text.contains("no configuration is active") && text.contains("try again"), "{text}");
     let (status, text) = ask(&handler, "nonsense").await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(text.contains("no AdmissionReview"), "{text}");
