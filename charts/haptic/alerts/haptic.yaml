@@ -32,6 +32,13 @@ groups:
         annotations:
           summary: Changes stop in the phase {{ $labels.phase }} and none gets through.
           runbook: host/controller/docs/observability.md#hapticreconciliationfails
+      - alert: HapticRetainedConfigActive
+        expr: max by (namespace) (haptic_retained_config_active) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No controller can render. New pods run the retained configuration, and no change reaches HAProxy.
+          runbook: host/controller/docs/observability.md#hapticretainedconfigactive
       - alert: HapticRenderRefusedByHAProxy
         expr: sum by (namespace) (increase(haptic_haproxy_checks_total{verdict="refused"}[10m])) > 0
         labels: {severity: warning}

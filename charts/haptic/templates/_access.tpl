@@ -3,7 +3,7 @@ What the controller may do: the same as `haptic rbac` prints for the rendered co
 rule has a wildcard, and none names what the configuration does not.
 
 "haptic.grants" is a map of scopes (a namespace; empty = the cluster), each a map of "GROUP|RESOURCE|NAME" to verbs,
-NAME being empty where every object is meant.
+NAME being empty where every object is meant, or several names with commas between them.
 */ -}}
 
 {{- define "haptic.grants" -}}
@@ -28,6 +28,9 @@ NAME being empty where every object is meant.
 {{- $_ := set $here "coordination.k8s.io|leases|" (list "create") -}}
 {{- $_ := set $here (printf "coordination.k8s.io|leases|%s" (include "haptic.leaseName" .)) (list "get" "update" "watch") -}}
 {{- $_ := set $here (printf "|secrets|%s" $spec.credentialsSecretRef.name) $follow -}}
+{{- $retained := list (printf "%s-retained" $fullname) -}}
+{{- range until 16 -}}{{- $retained = append $retained (printf "%s-retained-%d" $fullname .) -}}{{- end -}}
+{{- $_ := set $here (printf "|secrets|%s" (join "," $retained)) (list "create" "get" "patch") -}}
 {{- range include "haptic.plugins" . | fromYaml -}}
 {{- with dig "module" "oci" "pullSecret" "" . -}}{{- $_ := set $here (printf "|secrets|%s" .) $follow -}}{{- end -}}
 {{- with dig "module" "configMap" "name" "" . -}}{{- $_ := set $here (printf "|configmaps|%s" .) $follow -}}{{- end -}}
@@ -146,7 +149,7 @@ rules:
 - apiGroups: [{{ index $parts 0 | quote }}]
   resources: [{{ index $parts 1 | quote }}]
   {{- with index $parts 2 }}
-  resourceNames: [{{ . | quote }}]
+  resourceNames: {{ splitList "," . | toJson }}
   {{- end }}
   verbs: {{ toJson $verbs }}
 {{- end }}

@@ -29,6 +29,7 @@ pub mod publisher;
 pub mod rbac;
 mod reload_authority;
 mod resource_feed;
+mod retained;
 mod revise;
 mod schema;
 pub mod standing;
@@ -70,6 +71,7 @@ use crate::{
         iteration::{Attempt, Iteration, StartError},
         metrics::{ClusterMetrics, Reinitialized},
         reload_authority::Reload,
+        retained::{Recovery, TermState, Writer},
     },
     commentator::History,
     feed::{GateParts, ManifestFindings},
@@ -178,6 +180,8 @@ struct Shared {
     findings: watch::Receiver<ManifestFindings>,
     /// Whether an iteration serves.
     serves: watch::Sender<bool>,
+    /// The input of the retained configuration's writer and recovery.
+    term: watch::Sender<TermState>,
     own_writes: OwnWrites,
     fault: Option<HandOverFault>,
     stop: CancellationToken,
@@ -267,6 +271,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         config_states,
         findings,
         serves: watch::Sender::new(false),
+        term: watch::Sender::default(),
         own_writes: OwnWrites::default(),
         fault: options.fault,
         stop: CancellationToken::new(),
@@ -277,6 +282,17 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
             () = ends.cancelled() => {}
             never = tell_while_nothing_serves(&idle) => match never {},
         }
+        Ok(())
+    });
+    let (ends, recovery) = (background.clone(), Recovery::new(shared.clone(), &mut registry.write()));
+    let mut writer = Writer::new(shared.api.clone(), shared.pictures.clone(), shared.term.subscribe());
+    tasks.spawn(async move {
+        tokio::select! {
+            () = ends.cancelled() => {}
+            never = writer.run() => match never {},
+            never = recovery.run() => match never {},
+        }
+        writer.flush().await;
         Ok(())
     });
     let mut reinitialization = Reinitialization::new(shared.clone());

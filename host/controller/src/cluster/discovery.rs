@@ -36,6 +36,7 @@ use crate::{
     pod::Pod,
 };
 
+pub(super) use candidate::agent_address;
 pub use metrics::DiscoveryMetrics;
 
 /// Answers that wait to be looked at; who finds no place waits.

@@ -36,6 +36,7 @@ use crate::{
         probes::{IterationHealth, Stage, Variables},
         reload_authority::ReloadAuthority,
         resource_feed::{ResourceFeed, announce_initial_sync},
+        retained::{self, TermSettings},
         schema::SchemaWatch,
         standing::{ConfigStanding, Refused, Served},
         webhook::{self, Judge},
@@ -94,6 +95,7 @@ struct Made {
     quarantine: Arc<Quarantine>,
     fleet: Fleet,
     leader_election: ElectionSettings,
+    term_settings: Arc<TermSettings>,
     served: Served,
     /// How the watches of the resources stand.
     states: watch::Receiver<States>,
@@ -188,6 +190,7 @@ impl Iteration {
             self.shared.api.clone(),
             &resources,
             &resolution,
+            retained::secret_keys(&self.shared.config).collect(),
             SourceSettings::new(Jitter::random()),
         );
         let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
@@ -292,12 +295,18 @@ impl Iteration {
         };
         let gate = loader.gate;
         let served = Served { generation: picture.generation, warnings: warnings.into() };
+        let term_settings = Arc::new(TermSettings {
+            lease: spec.leader_election.lease_name.clone(),
+            pod_labels: spec.pod_labels.clone(),
+            check: candidate.settings.check,
+        });
         self.made = Some(Made {
             picture,
             core,
             quarantine,
             fleet,
             leader_election,
+            term_settings,
             served,
             states,
             leads,
@@ -351,7 +360,7 @@ impl Iteration {
             gate: made.gate.clone(),
             connect: made.connect.clone(),
             fleet: made.fleet.clone(),
-            writers: Writers::of(&self.shared, made.states.clone()),
+            writers: Writers::of(&self.shared, made.states.clone(), made.term_settings.clone(), self.health.clone()),
             metrics: self.shared.cluster_metrics.clone(),
         };
         self.shared.cluster_metrics.serves(self.number, made.core.clone());

@@ -22,6 +22,8 @@ pub(super) const GENERAL_FILE: Kind = own("HAProxyGeneralFile", "haproxygeneralf
 pub(super) const CRT_LIST_FILE: Kind = own("HAProxyCRTListFile", "haproxycrtlistfiles");
 pub(super) const INGRESS: Kind = Kind { api_version: "networking.k8s.io/v1", name: "Ingress", resources: "ingresses" };
 pub(super) const SERVICE: Kind = Kind { api_version: "v1", name: "Service", resources: "services" };
+pub(super) const SECRET: Kind = Kind { api_version: "v1", name: "Secret", resources: "secrets" };
+pub(super) const POD: Kind = Kind { api_version: "v1", name: "Pod", resources: "pods" };
 pub(super) const LEASE: Kind = Kind { api_version: "coordination.k8s.io/v1", name: "Lease", resources: "leases" };
 pub(super) const EVENT: Kind = Kind { api_version: "events.k8s.io/v1", name: "Event", resources: "events" };
 

@@ -2,7 +2,7 @@
 //! names what the configuration does not.
 //!
 //! Watching by `fieldSelector: metadata.name` is allowed by `resourceNames`, so single Secrets, ConfigMaps and the Lease
-//! are granted by name. Only `create` cannot be: an object that is not there has no name to compare.
+//! are granted by name. A `create` can be limited by name only for server-side apply, whose URL contains the name.
 //!
 //! ```text
 //! ConfigObjects ─▶ Grants (by scope) ─▶ ServiceAccount, Roles, ClusterRole and their bindings
@@ -17,7 +17,7 @@ use haptic_store::{FieldSelector, RawObject, WatchedResource};
 use serde_json::Value;
 
 use crate::{
-    cluster::{certificates::CertificateNames, objects::EVENTS_ABOUT_CLUSTER},
+    cluster::{certificates::CertificateNames, objects::EVENTS_ABOUT_CLUSTER, retained},
     config::ConfigObjects,
 };
 
@@ -84,6 +84,9 @@ impl Access {
         let mut grants = Grants::default();
         let own = Scope::Namespace(namespace.clone());
         own_kinds(&mut grants, &own, &config.name);
+        for secret in retained::secret_names(&config.name) {
+            grants.named(&own, "", "secrets", Verbs::RETAIN, &secret);
+        }
         attached(&mut grants, &own, &objects.plugins);
         if let Some(secret) = &spec.credentials_secret_ref {
             let scope = secret.namespace.clone().map_or_else(|| own.clone(), Scope::Namespace);

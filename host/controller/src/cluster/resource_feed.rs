@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_kubernetes::{Api, Effect, Source, SourceEnded, SourceSettings, States, Update};
 use haptic_model::ObjectRef;
-use haptic_store::{Changed, RawChange, Store, WatchedResource};
+use haptic_store::{Changed, RawChange, RawKey, Store, WatchedResource};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,9 @@ pub(crate) struct ResourceFeed {
     watcher: ResourceWatcher,
     /// Resources whose complete first list has yet to come.
     unread: BTreeSet<Arc<str>>,
+    /// The Secrets of the retained configuration. They are output: templates must not read them, and writing them must
+    /// not trigger a render.
+    hidden: BTreeSet<RawKey>,
 }
 
 // === impl ResourceFeed ===
@@ -33,13 +36,14 @@ impl ResourceFeed {
         api: Api,
         resources: &[WatchedResource],
         resolution: &Resolution,
+        hidden: BTreeSet<RawKey>,
         settings: SourceSettings,
     ) -> Self {
         let mut watcher = ResourceWatcher::default();
         watcher.configure(resources.iter().map(|resource| (resource.name.clone(), resource.debounce)));
         let unread = resources.iter().map(|resource| resource.name.clone()).collect();
         let source = Source::start(api, resources.iter().map(|resource| resolution.pinned(resource)), settings);
-        Self { source, watcher, unread }
+        Self { source, watcher, unread, hidden }
     }
 
     /// How each resource stands.
@@ -55,7 +59,7 @@ impl ResourceFeed {
     /// Fills the store until every resource was read completely once. Safe to cancel.
     pub(crate) async fn wait_for_all_sync(&mut self, store: &mut Store) -> Result<(), SourceEnded> {
         while !self.unread.is_empty() {
-            let update = self.source.next().await?;
+            let update = without(self.source.next().await?, &self.hidden);
             apply(store, &update);
             if update.synced {
                 tracing::debug!(resource = %update.resource, "synced");
@@ -82,7 +86,7 @@ impl ResourceFeed {
                 biased;
                 () = stop.cancelled() => return Ok(()),
                 update = self.source.next() => {
-                    let update = update?;
+                    let update = without(update?, &self.hidden);
                     let changed = apply(&mut core.get().store.lock(), &update);
                     self.announce(&bus, &update, &changed, &own_writes);
                 }
@@ -130,6 +134,14 @@ pub(crate) fn announce_initial_sync(bus: &EventBus, store: &Store) {
         };
         bus.publish(Event::ResourceIndexUpdated { correlation: bus.correlate(), change });
     }
+}
+
+fn without(mut update: Update, hidden: &BTreeSet<RawKey>) -> Update {
+    update.changes.retain(|(change, _)| match change {
+        RawChange::Upsert(object) => !hidden.contains(&object.key()),
+        RawChange::Delete(key) => !hidden.contains(key),
+    });
+    update
 }
 
 fn apply(store: &mut Store, update: &Update) -> Changed {

@@ -10,9 +10,10 @@ use crate::{
     bus::EventBus,
     clock::WallClock,
     cluster::{
-        Fleet, Shared,
+        Fleet, IterationHealth, Shared,
         own_writes::OwnWrites,
         publisher::{ConfigPublisher, PublisherSettings},
+        retained::{TermSettings, TermState, Tracker},
         standing::ConfigStanding,
         status_applier::{ClusterStatusApplier, Reporter, WriteSettings},
         watch_trouble,
@@ -33,12 +34,20 @@ pub(crate) struct Writers {
     plugins: watch::Receiver<Arc<Vec<PluginState>>>,
     own_writes: OwnWrites,
     clock: WallClock,
+    term: watch::Sender<TermState>,
+    term_settings: Arc<TermSettings>,
+    health: IterationHealth,
 }
 
 // === impl Writers ===
 
 impl Writers {
-    pub(super) fn of(shared: &Shared, states: watch::Receiver<States>) -> Self {
+    pub(super) fn of(
+        shared: &Shared,
+        states: watch::Receiver<States>,
+        term_settings: Arc<TermSettings>,
+        health: IterationHealth,
+    ) -> Self {
         Self {
             api: shared.api.clone(),
             identity: shared.identity.clone(),
@@ -48,6 +57,9 @@ impl Writers {
             plugins: shared.gate.plugins.subscribe(),
             own_writes: shared.own_writes.clone(),
             clock: shared.clock.clone(),
+            term: shared.term.clone(),
+            term_settings,
+            health,
         }
     }
 
@@ -75,6 +87,8 @@ impl Writers {
             settings,
         );
         supervisor.spawn("ConfigPublisher", publisher.run());
+        let tracker = Tracker::new(bus, self.term.clone(), self.term_settings.clone(), self.health.clone());
+        supervisor.spawn("RetainedConfig", tracker.run());
         let status = ClusterStatusApplier::new(
             bus,
             &self.api,

@@ -33,7 +33,11 @@ fn request(spec: Value) -> Arc<ConfigValidationRequest> {
 /// Returns a valid configuration with one test, which expects `pattern` in haproxy.cfg.
 fn expecting(pattern: &str) -> Value {
     let assertion = json!({ "type": "contains", "target": "haproxy.cfg", "pattern": pattern });
-    json!({ "haproxyConfig": { "template": "global\n" }, "validationTests": { "first": { "assertions": [assertion] } } })
+    json!({
+        "watchedResources": { "services": { "apiVersion": "v1", "resources": "services" } },
+        "haproxyConfig": { "template": "global\n" },
+        "validationTests": { "first": { "assertions": [assertion] } },
+    })
 }
 
 /// Returns a bus that has not started, as in Stage 2, with these validators.

@@ -23,12 +23,15 @@ const GADGETS: &str = "gadgets.asked.example.com";
 const LEASE_NAME: &str = "haptic-leader";
 
 /// Verb and resource of what is allowed and not asked for here, and why it is needed all the same.
-const NOT_ASKED: [(&str, &str, &str); 8] = [
+const NOT_ASKED: [(&str, &str, &str); 11] = [
     ("update", "haproxytemplateconfigs/finalizers", "the API server asks its own authorizer who blocks a deletion"),
     ("create", "haproxycfgs", "asked within the patch that makes an object"),
     ("create", "haproxymapfiles", "asked within the patch that makes an object"),
     ("create", "haproxygeneralfiles", "asked within the patch that makes an object"),
     ("create", "haproxycrtlistfiles", "asked within the patch that makes an object"),
+    ("create", "secrets", "of the retained configuration: checked within the patch that creates one"),
+    ("get", "secrets", "later parts of the retained configuration, which only a large configuration needs"),
+    ("patch", "secrets", "later parts of the retained configuration, which only a large configuration needs"),
     ("patch", "events", "counts up what comes back after more than a minute"),
     ("create", "events", "in the namespace `default`: nothing is wrong with an IngressClass here"),
     ("list", "", "of what is watched: this API server streams lists within a watch, older ones do not"),
@@ -145,6 +148,8 @@ fn excuses((verb, resource, _): (&str, &str, &str), right: &Right, asked: &BTree
         && match (verb, resource) {
             ("list", _) => watched(),
             ("create", "events") => right.resource == resource && right.namespace == "default",
+            ("create", "secrets") => right.resource == resource && right.name.starts_with("haptic-retained"),
+            (_, "secrets") => right.resource == resource && right.name.starts_with("haptic-retained-"),
             _ => right.resource == resource,
         }
 }

@@ -14,6 +14,7 @@ mod metrics;
 mod on_demand;
 mod outage;
 mod preflight;
+mod retained;
 mod scale;
 mod secrets;
 mod serving;

@@ -17,7 +17,7 @@ use haptic_e2e::{
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-const CONTROLLER: u16 = 9090;
+pub(crate) const CONTROLLER: u16 = 9090;
 const AGENT: u16 = 5557;
 const EXPORTER: u16 = 8404;
 /// What Prometheus adds to every series of a pod.
@@ -29,7 +29,9 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 {% endfor %}
 ";
 /// What must not happen, did not in this history, or cannot with what is installed.
-const NOT_SEEN: [&str; 18] = [
+const NOT_SEEN: [&str; 19] = [
+    // Tested in `retained`.
+    "haptic_retained_config_active",
     "haptic_events_dropped_critical_total",
     "haptic_events_observer_dropped_total",
     "haptic_renders_in_flight",

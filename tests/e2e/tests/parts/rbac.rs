@@ -43,7 +43,8 @@ spec:
 "#;
 
 /// Verb, resource (with the object's name) and namespace (`-` = all).
-const ALLOWED: [[&str; 3]; 29] = [
+const ALLOWED: [[&str; 3]; 30] = [
+    ["patch", "secrets/main-retained", "edge"],
     ["list", "secrets/agents", "edge"],
     ["watch", "secrets/agents", "edge"],
     ["watch", "configmaps/modules", "edge"],
@@ -75,7 +76,8 @@ const ALLOWED: [[&str; 3]; 29] = [
     ["watch", "customresourcedefinitions.apiextensions.k8s.io", "-"],
 ];
 
-const DENIED: [[&str; 3]; 25] = [
+const DENIED: [[&str; 3]; 26] = [
+    ["create", "secrets", "edge"],
     ["get", "secrets/other", "edge"],
     ["list", "secrets", "edge"],
     ["get", "secrets/agents", "blog"],

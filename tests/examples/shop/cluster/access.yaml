@@ -98,6 +98,32 @@ rules:
   - list
   - watch
 - apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - shop-retained
+  - shop-retained-0
+  - shop-retained-1
+  - shop-retained-10
+  - shop-retained-11
+  - shop-retained-12
+  - shop-retained-13
+  - shop-retained-14
+  - shop-retained-15
+  - shop-retained-2
+  - shop-retained-3
+  - shop-retained-4
+  - shop-retained-5
+  - shop-retained-6
+  - shop-retained-7
+  - shop-retained-8
+  - shop-retained-9
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
   - coordination.k8s.io
   resources:
   - leases

@@ -35,20 +35,26 @@ impl Candidate {
     /// Ready plays no part: a pod becomes Ready by what is deployed to it.
     pub(super) fn of(pod: &RawObject, agent_port: u16) -> Option<Self> {
         let value = pod.value();
-        let text = |pointer: &str| value.pointer(pointer).and_then(Value::as_str);
-        if value.pointer("/metadata/deletionTimestamp").is_some_and(|time| !time.is_null())
-            || matches!(text("/status/phase"), Some("Failed" | "Succeeded"))
-            || !agent_runs(&value, agent_port)
-        {
-            return None;
-        }
-        let address: IpAddr = text("/status/podIP")?.parse().ok()?;
-        let uid = text("/metadata/uid").unwrap_or_default().into();
+        let agent = agent_address(&value, agent_port)?;
+        let uid = value["metadata"]["uid"].as_str().unwrap_or_default().into();
         let mut containers: Vec<_> = statuses(&value).map(Container::of).collect();
         containers.sort();
-        let identity = Identity { uid, agent: SocketAddr::new(address, agent_port) };
+        let identity = Identity { uid, agent };
         Some(Self { name: pod.name.clone(), identity, containers })
     }
+}
+
+/// Returns the address of the pod's agent, under the conditions of [`Candidate::of`].
+pub(in crate::cluster) fn agent_address(pod: &Value, agent_port: u16) -> Option<SocketAddr> {
+    let text = |pointer: &str| pod.pointer(pointer).and_then(Value::as_str);
+    if pod.pointer("/metadata/deletionTimestamp").is_some_and(|time| !time.is_null())
+        || matches!(text("/status/phase"), Some("Failed" | "Succeeded"))
+        || !agent_runs(pod, agent_port)
+    {
+        return None;
+    }
+    let address: IpAddr = text("/status/podIP")?.parse().ok()?;
+    Some(SocketAddr::new(address, agent_port))
 }
 
 // === impl Container ===

@@ -50,6 +50,8 @@ impl Verbs {
     pub(super) const CORRECT: Self = Self(&["get", "patch"]);
     /// Of a Lease, whose watch goes on where a read ended.
     pub(super) const HOLD: Self = Self(&["get", "update", "watch"]);
+    /// Read, and written by server-side apply, which also checks `create` for a new object.
+    pub(super) const RETAIN: Self = Self(&["create", "get", "patch"]);
     /// Applied, so that `create` is asked for within `patch`, listed by their owner, and deleted.
     pub(super) const PUBLISH: Self = Self(&["create", "delete", "list", "patch"]);
 }

@@ -122,6 +122,10 @@ fn secrets_are_allowed_by_name_only() {
         assert!(!allows(&access, Some("edge"), verb, ":secrets", "other"), "{verb}");
         assert!(!allows(&access, None, verb, ":secrets", "agents"), "{verb}");
     }
+    for verb in ["create", "get", "patch"] {
+        assert!(allows(&access, Some("edge"), verb, ":secrets", "main-retained-15"), "{verb}");
+        assert!(!allows(&access, Some("edge"), verb, ":secrets", "other"), "{verb}");
+    }
     assert!(!allows(&access, Some("edge"), "delete", ":pods", "haproxy-0"));
     assert!(!allows(&access, Some("edge"), "update", "coordination.k8s.io:leases", "other"));
     assert!(allows(&access, Some("edge"), "update", "coordination.k8s.io:leases", "haptic-leader"));

@@ -22,7 +22,8 @@ async fn an_own_write_hides_no_change_that_a_list_brings_with_it() {
     let access = Access::Plain { url: "http://127.0.0.1:1".to_owned() };
     let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));
-    let mut feed = ResourceFeed { source, watcher: ResourceWatcher::default(), unread: BTreeSet::new() };
+    let mut feed =
+        ResourceFeed { source, watcher: ResourceWatcher::default(), unread: BTreeSet::new(), hidden: BTreeSet::new() };
     let core = core("global");
     let mut store = core.store.lock();
     let own_writes = OwnWrites::default();

@@ -45,6 +45,32 @@ rules:
   - list
   - watch
 - apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - main-retained
+  - main-retained-0
+  - main-retained-1
+  - main-retained-10
+  - main-retained-11
+  - main-retained-12
+  - main-retained-13
+  - main-retained-14
+  - main-retained-15
+  - main-retained-2
+  - main-retained-3
+  - main-retained-4
+  - main-retained-5
+  - main-retained-6
+  - main-retained-7
+  - main-retained-8
+  - main-retained-9
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
   - coordination.k8s.io
   resources:
   - leases

@@ -588,6 +588,32 @@ rules:
   resources:
   - secrets
   resourceNames:
+  - haptic-retained
+  - haptic-retained-0
+  - haptic-retained-1
+  - haptic-retained-2
+  - haptic-retained-3
+  - haptic-retained-4
+  - haptic-retained-5
+  - haptic-retained-6
+  - haptic-retained-7
+  - haptic-retained-8
+  - haptic-retained-9
+  - haptic-retained-10
+  - haptic-retained-11
+  - haptic-retained-12
+  - haptic-retained-13
+  - haptic-retained-14
+  - haptic-retained-15
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
   - haptic-webhook
   verbs:
   - get

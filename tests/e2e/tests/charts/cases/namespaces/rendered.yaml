@@ -879,6 +879,32 @@ rules:
   resources:
   - secrets
   resourceNames:
+  - front-retained
+  - front-retained-0
+  - front-retained-1
+  - front-retained-2
+  - front-retained-3
+  - front-retained-4
+  - front-retained-5
+  - front-retained-6
+  - front-retained-7
+  - front-retained-8
+  - front-retained-9
+  - front-retained-10
+  - front-retained-11
+  - front-retained-12
+  - front-retained-13
+  - front-retained-14
+  - front-retained-15
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
   - front-webhook
   verbs:
   - get

@@ -1,0 +1,132 @@
+//! The head Secret, which describes the checkpoint, and access to all Secrets of the retained configuration.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use haptic_kubernetes::{Api, Objects, Trouble};
+use haptic_model::{Digest, PlanId};
+use haptic_wire::BindAddress;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::cluster::{
+    ConfigOwner,
+    objects::{CONFIG, SECRET},
+    retained::{head_name, part_name},
+    revise::text,
+};
+
+/// The type of a Secret is immutable, so the API server rejects a write over somebody else's Secret of the same name.
+const SECRET_TYPE: &str = "haptic.rs/retained-config";
+/// The keys name the format. A reader ignores keys of other formats.
+const HEAD_KEY: &str = "head.v1.json";
+const PART_KEY: &str = "part.v1.zst";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Head {
+    /// The fencing epoch of the leader that wrote this.
+    pub(super) epoch: u64,
+    /// A plan that was sent to the pods. If it is not the checkpoint's plan, the checkpoint is out of date.
+    pub(super) intent: Option<PlanId>,
+    pub(super) checkpoint: Option<Checkpoint>,
+}
+
+/// An acknowledged plan, with the settings that a controller without an active configuration needs to deploy it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Checkpoint {
+    pub(super) plan: PlanId,
+    /// The digests of the archive's parts, in order.
+    pub(super) parts: Vec<Digest>,
+    pub(super) binds: BTreeSet<BindAddress>,
+    pub(super) pod_labels: BTreeMap<String, String>,
+    /// The minor versions of the fleet.
+    pub(super) haproxy: BTreeSet<(u16, u16)>,
+    pub(super) check_timeout: Duration,
+    pub(super) check_memory: u64,
+}
+
+/// A head as it is stored.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StoredHead {
+    pub(super) head: Head,
+    /// `None` if the Secret does not exist.
+    pub(super) resource_version: Option<String>,
+}
+
+/// The Secrets of one configuration object.
+pub(super) struct Secrets {
+    objects: Objects,
+    owner: ConfigOwner,
+}
+
+impl Head {
+    /// Returns the checkpoint unless a newer plan was sent to the pods.
+    pub(super) fn current(&self) -> Option<&Checkpoint> {
+        self.checkpoint.as_ref().filter(|checkpoint| self.intent == Some(checkpoint.plan))
+    }
+}
+
+impl Secrets {
+    pub(super) fn new(api: &Api, owner: &ConfigOwner) -> Self {
+        Self { objects: SECRET.objects(api, &owner.namespace), owner: owner.clone() }
+    }
+
+    /// Reads the head. It is empty if the Secret is missing, damaged or owned by another configuration object.
+    pub(super) async fn head(&self) -> Result<StoredHead, Trouble> {
+        let Some(secret) = self.objects.get(&head_name(&self.owner.name)).await? else {
+            return Ok(StoredHead::default());
+        };
+        let head = serde_json::from_slice(&self.content(&secret, HEAD_KEY)).unwrap_or_default();
+        Ok(StoredHead { head, resource_version: resource_version(&secret) })
+    }
+
+    /// Replaces the head. The API server reports a conflict if it has changed since `previous` was read.
+    pub(super) async fn put_head(&self, head: Head, previous: &StoredHead) -> Result<StoredHead, Trouble> {
+        let name = head_name(&self.owner.name);
+        let mut secret = self.secret(&name, HEAD_KEY, &serde_json::to_vec(&head).expect("a head is plain data"));
+        if let Some(version) = &previous.resource_version {
+            secret["metadata"]["resourceVersion"] = json!(version);
+        }
+        let written = self.objects.apply(&name, &secret).await?;
+        Ok(StoredHead { head, resource_version: resource_version(&written) })
+    }
+
+    /// Reads a part. Returns `None` if its Secret does not exist.
+    pub(super) async fn part(&self, index: usize) -> Result<Option<Vec<u8>>, Trouble> {
+        let secret = self.objects.get(&part_name(&self.owner.name, index)).await?;
+        Ok(secret.map(|secret| self.content(&secret, PART_KEY)))
+    }
+
+    pub(super) async fn put_part(&self, index: usize, content: &[u8]) -> Result<(), Trouble> {
+        let name = part_name(&self.owner.name, index);
+        self.objects.apply(&name, &self.secret(&name, PART_KEY, content)).await.map(drop)
+    }
+
+    fn content(&self, secret: &Value, key: &str) -> Vec<u8> {
+        let mut owners = secret["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+        let is_ours = secret["type"] == SECRET_TYPE && owners.any(|owner| owner["uid"] == *self.owner.uid);
+        let encoded = secret["data"][key].as_str().filter(|_| is_ours);
+        encoded.and_then(|encoded| BASE64_STANDARD.decode(encoded).ok()).unwrap_or_default()
+    }
+
+    fn secret(&self, name: &str, key: &str, content: &[u8]) -> Value {
+        let ConfigOwner { namespace, name: config, uid } = &self.owner;
+        json!({
+            "apiVersion": SECRET.api_version, "kind": SECRET.name, "type": SECRET_TYPE,
+            "metadata": {
+                "name": name, "namespace": namespace,
+                "ownerReferences": [{ "apiVersion": CONFIG.api_version, "kind": CONFIG.name, "name": config, "uid": uid }],
+            },
+            "data": { key: BASE64_STANDARD.encode(content) },
+        })
+    }
+}
+
+fn resource_version(secret: &Value) -> Option<String> {
+    text(secret, "/metadata/resourceVersion").map(str::to_owned)
+}

@@ -1,0 +1,288 @@
+//! Deploys the retained configuration to pods that have none, while no controller can render.
+//!
+//! It runs on a leader that has no deployable render, and on a replica without an active configuration if nobody leads.
+//! It needs no epoch of its own: it applies with the token that the agent already has, which is 0 in a new pod. The
+//! agent therefore rejects the apply as soon as any leader has written to that pod.
+
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use haptic_kubernetes::{ElectionClock, ElectionSettings, Listing, Trouble, is_held_by_another};
+use haptic_model::{CONFIG_PATH, Digest, FileSet, PlanId};
+use haptic_wire::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile, Token};
+use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
+use thiserror::Error;
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    agent_port::{Agent, ApplyAnswer, StateQuery},
+    agents,
+    check::{Answer, CancelOnDrop, CheckAsk, CheckBounds, NameResolution},
+    cluster::{
+        AgentCredentials, ConfigOwner, Shared,
+        config_watch::{ConfigPicture, lease_by_default},
+        discovery::agent_address,
+        objects::POD,
+        retained::{
+            archive::decode,
+            head::{Checkpoint, Secrets},
+            part_name,
+            report::{Outcome, Reports},
+        },
+    },
+    pod::Endpoint,
+    redact::redacted,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(16);
+/// The time after which a start that has neither succeeded nor failed counts as unable to render.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct Recovery {
+    shared: Arc<Shared>,
+    credentials: Option<AgentCredentials>,
+    /// The last time that an iteration was active, or the start of the process.
+    last_active: Instant,
+    reports: Reports,
+    active: Gauge,
+}
+
+/// The reason why a pod does not get the retained configuration.
+#[derive(Debug, Error)]
+pub(super) enum Unavailable {
+    #[error("a request to the API server failed: {0}")]
+    Api(#[from] Trouble),
+    #[error("the credentials for the agents are missing or invalid")]
+    Credentials,
+    #[error("a newer plan was sent to the pods after plan {} was stored", .0.0.short())]
+    Superseded(PlanId),
+    #[error("Secret {0} is missing or damaged")]
+    Damaged(String),
+    #[error("the state of pod {pod} is unknown: {error}")]
+    Unreachable { pod: String, error: String },
+    #[error("pod {0} does not run the retained plan, or has a pending reload")]
+    Differs(String),
+    #[error("haproxy -c did not pass it: {0}")]
+    Check(String),
+    #[error("pod {pod} did not load it: {error}")]
+    Apply { pod: String, error: String },
+}
+
+struct PodAgent {
+    name: String,
+    agent: Arc<dyn Agent>,
+}
+
+impl Recovery {
+    pub(in crate::cluster) fn new(shared: Arc<Shared>, registry: &mut Registry) -> Self {
+        let active = Gauge::default();
+        registry.register(
+            "haptic_retained_config_active",
+            "Whether this replica gave a pod the retained configuration and still cannot render",
+            active.clone(),
+        );
+        Self { shared, credentials: None, last_active: Instant::now(), reports: Reports::default(), active }
+    }
+
+    pub(crate) async fn run(mut self) -> Infallible {
+        let mut interval = POLL_INTERVAL;
+        loop {
+            sleep(interval).await;
+            let previous = std::mem::replace(&mut interval, POLL_INTERVAL);
+            if !self.is_needed().await {
+                self.active.set(0);
+                self.reports = Reports::default();
+                continue;
+            }
+            let Some(picture) = self.shared.pictures.borrow().clone() else { continue };
+            let Some(owner) = &picture.owner else { continue };
+            if let Err(reason) = self.recover(&picture, owner).await {
+                self.reports.send(&self.shared, owner, Outcome::Unavailable(&reason)).await;
+                interval = (previous * 2).min(MAX_BACKOFF);
+            }
+        }
+    }
+
+    async fn is_needed(&mut self) -> bool {
+        let shared = &*self.shared;
+        if *shared.serves.borrow() {
+            self.last_active = Instant::now();
+            return shared.term.borrow().render_error.is_some();
+        }
+        if shared.standing.borrow().refused.is_none() && self.last_active.elapsed() < START_TIMEOUT {
+            return false;
+        }
+        let lease = shared.pictures.borrow().as_ref().map_or_else(lease_by_default, |picture| picture.lease());
+        let settings = ElectionSettings::new(&*shared.config.namespace, lease, shared.identity.clone());
+        matches!(
+            is_held_by_another(&shared.api, &settings, &ElectionClock::new(shared.clock.reader())).await,
+            Ok(false)
+        )
+    }
+
+    async fn recover(&mut self, picture: &ConfigPicture, owner: &ConfigOwner) -> Result<(), Unavailable> {
+        let secrets = Secrets::new(&self.shared.api, owner);
+        let head = secrets.head().await?.head;
+        // Nothing was ever deployed, as in a new installation.
+        let Some(checkpoint) = &head.checkpoint else { return Ok(()) };
+        let pods = self.pods(picture, checkpoint).await?;
+        let summaries = join_all(pods.iter().map(|pod| pod.agent.serving())).await;
+        if !summaries.iter().flatten().any(|summary| summary.applied_plan.is_none()) {
+            return Ok(());
+        }
+        head.current().ok_or(Unavailable::Superseded(checkpoint.plan))?;
+        let states = agreeing_states(&pods, checkpoint.plan, StateQuery::Verified).await?;
+        let files = read_files(&secrets, owner, checkpoint).await?;
+        let running = states.iter().filter_map(|state| Some(state.haproxy.as_ref()?.minor));
+        self.check(&files, checkpoint, running.collect()).await?;
+
+        let mut outcome = Ok(());
+        for (index, pod) in pods.iter().enumerate().filter(|(index, _)| is_bootstrap(&states[*index])) {
+            // The check and earlier applies took time, in which a leader may have deployed.
+            if !self.is_needed().await || secrets.head().await?.head != head {
+                break;
+            }
+            let states = agreeing_states(&pods, checkpoint.plan, StateQuery::Recorded).await?;
+            if !is_bootstrap(&states[index]) {
+                continue;
+            }
+            match apply(pod, states[index].token, checkpoint, &files).await {
+                Ok(()) => {
+                    self.active.set(1);
+                    self.reports
+                        .send(&self.shared, owner, Outcome::Active { pod: &pod.name, plan: checkpoint.plan })
+                        .await;
+                }
+                Err(error) => outcome = Err(Unavailable::Apply { pod: pod.name.clone(), error }),
+            }
+        }
+        outcome
+    }
+
+    /// Lists the pods by the checkpoint's selector, because the current configuration may be invalid.
+    async fn pods(&mut self, picture: &ConfigPicture, checkpoint: &Checkpoint) -> Result<Vec<PodAgent>, Unavailable> {
+        let shared = &*self.shared;
+        let secret = picture.credentials_in_use.as_ref().or(picture.credentials.as_ref());
+        let secret = secret.ok_or(Unavailable::Credentials)?;
+        let (namespace, name) = (&secret.key.namespace, &secret.key.name);
+        self.credentials.take_if(|known| !known.is_of(namespace, name));
+        let credentials =
+            self.credentials.get_or_insert_with(|| AgentCredentials::new(namespace, name, shared.clock.clone()));
+        credentials.update(secret.object.as_ref());
+        let connect = agents::connect(Some(credentials.identity().ok_or(Unavailable::Credentials)?));
+
+        let labels: Vec<_> = checkpoint.pod_labels.iter().map(|(label, value)| format!("{label}={value}")).collect();
+        let pods = POD.objects(&shared.api, &shared.config.namespace).list(&labels.join(","), Listing::Whole).await?;
+        let agents = pods.iter().filter_map(|pod| {
+            let agent = connect(&Endpoint::Tls(agent_address(pod, shared.agent_port)?));
+            Some(PodAgent { name: pod["metadata"]["name"].as_str()?.to_owned(), agent })
+        });
+        Ok(agents.collect())
+    }
+
+    /// Runs `haproxy -c -dr` for each version of the fleet. A new pod reports no version before its first apply.
+    async fn check(
+        &self,
+        files: &Arc<FileSet>,
+        checkpoint: &Checkpoint,
+        mut versions: BTreeSet<(u16, u16)>,
+    ) -> Result<(), Unavailable> {
+        versions.extend(&checkpoint.haproxy);
+        if versions.is_empty() {
+            versions.insert(self.shared.gate.haproxy);
+        }
+        let bounds = CheckBounds { time: checkpoint.check_timeout, memory: checkpoint.check_memory };
+        let guard = CancelOnDrop::default();
+        for haproxy in versions {
+            let (check, files, cancelled) = (self.shared.gate.check.clone(), files.clone(), guard.cancellation());
+            let ask = CheckAsk { haproxy, names: NameResolution::Tolerated, bounds };
+            let error = match spawn_blocking(move || check.check(&files, ask, &cancelled)).await {
+                // Without a binary of that version the pod's own HAProxy decides, as it does after the render gate.
+                Ok(Answer::Passed { .. } | Answer::Unavailable { .. }) => continue,
+                Ok(Answer::Refused { messages, .. }) => {
+                    messages.iter().map(|message| redacted(&message.text)).collect::<Vec<_>>().join("; ")
+                }
+                Ok(Answer::Unfinished { reason }) => reason.message,
+                Err(error) => error.to_string(),
+            };
+            return Err(Unavailable::Check(error));
+        }
+        Ok(())
+    }
+}
+
+/// Reads the archive and verifies the digest of every part.
+pub(super) async fn read_files(
+    secrets: &Secrets,
+    owner: &ConfigOwner,
+    checkpoint: &Checkpoint,
+) -> Result<Arc<FileSet>, Unavailable> {
+    let damaged = |index| Unavailable::Damaged(part_name(&owner.name, index));
+    let mut archive = Vec::new();
+    for (index, digest) in checkpoint.parts.iter().enumerate() {
+        let part = secrets.part(index).await?.filter(|content| Digest::of(content) == *digest);
+        archive.extend(part.ok_or_else(|| damaged(index))?);
+    }
+    let files = spawn_blocking(move || decode(&archive)).await;
+    files.ok().and_then(Result::ok).map(Arc::new).ok_or_else(|| damaged(0))
+}
+
+/// Reads the state of every pod, in order. Fails unless each pod either runs `plan` or has no configuration.
+async fn agreeing_states(pods: &[PodAgent], plan: PlanId, query: StateQuery) -> Result<Vec<AgentState>, Unavailable> {
+    let states = join_all(pods.iter().map(|pod| pod.agent.state(query))).await;
+    let verified = pods.iter().zip(states).map(|(pod, state)| match state {
+        Ok(state) if agrees(&state, plan) => Ok(state),
+        Ok(_) => Err(Unavailable::Differs(pod.name.clone())),
+        Err(error) => Err(Unavailable::Unreachable { pod: pod.name.clone(), error: error.to_string() }),
+    });
+    verified.collect()
+}
+
+pub(super) fn agrees(state: &AgentState, plan: PlanId) -> bool {
+    let runs_plan = state.applied_plan == Some(plan) && state.running_plan == Some(plan) && !state.reload_pending;
+    state.api_version == API_VERSION && (runs_plan || is_bootstrap(state))
+}
+
+/// Returns whether the pod has never had a configuration. A pod whose files drifted also reports no applied plan.
+fn is_bootstrap(state: &AgentState) -> bool {
+    state.applied_plan.is_none() && state.running_plan.is_none() && state.lkg_plan.is_none() && state.files.is_empty()
+}
+
+async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &FileSet) -> Result<(), String> {
+    let mut files: Vec<_> = files.values().collect();
+    files.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
+    let listed = files.iter().map(|file| ManifestFile {
+        path: file.path.clone(),
+        digest: file.digest,
+        size: file.content.len() as u64,
+        kind: file.kind,
+        patch: None,
+    });
+    let manifest = ApplyManifest {
+        api_version: API_VERSION,
+        plan_id: checkpoint.plan,
+        token,
+        expected_plan: None,
+        expected_worker: None,
+        validated_plan: None,
+        mode: ApplyMode::Reload,
+        files: listed.collect(),
+        parts: files.iter().map(|file| file.path.clone()).collect(),
+        binds: checkpoint.binds.iter().cloned().collect(),
+        ops: Vec::new(),
+        in_place_ops: Vec::new(),
+        reasons: Vec::new(),
+        reload_interval_ms: None,
+        correlation: Some("retained".to_owned()),
+    };
+    match pod.agent.apply(manifest, files.iter().map(|file| file.content.clone()).collect()).await {
+        Ok(ApplyAnswer::Acted(result)) if result.ok => Ok(()),
+        Ok(ApplyAnswer::Acted(result)) => Err(redacted(&result.error.unwrap_or_default()).into_owned()),
+        Ok(ApplyAnswer::Conflict(conflict)) => Err(conflict.message),
+        Err(error) => Err(error.to_string()),
+    }
+}
