@@ -113,6 +113,10 @@ build-debug: plugins guests
 test: haproxies registry-tools cluster-tools helm-tools browser build-debug authors-tools test-side test-cluster ## Run every test, with real HAProxies and real plugins
 	HAPTIC_BIN=$(DEBUG) $(CARGO) test --workspace
 
+.PHONY: test-model
+test-model: haproxies build-debug ## Run 10,000 steps of the model test
+	HAPTIC_BIN=$(DEBUG) HAPTIC_MODEL_STEPS=10000 $(CARGO) test --workspace --test model -- --nocapture
+
 .PHONY: test-side
 test-side: toolchain
 	@for side in $(filter-out tests/guests tests/bench/native,$(SIDE_WORKSPACES)); do \

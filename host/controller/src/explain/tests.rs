@@ -36,7 +36,7 @@ spec:
           user bob insecure-password hunter2
 "#;
 
-const OBJECTS: &str = r#"
+const OBJECTS: &str = r"
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata: {name: haptic}
@@ -60,7 +60,7 @@ metadata: {name: tls, namespace: shop}
 stringData:
   tls.crt: CERTIFICATE
   tls.key: KEY
-"#;
+";
 
 fn ingress(name: &str, rules: &str) -> String {
     format!(
