@@ -89,6 +89,11 @@ spec:
             {{- end }}
             - {name: agent, containerPort: 5555}
             - {name: probes, containerPort: 5557}
+          # After a restart of the container, the agent loads its last known good set before it serves probes.
+          startupProbe:
+            httpGet: {path: /healthz, port: probes}
+            periodSeconds: 1
+            failureThreshold: 90
           livenessProbe:
             httpGet: {path: /healthz, port: probes}
             periodSeconds: 10

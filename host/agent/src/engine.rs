@@ -2,24 +2,28 @@
 //! waiting deletions are taken one after the other.
 
 mod apply;
+mod binds;
 mod deletions;
 mod fence;
 mod load;
 mod recover;
+mod worker;
 
-use std::{collections::BTreeSet, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
 
 use haptic_haproxy::{
+    inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
-    runtime::{Deletion, LoadedFiles, RuntimeClient},
+    runtime::{Deletion, RuntimeClient},
 };
-use haptic_model::{FilePath, PlanId};
+use haptic_model::PlanId;
 use haptic_wire::{
     API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving,
     WorkerIdentity,
 };
 use tokio::{
     sync::{mpsc, watch},
+    task::JoinSet,
     time::{Instant, sleep_until},
 };
 use tokio_util::sync::CancellationToken;
@@ -27,9 +31,10 @@ use tracing::{Instrument as _, error, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, ApplyRefusal, ApplyStep, Fault, FaultTarget, PlanStored, Request,
-    metrics::Invariant,
+    history::History,
     record::{Record, RecordFile},
     tree::{Tree, file_error},
+    watchdog::{Watchdog, WorkerHealth},
 };
 
 /// First and longest pause between two tries of waiting deletions.
@@ -45,26 +50,34 @@ pub struct AgentTask {
     launch: Launch,
     master: Master,
     runtime: RuntimeClient,
+    inspector: Inspector,
+    watchdog: Watchdog,
+    /// The HAProxy that the watchdog probes.
+    watched: watch::Sender<Option<Running>>,
+    health: Arc<WorkerHealth>,
     inbox: mpsc::Receiver<Request>,
     told: watch::Sender<Serving>,
     tree: Tree,
     record: Record,
     record_file: RecordFile,
+    history: History,
     /// What runs, as last seen.
     running: Option<Running>,
     exit: Option<Exit>,
     /// A stop was asked for: the end of HAProxy is no accident.
     stopped: bool,
-    inventory: Inventory,
+    /// The files that the worker has loaded. `None` = unknown, which only a reload resolves.
+    inventory: Option<Inventory>,
     /// Where HAProxy listens, as far as an apply said; `None` = unknown.
     binds: Option<BTreeSet<BindAddress>>,
-    /// Where it will listen after the scheduled reload.
-    pending_binds: Vec<BindAddress>,
+    /// Where it will listen after the scheduled reload; `None` = unchanged.
+    pending_binds: Option<Vec<BindAddress>>,
     deletions: Vec<Deletion>,
     delete_at: Option<Instant>,
     delete_pause: Duration,
     last_delete: Option<Instant>,
     last_load: Option<Instant>,
+    last_repair: Option<Instant>,
     load_at: Option<Instant>,
     start_at: Option<Instant>,
     start_pause: Duration,
@@ -76,6 +89,7 @@ pub struct AgentTask {
 enum Wake {
     Request(Option<Request>),
     MasterEnded,
+    OtherWorker,
     Load,
     Delete,
     Start,
@@ -89,6 +103,7 @@ impl AgentTask {
         config: AgentConfig,
         inbox: mpsc::Receiver<Request>,
         told: watch::Sender<Serving>,
+        health: Arc<WorkerHealth>,
     ) -> Result<Self, AgentError> {
         for directory in [&config.base_dir, &config.state_dir, &config.state_dir.join("plans")] {
             std::fs::create_dir_all(directory).map_err(file_error("make", directory))?;
@@ -106,23 +121,29 @@ impl AgentTask {
         let mut task = Self {
             master: Master::new(&launch.master_socket(), config.reload_timeout),
             runtime: RuntimeClient::new(&launch.worker_socket(), config.haproxy.minor, config.runtime_timeout),
+            inspector: Inspector::new(&launch.worker_socket(), config.runtime_timeout),
+            watchdog: Watchdog::new(&launch.worker_socket(), config.hang_timeout, health.clone()),
+            watched: watch::Sender::new(None),
+            health,
             launch,
             inbox,
             told,
             tree,
             record,
             record_file,
+            history: History::default(),
             running: None,
             exit: None,
             stopped: false,
-            inventory: Inventory::default(),
+            inventory: None,
             binds: None,
-            pending_binds: Vec::new(),
+            pending_binds: None,
             deletions: Vec::new(),
             delete_at: None,
             delete_pause: DELETE_PAUSE.0,
             last_delete: None,
             last_load: None,
+            last_repair: None,
             load_at: None,
             start_at: None,
             start_pause: START_PAUSE.0,
@@ -137,7 +158,11 @@ impl AgentTask {
     /// Works until `shutdown`, until every handle is gone, or until something that no request can be blamed for fails.
     /// HAProxy is left running.
     pub async fn run(mut self, shutdown: CancellationToken) -> Result<(), AgentError> {
+        // Dropping the set stops the watchdog.
+        let mut watchdog = JoinSet::new();
+        watchdog.spawn(self.watchdog.clone().run(self.watched.subscribe()));
         loop {
+            self.repair_if_unknown();
             let wake = self.wake(&shutdown).await;
             let outcome = match wake {
                 Wake::Shutdown | Wake::Request(None) => return Ok(()),
@@ -146,8 +171,14 @@ impl AgentTask {
                 Wake::Load => self.load_scheduled().await,
                 Wake::Delete => {
                     // Deletions end with their worker. Not under an apply, whose fence has named the worker.
+                    self.delete_at = None;
+                    if self.observe_worker().await.is_some() {
+                        self.delete_round().await;
+                    }
+                    Ok(())
+                }
+                Wake::OtherWorker => {
                     self.observe_worker().await;
-                    self.delete_round().await;
                     Ok(())
                 }
                 Wake::Start => self.start_again().await,
@@ -172,6 +203,7 @@ impl AgentTask {
             biased;
             () = shutdown.cancelled() => Wake::Shutdown,
             () = ended => Wake::MasterEnded,
+            () = self.health.replaced.notified() => Wake::OtherWorker,
             () = at(load_at) => Wake::Load,
             request = self.inbox.recv() => Wake::Request(request),
             () = at(delete_at) => Wake::Delete,
@@ -183,13 +215,12 @@ impl AgentTask {
     async fn answer(&mut self, request: Request) -> Result<(), AgentError> {
         match request {
             Request::State { with_plan, verify, reply } => {
-                if verify {
-                    self.verify().await?;
-                }
-                let _ = reply.send(self.state(with_plan));
+                let audit = if verify { self.verify().await? } else { None };
+                self.repair_if_unknown();
+                let _ = reply.send(AgentState { audit, ..self.state(with_plan) });
             }
             Request::Serving { reply } => {
-                let _ = reply.send(self.serving());
+                let _ = reply.send(Serving { running_plan: self.running_plan(), ..self.serving() });
             }
             Request::Apply { body, reply } => {
                 let asked = apply::Asked::of(&body);
@@ -213,6 +244,8 @@ impl AgentTask {
                 self.stopped = true;
                 self.exit = None;
                 self.start_at = None;
+                // A draining worker no longer responds on its socket.
+                self.watched.send_replace(None);
                 let outcome = self.launch.stop(drain).await;
                 self.set_running(None);
                 let _ = reply.send(outcome);
@@ -230,6 +263,11 @@ impl AgentTask {
         }
     }
 
+    /// Returns the plan that the worker is known to run. Without it a controller has no baseline, and reloads.
+    fn running_plan(&self) -> Option<PlanId> {
+        self.record.running.filter(|_| self.inventory.is_some() && !self.health.is_unresponsive())
+    }
+
     fn state(&self, with_plan: bool) -> AgentState {
         let haproxy = self.running.map(|running| HaproxyState {
             version: self.config.haproxy.version.clone(),
@@ -244,35 +282,17 @@ impl AgentTask {
             haproxy,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),
-            running_plan: self.record.running.filter(|_| self.running.is_some()),
+            running_plan: self.running_plan(),
             lkg_plan: self.record.lkg.map(|set| set.plan),
             plan,
             files: self.tree.files.clone(),
-            inventory: self.inventory.clone(),
+            inventory: self.inventory.clone().unwrap_or_default(),
             reload_pending: self.record.reload_pending,
             pending_deletes: self.deletions.iter().map(ToString::to_string).collect(),
             reloads: self.reloads,
             last_apply: self.last_apply.clone(),
+            audit: None,
         }
-    }
-
-    /// Hashes the tree and asks the worker; what differs from the record becomes unknown.
-    async fn verify(&mut self) -> Result<(), AgentError> {
-        match self.tree.hash() {
-            Ok(files) => self.tree.files = files,
-            // A file that somebody else left there must not end the agent, and with it the pod.
-            Err(error) => warn!(error = with_causes(&error), "the file tree could not be verified"),
-        }
-        let digest = self.tree.digest();
-        if self.record.applied.is_some_and(|applied| applied.tree != digest) {
-            warn!("the file tree differs from the record; the applied plan is unknown");
-            self.config.metrics.violated(Invariant::DiskIsTheRecord);
-            self.record.applied = None;
-            self.save()?;
-        }
-        self.observe_worker().await;
-        self.refresh_inventory().await;
-        Ok(())
     }
 
     fn stored_plan(&self, plan: PlanId) -> Option<serde_json::Value> {
@@ -314,66 +334,6 @@ impl AgentTask {
         self.config.state_dir.join("plans").join(format!("{plan}.json"))
     }
 
-    /// Looks which worker runs. What one has read that the agent did not load is not known, so the set on disk is
-    /// loaded again.
-    async fn observe_worker(&mut self) -> Option<WorkerIdentity> {
-        let known = self.running?;
-        let seen = self.runtime.worker_pid().await.ok().and_then(ProcessIdentity::of);
-        if seen == Some(known.worker) {
-            return Some(identity(known.worker));
-        }
-        if seen.is_none() {
-            if !known.master.is_alive() {
-                self.set_running(None);
-                // Nobody waits for the master's end any more.
-                self.start_at = Some(Instant::now());
-            }
-            return None;
-        }
-        // Right after a reload the old worker may still answer, so the master has the last word.
-        let now = self.launch.adopt().await?;
-        if now.worker != known.worker {
-            warn!(worker = now.worker.pid, "another worker runs than the one that was loaded last");
-            self.config.metrics.violated(Invariant::WorkerIsOurs);
-            self.record.reload_pending = true;
-            self.record.worker_ahead = true;
-            self.load_at = Some(Instant::now());
-            self.set_running(Some(now));
-            self.refresh_inventory().await;
-        }
-        Some(identity(now.worker))
-    }
-
-    /// Everything that is bound to a worker ends with it.
-    fn set_running(&mut self, running: Option<Running>) {
-        if self.running.map(|before| before.worker) != running.map(|now| now.worker) {
-            self.deletions.clear();
-            self.config.metrics.waiting_deletes(0);
-            self.delete_at = None;
-        }
-        if self.running.map(|before| before.master) != running.map(|now| now.master) || self.exit.is_none() {
-            self.exit = running.map(|running| Exit::watch(running.master));
-        }
-        if running.is_none() {
-            self.inventory = Inventory::default();
-            self.binds = None;
-        }
-        self.runtime.bind_to(running);
-        self.running = running;
-        self.tell();
-    }
-
-    /// What is not known is not there: an operation on it would be refused, and a reload asked for instead.
-    async fn refresh_inventory(&mut self) {
-        match self.runtime.loaded_files().await {
-            Ok(loaded) => self.inventory = inventory(loaded),
-            Err(error) => {
-                warn!(%error, "could not list what the worker has loaded");
-                self.inventory = Inventory::default();
-            }
-        }
-    }
-
     fn at(&self, step: ApplyStep) -> Result<(), AgentError> {
         let Some(hook) = &self.config.fault_hook else { return Ok(()) };
         match hook.at(step, FaultTarget { running: self.running }) {
@@ -412,7 +372,11 @@ impl AgentTask {
             return Ok(());
         }
         match self.start_from_lkg().await? {
-            Ok(()) => self.start_pause = START_PAUSE.0,
+            Ok(()) => {
+                self.start_pause = START_PAUSE.0;
+                // The reload that restores the newest plan must not wait for the pacing window.
+                self.last_load = None;
+            }
             Err(words) => {
                 error!(%words, retry_in = ?self.start_pause, "HAProxy does not start");
                 self.start_at = Some(Instant::now() + self.start_pause);
@@ -444,22 +408,6 @@ async fn at(instant: Option<Instant>) {
     match instant {
         Some(instant) => sleep_until(instant).await,
         None => std::future::pending().await,
-    }
-}
-
-fn inventory(loaded: LoadedFiles) -> Inventory {
-    let sorted = |mut paths: Vec<FilePath>| {
-        paths.sort();
-        paths.dedup();
-        paths
-    };
-    Inventory {
-        maps: sorted(loaded.maps),
-        patterns: sorted(loaded.patterns),
-        certificates: sorted(loaded.certificates),
-        ca_files: sorted(loaded.ca_files),
-        crl_files: sorted(loaded.crl_files),
-        crt_lists: sorted(loaded.crt_lists),
     }
 }
 

@@ -13,18 +13,18 @@ use thiserror::Error;
 /// A step that was just reached. What stands before it is done and on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ApplyStep {
-    /// The fence passed; the content of every part is verified, and what is written first is in the staging directory.
+    /// The fence passed; the content of every part is verified, and is in the staging directory.
     Staged,
     /// Backups are linked and the record names them.
     Journaled,
     /// One file other than the configuration was renamed or removed.
     FileRenamed,
-    /// The runtime operations are about to run.
-    OpsRunning,
-    /// The worker answered them; the configuration is not on disk yet.
-    OpsRan,
     /// The whole set is in place.
     ConfigRenamed,
+    /// The runtime operations are about to run.
+    OpsRunning,
+    /// The worker has responded to them.
+    OpsRan,
     /// A reload or start is about to be asked for.
     Reloading,
     /// The record says that the new set is applied; the answer is not sent.
@@ -81,9 +81,9 @@ impl ApplyStep {
         Self::Staged,
         Self::Journaled,
         Self::FileRenamed,
+        Self::ConfigRenamed,
         Self::OpsRunning,
         Self::OpsRan,
-        Self::ConfigRenamed,
         Self::Reloading,
         Self::Committed,
     ];

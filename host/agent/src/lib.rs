@@ -6,18 +6,19 @@
 //! a controller talks to it only through the messages of `haptic-wire`.
 //!
 //! ```text
-//! apply: fence → stage, verify → journal → rename, config last → reload → commit
-//!                                        → rename → operations → config → commit
+//! apply: fence → stage, verify → journal → rename, config last → operations or reload → commit
 //!              nothing written ↑          a crash from here on ends in the old or the new set
 //! ```
 
 mod engine;
 mod fault;
+mod history;
 mod http;
 mod metrics;
 mod record;
 mod serve;
 mod tree;
+mod watchdog;
 
 use std::{
     io,
@@ -32,6 +33,8 @@ use haptic_wire::{AgentState, ApplyBody, ApplyResult, Conflict, Serving};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::watchdog::WorkerHealth;
+
 pub use engine::AgentTask;
 pub use fault::{ApplyStep, Fault, FaultAction, FaultHook, FaultTarget, InvalidFault, ScriptedFault};
 pub use metrics::AgentMetrics;
@@ -42,7 +45,7 @@ pub use serve::{
 /// Requests that wait for the engine.
 const QUEUE: usize = 16;
 /// Longest plan document, in bytes.
-pub const MAX_PLAN_BYTES: usize = 64 << 20;
+pub const MAX_PLAN_BYTES: usize = 256 << 20;
 
 /// How an agent runs. All directories are made if they are missing.
 #[derive(Clone)]
@@ -63,6 +66,8 @@ pub struct AgentConfig {
     pub reload_timeout: Duration,
     /// How long a batch of runtime commands may take.
     pub runtime_timeout: Duration,
+    /// How long a worker may fail to respond before it is killed. Readiness fails after three tenths of it.
+    pub hang_timeout: Duration,
     /// What the agent counts in.
     pub metrics: AgentMetrics,
     /// Called at every named step of an apply; `None` in production.
@@ -74,6 +79,7 @@ pub struct AgentConfig {
 pub struct Agent {
     requests: mpsc::Sender<Request>,
     serving: watch::Receiver<Serving>,
+    health: Arc<WorkerHealth>,
     metrics: AgentMetrics,
 }
 
@@ -132,7 +138,7 @@ enum Request {
 // === impl AgentConfig ===
 
 impl AgentConfig {
-    /// A configuration with the default bounds: reloads 2 s apart, 10 s to start, 60 s to reload, 5 s for a batch.
+    /// Uses the default limits: reloads 2 s apart, 60 s to start or reload, 5 s for a batch, 10 s for a hung worker.
     pub fn new(base_dir: &Path, state_dir: &Path, run_dir: &Path, haproxy: HaproxyBinary) -> Self {
         Self {
             base_dir: base_dir.to_owned(),
@@ -140,9 +146,10 @@ impl AgentConfig {
             run_dir: run_dir.to_owned(),
             haproxy,
             reload_interval_min: Duration::from_secs(2),
-            start_timeout: Duration::from_secs(10),
+            start_timeout: Duration::from_mins(1),
             reload_timeout: Duration::from_mins(1),
             runtime_timeout: Duration::from_secs(5),
+            hang_timeout: Duration::from_secs(10),
             metrics: AgentMetrics::default(),
             fault_hook: None,
         }
@@ -158,8 +165,9 @@ impl Agent {
         let (requests, inbox) = mpsc::channel(QUEUE);
         let (told, serving) = watch::channel(Serving::default());
         let metrics = config.metrics.clone();
-        let task = AgentTask::open(config, inbox, told).await?;
-        Ok((Self { requests, serving, metrics }, task))
+        let health = Arc::new(WorkerHealth::default());
+        let task = AgentTask::open(config, inbox, told, health.clone()).await?;
+        Ok((Self { requests, serving, health, metrics }, task))
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
@@ -193,6 +201,7 @@ impl Agent {
     pub fn readiness(&self) -> Readiness {
         let serving = *self.serving.borrow();
         match (serving.worker, serving.running_plan) {
+            (Some(_), _) if self.health.is_unresponsive() => Readiness::Unresponsive,
             (Some(_), Some(_)) => Readiness::Ready,
             (Some(_), None) => Readiness::NothingAcknowledged,
             (None, _) => Readiness::NoWorker,

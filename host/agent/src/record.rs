@@ -145,24 +145,14 @@ impl Journal {
         })
     }
 
-    /// Appends a journal that starts where this one's set is left: for each path the older entry counts. Returns the
-    /// backups that nobody needs any more.
-    pub(crate) fn fold(&mut self, later: Journal) -> Vec<u64> {
+    /// Appends a journal that starts where this one's set is left: for each path the older entry counts.
+    pub(crate) fn fold(&mut self, later: Journal) {
         if self.is_empty() {
-            *self = later;
-            return Vec::new();
+            self.base = later.base;
         }
-        let mut unneeded = Vec::new();
         for (path, before) in later.entries {
-            match (self.entries.contains_key(&path), before) {
-                (true, Before::Kept(number)) => unneeded.push(number),
-                (true, Before::Absent) => {}
-                (false, before) => {
-                    self.entries.insert(path, before);
-                }
-            }
+            self.entries.entry(path).or_insert(before);
         }
-        unneeded
     }
 }
 
@@ -219,8 +209,7 @@ mod tests {
     #[test]
     fn the_first_change_of_a_path_counts() {
         let mut to_lkg = journal(&[("a", Before::Kept(1)), ("b", Before::Absent)]);
-        let unneeded = to_lkg.fold(journal(&[("a", Before::Kept(2)), ("b", Before::Kept(3)), ("c", Before::Kept(4))]));
-        assert_eq!(unneeded, [2, 3]);
+        to_lkg.fold(journal(&[("a", Before::Kept(2)), ("b", Before::Kept(3)), ("c", Before::Kept(4))]));
         assert_eq!(to_lkg, journal(&[("a", Before::Kept(1)), ("b", Before::Absent), ("c", Before::Kept(4))]));
     }
 }

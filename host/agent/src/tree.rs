@@ -30,16 +30,10 @@ pub(crate) struct Tree {
     forgotten: Vec<u64>,
 }
 
-/// The files of a change that are written together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
-    Config,
-    Others,
-}
-
 /// What an apply changes.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
+    /// The configuration is last.
     pub(crate) written: Vec<Written>,
     pub(crate) removed: Vec<FilePath>,
 }
@@ -49,21 +43,8 @@ pub(crate) struct Written {
     pub(crate) path: FilePath,
     pub(crate) kind: FileKind,
     pub(crate) digest: Digest,
-    draft: Draft,
-}
-
-/// When a configuration that comes as a patch is put together and proved. Whole content is proved at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proof {
-    Now,
-    /// When it is staged.
-    Later,
-}
-
-#[derive(Debug)]
-enum Draft {
-    Proved(Content),
-    Sent { file: ManifestFile, part: Bytes },
+    /// Verified against the digest.
+    content: Content,
 }
 
 #[derive(Debug)]
@@ -77,13 +58,6 @@ enum Content {
         rest: usize,
         part: Bytes,
     },
-}
-
-/// Why a file is not in the staging area.
-#[derive(Debug)]
-pub(crate) enum NotStaged {
-    Unfit(Unfit),
-    Agent(AgentError),
 }
 
 /// Content that does not belong to a manifest's digests.
@@ -172,12 +146,7 @@ impl Tree {
     }
 
     /// What differs between the tree and a manifest. Only content that is needed is verified; nothing is written.
-    pub(crate) fn compare(
-        &self,
-        files: &[ManifestFile],
-        parts: &BTreeMap<FilePath, Bytes>,
-        config: Proof,
-    ) -> Result<Changes, Unfit> {
+    pub(crate) fn compare(&self, files: &[ManifestFile], parts: &BTreeMap<FilePath, Bytes>) -> Result<Changes, Unfit> {
         let mut changes = Changes::default();
         let mut missing = Vec::new();
         let mut named = BTreeSet::new();
@@ -190,23 +159,20 @@ impl Tree {
                 missing.push(file.path.clone());
                 continue;
             };
-            let has_base = file.patch.as_ref().is_some_and(|patch| self.has_base(&file.path, patch));
-            let can_wait = config == Proof::Later && file.path.as_str() == CONFIG_PATH && has_base;
-            let draft = if can_wait {
-                Draft::Sent { file: file.clone(), part: part.clone() }
-            } else {
-                match self.content(file, part) {
-                    Ok(content) => Draft::Proved(content),
-                    Err(Unfit::Missing(paths)) => {
-                        missing.extend(paths);
-                        continue;
-                    }
-                    Err(unfit) => return Err(unfit),
+            match self.content(file, part) {
+                Ok(content) => {
+                    changes.written.push(Written {
+                        path: file.path.clone(),
+                        kind: file.kind,
+                        digest: file.digest,
+                        content,
+                    });
                 }
-            };
-            let path = file.path.clone();
-            changes.written.push(Written { path, kind: file.kind, digest: file.digest, draft });
+                Err(Unfit::Missing(paths)) => missing.extend(paths),
+                Err(unfit) => return Err(unfit),
+            }
         }
+        changes.written.sort_by_key(Written::is_config);
         if !missing.is_empty() {
             return Err(Unfit::Missing(missing));
         }
@@ -240,17 +206,10 @@ impl Tree {
         (rest <= base.len()).then(|| Content::Patched { base, offset, rest, part: part.clone() })
     }
 
-    /// Writes new content beside the tree, once it is proved.
-    pub(crate) fn stage(&self, changes: &Changes, part: Part) -> Result<(), NotStaged> {
-        for (number, written) in changes.part(part) {
-            let proved;
-            let content = match &written.draft {
-                Draft::Proved(content) => content,
-                Draft::Sent { file, part } => {
-                    proved = self.content(file, part).map_err(NotStaged::Unfit)?;
-                    &proved
-                }
-            };
+    /// Writes the new content to the staging area, numbered by its position in `changes`.
+    pub(crate) fn stage(&self, changes: &Changes) -> Result<(), AgentError> {
+        for (number, written) in changes.written.iter().enumerate() {
+            let content = &written.content;
             let path = self.staged(number);
             let mode = match written.kind {
                 // Private keys, and what is kept with them.
@@ -259,7 +218,7 @@ impl Tree {
             };
             let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
             file.and_then(|mut file| content.pieces().into_iter().try_for_each(|piece| file.write_all(piece)))
-                .map_err(|source| NotStaged::Agent(file_error("write", &path)(source)))?;
+                .map_err(file_error("write", &path))?;
         }
         Ok(())
     }
@@ -288,8 +247,7 @@ impl Tree {
         make_parent(&target)?;
         let staged = self.staged(number);
         // HAProxy does not start with an empty configuration, but would with an empty list of whom to deny.
-        let moved =
-            if written.path.as_str() == CONFIG_PATH { replace(&staged, &target) } else { fs::rename(&staged, &target) };
+        let moved = if written.is_config() { replace(&staged, &target) } else { fs::rename(&staged, &target) };
         moved.map_err(file_error("replace", &target))?;
         self.files.insert(written.path.clone(), written.digest);
         Ok(())
@@ -326,6 +284,11 @@ impl Tree {
             }
         }
         Ok(())
+    }
+
+    /// Returns the total size of a journal's backups.
+    pub(crate) fn backup_bytes(&self, journal: &Journal) -> u64 {
+        journal.backups().filter_map(|number| fs::metadata(self.kept(number)).ok()).map(|file| file.len()).sum()
     }
 
     /// Backups that nobody needs any more.
@@ -367,15 +330,17 @@ impl Content {
     }
 }
 
+// === impl Written ===
+
+impl Written {
+    pub(crate) fn is_config(&self) -> bool {
+        self.path.as_str() == CONFIG_PATH
+    }
+}
+
 // === impl Changes ===
 
 impl Changes {
-    /// With their numbers in the staging area.
-    pub(crate) fn part(&self, part: Part) -> impl Iterator<Item = (usize, &Written)> {
-        let belongs = move |written: &Written| (written.path.as_str() == CONFIG_PATH) == (part == Part::Config);
-        self.written.iter().enumerate().filter(move |(_, written)| belongs(written))
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.written.is_empty() && self.removed.is_empty()
     }

@@ -29,7 +29,7 @@ pub struct CheckAsk {
 /// What one check may take: `spec.renderGate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckBounds {
-    /// Of wall-clock time, and of processor time in whole seconds. Default: 10 s.
+    /// Elapsed time without the wait for a CPU, and CPU time in whole seconds. Default: 10 s, plus 1 ms per certificate.
     pub time: Duration,
     /// Bytes of address space. Default: 2 GiB.
     pub memory: u64,

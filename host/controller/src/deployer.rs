@@ -2,9 +2,10 @@
 //!
 //! Each pod has an actor of its own (`pod_actor`) with a latest-wins inbox, so a pod that is slow, reloading or dead
 //! delays nobody else, unless the configuration says how many pods are written to at a time (`turns`). What the gate
-//! said travels to the actors too: a refusal reverts pods that took the plan without loading it, a pass is named on the
-//! next apply so that the agent promotes its rollback baseline.
+//! said travels to the actors too: a rejection reverts pods that took the plan or a later one without loading it, and a
+//! pass makes the agent promote the plan to its last known good.
 
+mod audit;
 mod inbox;
 mod known;
 mod patch;
@@ -18,6 +19,7 @@ use std::{
     sync::Arc,
 };
 
+use haptic_model::{Finding, FindingCode, Rendered};
 use haptic_wire::Token;
 use thiserror::Error;
 use tokio::{sync::mpsc, task::JoinSet};
@@ -31,7 +33,7 @@ use crate::{
         turns::TurnsOf,
     },
     events::{Event, EventKind, GateVerdict},
-    pipeline::Render,
+    pipeline::{Phase, PipelineError, Render},
     pod::{Pod, PodOutcome, PodReport},
 };
 
@@ -71,6 +73,18 @@ struct Deployment {
     render: Arc<Render>,
     waiting: BTreeSet<Arc<str>>,
     reports: Vec<PodReport>,
+}
+
+/// Fails a render that no agent would accept.
+pub(crate) fn check_limits(rendered: Rendered) -> Result<Rendered, PipelineError> {
+    match haptic_wire::limits::check(&rendered.files) {
+        Ok(()) => Ok(rendered),
+        Err(error) => {
+            let message = format!("the output cannot be deployed: {error}");
+            let finding = Finding::error(FindingCode::ConfigInvalid, message).hint(error.hint());
+            Err(PipelineError { phase: Phase::Render, findings: vec![finding] })
+        }
+    }
 }
 
 // === impl Deployer ===
@@ -142,8 +156,9 @@ impl Deployer {
                             let versions = outcome.passed_by.clone();
                             actor.inbox.validated(Validated { render: render.clone(), versions });
                         }
-                        GateVerdict::Refused { .. } => actor.inbox.refused(outcome.plan),
-                        GateVerdict::Unknown { .. } | GateVerdict::Unfinished { .. } => {}
+                        GateVerdict::Refused { .. } => actor.inbox.refused(outcome.plan, outcome.seq),
+                        GateVerdict::Unknown { .. } => actor.inbox.released(outcome.plan),
+                        GateVerdict::Unfinished { .. } => {}
                     }
                 }
             }

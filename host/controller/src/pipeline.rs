@@ -235,7 +235,8 @@ impl Pipeline {
         let rendered = self.renderer.render(&inputs, memo);
         timing.render += began.elapsed();
         (timing.units_kept, timing.units_rendered) = memo.hits_and_misses();
-        rendered.map_err(|error| PipelineError { phase: Phase::Render, findings: error.findings })
+        let rendered = rendered.map_err(|error| PipelineError { phase: Phase::Render, findings: error.findings });
+        rendered.and_then(crate::deployer::check_limits)
     }
 
     fn auxiliary(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {

@@ -2,7 +2,7 @@
 
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_model::{Mode, PlanId, Reason, Verdict};
+use haptic_model::{BindRecord, Mode, PlanId, Reason, Verdict};
 use haptic_wire::Timing;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -47,6 +47,9 @@ pub struct PodReport {
     pub ops_run: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The addresses that the pod could not bind, if that caused the error.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unbound: Vec<BindRecord>,
     /// Diff against the baseline.
     #[serde(skip)]
     pub diff: Duration,

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::{Finding, Mode, Reason, ReasonCode};
+use haptic_model::{Finding, Reason, ReasonCode};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -22,17 +22,13 @@ use crate::{
     events::{Event, EventKind, GateOutcome, GateVerdict},
     latch::Latch,
     pipeline::Render,
-    pod::{Pod, PodOutcome, PodReport},
+    pod::Pod,
     quarantine::Quarantine,
     reports::{Refusal, refusal},
 };
 
 /// After a check that ended without an answer.
 const AGAIN: Duration = Duration::from_secs(2);
-/// While changes keep coming that every worker takes at run time, checks begin so many times their own duration apart, and
-/// [`LONGEST_PAUSE`] at most. A large configuration would otherwise keep a processor busy for as long as pods come and go.
-const REST: u32 = 10;
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
 pub struct RenderGate {
     bus: Arc<EventBus>,
@@ -49,10 +45,8 @@ pub struct RenderGate {
     unjudged: bool,
     /// As the scheduler has it: while it holds renders there is no pause before the next verdict.
     latch: Latch,
-    /// When it began, and how long it took.
-    last_check: Option<(Instant, Duration)>,
-    /// Whether the pods took all at run time since then; `None` = none has reported.
-    taken: Option<bool>,
+    /// When the last check began.
+    last_check: Option<Instant>,
     /// When a check that did not finish is repeated.
     again: Option<Instant>,
 }
@@ -70,12 +64,7 @@ impl RenderGate {
     ) -> Self {
         let events = bus.subscribe(
             "RenderGate",
-            &[
-                EventKind::BecameLeader,
-                EventKind::TemplateRendered,
-                EventKind::HAProxyPodsDiscovered,
-                EventKind::DeploymentCompleted,
-            ],
+            &[EventKind::BecameLeader, EventKind::TemplateRendered, EventKind::HAProxyPodsDiscovered],
         );
         Self {
             bus: bus.clone(),
@@ -90,7 +79,6 @@ impl RenderGate {
             unjudged: false,
             latch: Latch::of_a_new_term(),
             last_check: None,
-            taken: None,
             again: None,
         }
     }
@@ -123,9 +111,6 @@ impl RenderGate {
                 self.unjudged |= self.newest.is_some() && !versions.is_subset(&self.versions);
                 self.versions = versions;
             }
-            Event::DeploymentCompleted { reports, .. } => {
-                *self.taken.get_or_insert(true) &= reports.iter().all(is_taken_at_run_time);
-            }
             _ => {}
         }
     }
@@ -134,29 +119,20 @@ impl RenderGate {
         if !self.unjudged {
             return self.again;
         }
-        let Some((began, took)) = self.last_check.filter(|_| !self.latch.is_closed()) else {
-            return Some(Instant::now());
-        };
-        let interval = self.core.get().settings.gate_interval;
-        if self.taken != Some(true) {
-            return Some(began + interval);
-        }
-        let rested = began + (took * REST).min(LONGEST_PAUSE);
-        let quiet = self.newest.as_ref()?.started + interval;
-        Some(rested.min(quiet).max(began + interval))
+        let paced = self.last_check.filter(|_| !self.latch.is_closed());
+        Some(paced.map_or_else(Instant::now, |began| began + self.core.get().settings.gate_interval))
     }
 
     async fn judge_newest(&mut self) {
         let Some(render) = self.newest.clone() else { return };
         self.unjudged = false;
         let began = Instant::now();
-        self.taken = None;
         let core = self.core.get();
         let answers = if core.settings.gate_enabled { self.ask(&render).await } else { BTreeMap::new() };
         if self.cancelled.is_cancelled() {
             return;
         }
-        self.last_check = Some((began, began.elapsed()));
+        self.last_check = Some(began);
         let judged = Judged::from_answers(&answers, &render, &core);
         self.again = matches!(judged.verdict, GateVerdict::Unfinished { .. }).then(|| Instant::now() + AGAIN);
         let quarantined = match &judged.refusal {
@@ -261,10 +237,6 @@ impl Judged {
         };
         judged
     }
-}
-
-fn is_taken_at_run_time(report: &PodReport) -> bool {
-    report.outcome == PodOutcome::Serving && matches!(report.mode, Some(Mode::Runtime | Mode::Noop))
 }
 
 fn distinct(findings: &[Finding]) -> Vec<Finding> {

@@ -203,6 +203,7 @@ pub(crate) fn pod_report(pod: &str, plan: PlanId, outcome: PodOutcome) -> PodRep
         reasons: Vec::new(),
         ops_run: 0,
         error: None,
+        unbound: Vec::new(),
         diff: Duration::ZERO,
         apply: Duration::ZERO,
         course: None,

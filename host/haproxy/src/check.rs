@@ -9,6 +9,7 @@ mod cancellation;
 mod jail;
 mod loader;
 mod output;
+mod progress;
 mod starter;
 mod tree;
 mod watch;
@@ -20,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::{CONFIG_PATH, FileSet};
+use haptic_model::{CONFIG_PATH, FileKind, FileSet};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -31,6 +32,10 @@ pub use crate::check::{
     starter::{Starter, start_for_parent},
 };
 use crate::check::{output::Redaction, tree::Tree, watch::Ending};
+
+/// Added to the limits for each certificate. Loading one takes about 0.3 ms and 23 KiB.
+const TIME_PER_CERTIFICATE: Duration = Duration::from_millis(1);
+const MEMORY_PER_CERTIFICATE: u64 = 64 << 10;
 
 /// One HAProxy binary, and how much a check may take.
 #[derive(Clone, Debug)]
@@ -45,7 +50,7 @@ pub struct Checker {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckLimits {
-    /// Wall clock; the whole process group is killed at its end.
+    /// Elapsed time, not counting the wait for a CPU. The whole process group is killed when it expires.
     pub wall: Duration,
     /// Processor time, in whole seconds.
     pub cpu: Duration,
@@ -60,8 +65,7 @@ pub struct CheckLimits {
 pub enum CheckMode {
     /// A server name that does not resolve is an error. There is no network in the jail, so no name resolves.
     Strict,
-    /// `-dr`: such a server starts without an address. This is the mode of the render gate, which works beside the way of a
-    /// change: its HAProxy gives way to everything else of the process (nice 19).
+    /// `-dr`: such a server starts without an address. This is the mode of the render gate.
     TolerateUnresolved,
 }
 
@@ -94,10 +98,40 @@ pub enum CheckError {
     Watch(#[source] io::Error),
     #[error("the check was cancelled")]
     Cancelled,
-    #[error("the check took longer than {limit:?} and was stopped; look for a Lua file that loops when it is loaded")]
-    TimedOut { limit: Duration },
-    #[error("the check was killed by signal {signal}, most likely at its limit of {cpu:?} of processor time")]
-    Killed { signal: i32, cpu: Duration },
+    #[error("the check took longer than {limit:?} and was stopped; {suspect}")]
+    TimedOut { limit: Duration, suspect: Suspect },
+    #[error(
+        "the check was stopped after {elapsed:.0?}, in which it got only {cpu:?} of CPU time; give the controller more CPU"
+    )]
+    Starved { elapsed: Duration, cpu: Duration },
+    #[error("the check was killed by signal {signal}, most likely at its limit of {cpu:?} of CPU time; {suspect}")]
+    Killed { signal: i32, cpu: Duration, suspect: Suspect },
+}
+
+/// The likely reason why a check used up its time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Suspect {
+    /// The configuration loads Lua.
+    Lua,
+    Size,
+}
+
+// === impl Suspect ===
+
+impl Suspect {
+    fn of(files: &FileSet) -> Self {
+        let config = files.get(CONFIG_PATH).map(|file| String::from_utf8_lossy(&file.content)).unwrap_or_default();
+        if config.lines().any(|line| line.trim_start().starts_with("lua-load")) { Self::Lua } else { Self::Size }
+    }
+}
+
+impl std::fmt::Display for Suspect {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Lua => "look for a Lua file that loops when it is loaded, or raise renderGate.timeout",
+            Self::Size => "raise renderGate.timeout",
+        })
+    }
 }
 
 // === impl CheckLimits ===
@@ -111,6 +145,14 @@ impl CheckLimits {
         open_files: 256,
         output_bytes: 64 << 10,
     };
+
+    /// Adds the allowance for the certificates of `files`.
+    fn for_files(self, files: &FileSet) -> Self {
+        let count = files.values().filter(|file| file.kind == FileKind::Cert).count();
+        let time = TIME_PER_CERTIFICATE * u32::try_from(count).unwrap_or(u32::MAX);
+        let memory_bytes = self.memory_bytes.saturating_add(MEMORY_PER_CERTIFICATE * count as u64);
+        Self { wall: self.wall + time, cpu: self.cpu + time, memory_bytes, ..self }
+    }
 }
 
 // === impl Checker ===
@@ -175,20 +217,21 @@ impl Checker {
         if !files.contains_key(CONFIG_PATH) {
             return Err(CheckError::NoConfig);
         }
+        let limits = self.limits.for_files(files);
         let tree = Tree::write(&self.scratch, files)?;
         let failed = |source| CheckError::Spawn { binary: self.binary.clone(), source };
-        let started_check = self.starter.start(&self.binary, tree.path(), mode, &self.limits).map_err(failed)?;
-        let deadline = started + self.limits.wall;
-        let watched = watch::until_end(started_check.child, deadline, self.limits.output_bytes, cancellation)
+        let started_check = self.starter.start(&self.binary, tree.path(), mode, &limits).map_err(failed)?;
+        let watched = watch::until_end(started_check.child, limits.wall, limits.output_bytes, cancellation)
             .map_err(CheckError::Watch)?;
         let status = match watched.ending {
             _ if cancellation.is_cancelled() => return Err(CheckError::Cancelled),
-            Ending::TimedOut => return Err(CheckError::TimedOut { limit: self.limits.wall }),
+            Ending::TimedOut => return Err(CheckError::TimedOut { limit: limits.wall, suspect: Suspect::of(files) }),
+            Ending::Starved { cpu } => return Err(CheckError::Starved { elapsed: started.elapsed(), cpu }),
             Ending::Cancelled => return Err(CheckError::Cancelled),
             Ending::Exited(status) => status,
         };
         if let Some(signal) = self.starter.signal(status) {
-            return Err(CheckError::Killed { signal, cpu: self.limits.cpu });
+            return Err(CheckError::Killed { signal, cpu: limits.cpu, suspect: Suspect::of(files) });
         }
         let (report, output) = match started_check.report {
             Some(report) => (report, watched.output.as_slice()),

@@ -7,6 +7,7 @@
 //! calls the rest.
 
 pub mod check;
+pub mod inspect;
 pub mod plan;
 pub mod process;
 pub mod runtime;

@@ -25,12 +25,14 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open};
 use thiserror::Error;
 use tokio::io::{Interest, unix::AsyncFd};
 
-pub use bind::{BindError, test_bind};
+pub use bind::{BindError, failed_binds, test_bind};
 pub use master::{Master, Processes, ReloadError};
 pub use scan::start_ticks;
 
 /// Longest path of a unix socket that HAProxy binds: it appends `.PID.tmp` (haproxy-facts §0 trap 17).
 pub const MAX_SOCKET_PATH: usize = 97;
+/// Timeout for the master's list of processes.
+const MASTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a process without a descriptor is looked at.
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -122,7 +124,7 @@ impl Launch {
     /// Finds a HAProxy that an earlier process started on the same sockets, from the same binary and for the same set.
     /// `None` = none answers, or it is another one, which [`Launch::start`] would stop first.
     pub async fn adopt(&self) -> Option<Running> {
-        let master = Master::new(&self.master_socket(), self.start_timeout);
+        let master = Master::new(&self.master_socket(), self.start_timeout.min(MASTER_TIMEOUT));
         let processes = master.show_proc().await.ok()?;
         if !scan::runs(processes.master, &self.binary, &self.config) {
             return None;

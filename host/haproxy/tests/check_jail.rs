@@ -10,7 +10,7 @@ use std::{
 };
 
 use haptic_haproxy::check::{
-    Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Measure, Starter,
+    Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Measure, Starter, Suspect,
 };
 use haptic_model::{File, FileKind, FilePath, FileSet};
 
@@ -266,11 +266,53 @@ fn an_endless_script_is_stopped_by_the_clock() {
     let limits = CheckLimits { wall: Duration::from_millis(700), ..CheckLimits::STANDARD };
     for case in &cases() {
         let checker = case.checker(limits);
-        let started = Instant::now();
         let error = checker.check(&lua("while true do end"), CheckMode::Strict, &Cancellation::new()).unwrap_err();
-        assert!(matches!(error, CheckError::TimedOut { .. }), "{case}: {error}");
-        assert!(started.elapsed() < Duration::from_secs(5));
+        assert!(matches!(error, CheckError::TimedOut { suspect: Suspect::Lua, .. }), "{case}: {error}");
     }
+}
+
+/// The script takes 0.4 s of CPU time and shares one core with five busy threads, so it outlasts the limit of 1.5 s.
+#[test]
+fn waiting_for_a_busy_cpu_does_not_count_against_the_time_limit() {
+    let mut core = rustix::thread::CpuSet::new();
+    core.set(rustix::thread::sched_getcpu());
+    // Threads and processes inherit it from this thread.
+    rustix::thread::sched_setaffinity(None, &core).unwrap();
+    let limits = CheckLimits { wall: Duration::from_millis(1_500), ..CheckLimits::STANDARD };
+    let files = lua("while os.clock() < 0.4 do end");
+    let done = Cancellation::new();
+    let outcomes = thread::scope(|scope| {
+        for _ in 0..5 {
+            scope.spawn(|| {
+                while !done.is_cancelled() {
+                    std::hint::spin_loop();
+                }
+            });
+        }
+        let outcomes = std::panic::catch_unwind(|| {
+            cases_of(NEWEST)
+                .map(|case| case.checker(limits).check(&files, CheckMode::TolerateUnresolved, &Cancellation::new()))
+        });
+        done.cancel();
+        outcomes
+    });
+    for outcome in outcomes.unwrap() {
+        assert!(outcome.as_ref().is_ok_and(|verdict| verdict.passed), "{outcome:?}");
+    }
+}
+
+#[test]
+fn a_check_without_lua_that_runs_out_of_time_does_not_blame_lua() {
+    let map: String = (0..300_000).map(|number| format!("^host{number}$ app\n")).collect();
+    let text = config("", "  use_backend %[req.hdr(host),map_reg(maps/large.map)]\n");
+    let files = set(&[("haproxy.cfg", FileKind::Config, &text), ("maps/large.map", FileKind::Map, &map)]);
+    let limits = CheckLimits { wall: Duration::from_millis(50), ..CheckLimits::STANDARD };
+    let error = cases_of(NEWEST)[0].checker(limits).check(&files, CheckMode::Strict, &Cancellation::new()).unwrap_err();
+    assert!(
+        matches!(error, CheckError::TimedOut { suspect: Suspect::Size, .. } | CheckError::Starved { .. }),
+        "{error}"
+    );
+    assert!(!error.to_string().contains("Lua"), "{error}");
 }
 
 #[test]

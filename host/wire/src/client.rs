@@ -39,7 +39,7 @@ pub struct ClientTimeouts {
     pub connect: Duration,
     /// `GET /v1/state`, `PUT /v1/plan`, probes.
     pub read: Duration,
-    /// `POST /v1/apply`: must outlast a reload.
+    /// `POST /v1/apply` and the verified state: must outlast a reload.
     pub apply: Duration,
 }
 
@@ -85,15 +85,15 @@ impl AgentClient {
     /// When the agent cannot be reached or answers something else.
     pub async fn state(&self, with_plan: bool) -> Result<AgentState, ClientError> {
         let path = if with_plan { "/v1/state" } else { "/v1/state?plan=0" };
-        self.read(path).await
+        self.read(path, self.timeouts.read).await
     }
 
-    /// `GET /v1/state?verify=1`: the agent hashes its tree again and asks the worker again. Without the plan document.
+    /// `GET /v1/state?verify=1`: the agent hashes its tree and inspects the worker. Without the plan document.
     ///
     /// # Errors
     /// When the agent cannot be reached or answers something else.
     pub async fn verified_state(&self) -> Result<AgentState, ClientError> {
-        self.read("/v1/state?plan=0&verify=1").await
+        self.read("/v1/state?plan=0&verify=1", self.timeouts.apply).await
     }
 
     /// `GET /v1/serving`.
@@ -101,7 +101,7 @@ impl AgentClient {
     /// # Errors
     /// When the agent cannot be reached or answers something else.
     pub async fn serving(&self) -> Result<Serving, ClientError> {
-        self.read("/v1/serving").await
+        self.read("/v1/serving", self.timeouts.read).await
     }
 
     /// Whether `GET /readyz` answers 200.
@@ -143,8 +143,8 @@ impl AgentClient {
         }
     }
 
-    async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        let (status, answer) = self.request(&Method::GET, path, "", Bytes::new(), self.timeouts.read).await?;
+    async fn read<T: DeserializeOwned>(&self, path: &str, limit: Duration) -> Result<T, ClientError> {
+        let (status, answer) = self.request(&Method::GET, path, "", Bytes::new(), limit).await?;
         if status != StatusCode::OK {
             return Err(unexpected("GET", path, status, &answer));
         }

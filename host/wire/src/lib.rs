@@ -10,9 +10,11 @@
 //! ```
 #![deny(missing_docs)]
 
+mod audit;
 mod body;
 #[cfg(feature = "client")]
 mod client;
+pub mod limits;
 #[cfg(feature = "tls")]
 pub mod tls;
 
@@ -21,6 +23,7 @@ use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 use haptic_model::{Digest, FileKind, FilePath, Mode, Op, PlanId, Reason};
 use serde::{Deserialize, Serialize};
 
+pub use audit::{LiveBackend, LiveServer, WorkerAudit};
 pub use body::{ApplyBody, MalformedBody};
 #[cfg(feature = "client")]
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
@@ -29,8 +32,10 @@ pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeo
 pub const API_VERSION: u32 = 1;
 /// Content type of an apply body.
 pub const APPLY_CONTENT_TYPE: &str = "application/vnd.haptic.apply.v1";
-/// Longest apply body, in bytes.
-pub const MAX_BODY_BYTES: usize = 64 << 20;
+/// Largest total size of a file set, in bytes.
+pub const MAX_SET_BYTES: usize = 384 << 20;
+/// Longest apply body, in bytes: the largest set, its manifest and its operations.
+pub const MAX_BODY_BYTES: usize = 512 << 20;
 /// How long an agent keeps a connection on which nothing is asked; a client lets go of it earlier.
 pub const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// An agent with this feature makes files from what it has and a [`FilePatch`].
@@ -38,7 +43,7 @@ pub const FEATURE_FILE_PATCH: &str = "file_patch";
 /// An agent with this feature runs [`Op::CrtListDelEntry`].
 pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
 /// Most files in one apply.
-pub const MAX_FILES: usize = 4096;
+pub const MAX_FILES: usize = 50_000;
 /// Most operations in one apply; a diff with more asks for a reload instead.
 pub const MAX_OPS: usize = 8000;
 
@@ -73,7 +78,8 @@ pub struct ApplyManifest {
     pub expected_plan: Option<PlanId>,
     /// Fence: the worker the operations were made for. `None` = any; only mode `reload` may say so.
     pub expected_worker: Option<WorkerIdentity>,
-    /// A plan that HAProxy's check passed: if it is the applied one, it becomes the last known good.
+    /// A plan that passed HAProxy's check. It becomes the last known good if the worker runs it, has run it since the last
+    /// known good, or gets it with this apply.
     #[serde(default)]
     pub validated_plan: Option<PlanId>,
     /// How to apply.
@@ -170,7 +176,8 @@ pub struct AgentState {
     pub token: Token,
     /// The plan whose files are on disk; `None` = unknown (bootstrap, or the tree differs from the record).
     pub applied_plan: Option<PlanId>,
-    /// The plan that the running worker serves: equal to `applied_plan` unless a reload is pending.
+    /// The plan that the worker runs: equal to `applied_plan` unless a reload is pending. `None` = unknown, which includes
+    /// a worker that does not respond.
     pub running_plan: Option<PlanId>,
     /// The plan that a restart or a failed reload goes back to.
     pub lkg_plan: Option<PlanId>,
@@ -179,7 +186,7 @@ pub struct AgentState {
     pub plan: Option<serde_json::Value>,
     /// Files on disk.
     pub files: BTreeMap<FilePath, Digest>,
-    /// What the running worker has loaded.
+    /// The files that the worker has loaded. Meaningless while `running_plan` is `None`.
     pub inventory: Inventory,
     /// A reload waits for the pacing window.
     pub reload_pending: bool,
@@ -190,6 +197,9 @@ pub struct AgentState {
     /// The last apply's outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_apply: Option<ApplyResult>,
+    /// The worker's runtime state. Only present with `verify=1`, and only while the worker runs the applied plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<WorkerAudit>,
 }
 
 /// Answer of `GET /v1/serving`: the few facts that tell whether a controller's picture of the pod still holds. Small
@@ -248,6 +258,9 @@ pub struct ApplyResult {
     pub applied_plan: Option<PlanId>,
     /// Running plan after this apply.
     pub running_plan: Option<PlanId>,
+    /// Last known good plan after this apply. `None` = there is none, or the agent does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lkg_plan: Option<PlanId>,
     /// Worker after this apply.
     pub worker: Option<WorkerIdentity>,
     /// Why it reloaded, the agent's own fallbacks included.
@@ -258,6 +271,9 @@ pub struct ApplyResult {
     /// What went wrong, in HAProxy's own words where it spoke.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The addresses of [`ApplyManifest::binds`] that could not be bound, if that caused the error.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unbound: Vec<BindAddress>,
     /// After a failed reload the previous set was restored.
     #[serde(default)]
     pub rolled_back: bool,
@@ -273,7 +289,7 @@ pub struct ApplyResult {
 pub struct Timing {
     /// Fence, stage and digests.
     pub stage_us: u64,
-    /// Journal and renames, and the configuration where it is written after the runtime commands.
+    /// Journal and renames.
     pub write_us: u64,
     /// Runtime commands.
     pub ops_us: u64,

@@ -3,7 +3,7 @@
 
 /// The steps of an apply, in order.
 pub const STEPS: [&str; 8] =
-    ["staged", "journaled", "file_renamed", "ops_running", "ops_ran", "config_renamed", "reloading", "committed"];
+    ["staged", "journaled", "file_renamed", "config_renamed", "ops_running", "ops_ran", "reloading", "committed"];
 
 /// Whom a fault kills.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,20 +6,18 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_haproxy::{process::test_bind, runtime::RuntimeError};
+use haptic_haproxy::runtime::RuntimeError;
 use haptic_model::{Mode, Op, PlanId, Reason, ReasonCode};
-use haptic_wire::{
-    API_VERSION, ApplyBody, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ConflictReason, Timing, Token,
-};
+use haptic_wire::{API_VERSION, ApplyBody, ApplyManifest, ApplyMode, ApplyResult, ConflictReason, Timing, Token};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::{
     AgentError, ApplyRefusal, ApplyStep,
-    engine::{AgentTask, fence::check_shape, identity, with_causes},
-    metrics::{Invariant, Stage},
+    engine::{AgentTask, binds::LoadFailure, fence::check_shape, identity, with_causes},
+    metrics::Stage,
     record::{KnownSet, Step},
-    tree::{Changes, NotStaged, Part, Proof, Unfit},
+    tree::{Changes, Unfit},
 };
 
 /// What one apply was about, for who counts and logs it.
@@ -83,7 +81,7 @@ impl AgentTask {
         check_shape(&manifest).map_err(ApplyRefusal::Invalid)?;
         let mode = effective_mode(&manifest);
         self.fence(&manifest, mode)?;
-        self.promote(&manifest)?;
+        self.promote(manifest.validated_plan)?;
         if mode == ApplyMode::RevertLkg {
             return self.revert_to_lkg(&manifest).await;
         }
@@ -91,34 +89,26 @@ impl AgentTask {
         if mode == ApplyMode::Auto {
             self.fence_worker(&manifest).await?;
         }
-        // Where operations will run, the configuration is left for after them.
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
-        let config = if has_ops && !self.is_in_doubt() { Proof::Later } else { Proof::Now };
-        let changes = self.tree.compare(&manifest.files, &parts, config).map_err(|unfit| self.unfit(unfit))?;
+        let changes = self.tree.compare(&manifest.files, &parts).map_err(|unfit| self.unfit(unfit))?;
         let target = KnownSet { plan: manifest.plan_id, tree: changes.resulting_digest(&self.tree.files) };
         let mut result = self.result(&manifest);
         let obstacle = self.make_room(&manifest.ops).await;
         // A pending reload goes first: what this apply would run was made for a worker that will be replaced.
         let wants_load = mode == ApplyMode::Reload || self.is_in_doubt() || obstacle.is_some();
         result.reasons.extend(obstacle);
-        if wants_load && let Err(error) = self.test_binds(&manifest.binds) {
+        if wants_load && let Err(failure) = self.test_binds(&manifest.binds) {
             self.config.metrics.rejected(Stage::Bind);
-            result.error = Some(error);
-            return Ok(result);
+            return Ok(self.fail(result, failure));
         }
         let runs_ops = !wants_load && has_ops;
-        self.stage(&changes, Part::Others)?;
-        if !runs_ops {
-            self.stage(&changes, Part::Config)?;
-        }
+        self.tree.stage(&changes)?;
         result.timing.stage_us = micros(started);
         self.at(ApplyStep::Staged)?;
 
         let writing = Clock::now();
         self.record.worker_ahead |= runs_ops;
-        let written = self.write(&manifest, &changes, target);
-        let written = written.and_then(|()| if runs_ops { Ok(()) } else { self.put_config(&changes) });
-        if let Err(error) = written {
+        if let Err(error) = self.write(&manifest, &changes, target) {
             if !matches!(error, AgentError::Crashed) {
                 warn!(%error, "could not write the set; putting the previous one back");
                 self.record.worker_ahead &= !runs_ops;
@@ -131,24 +121,18 @@ impl AgentTask {
         if wants_load {
             self.load_or_schedule(&manifest, target, result).await
         } else if runs_ops {
-            self.run_ops(&manifest, &changes, target, result).await
+            self.run_ops(&manifest, target, result).await
         } else {
             self.commit_runtime(target)?;
+            self.promote(manifest.validated_plan)?;
             result.mode = if changes.is_empty() { Mode::Noop } else { Mode::FileOnly };
             Ok(self.finish(result, true))
         }
     }
 
     /// Whether only a load makes sure what the worker serves.
-    fn is_in_doubt(&self) -> bool {
-        self.record.reload_pending || self.record.worker_ahead || self.running.is_none()
-    }
-
-    fn stage(&self, changes: &Changes, part: Part) -> Result<(), Failure> {
-        self.tree.stage(changes, part).map_err(|error| match error {
-            NotStaged::Unfit(unfit) => self.unfit(unfit),
-            NotStaged::Agent(error) => error.into(),
-        })
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.record.reload_pending || self.record.worker_ahead || self.inventory.is_none()
     }
 
     fn unfit(&self, unfit: Unfit) -> Failure {
@@ -161,7 +145,7 @@ impl AgentTask {
         }
     }
 
-    /// Journal, then renames of all but the configuration.
+    /// Writes the journal, then renames the staged files with the configuration last.
     fn write(&mut self, manifest: &ApplyManifest, changes: &Changes, target: KnownSet) -> Result<(), AgentError> {
         self.record.token = self.record.token.max(manifest.token);
         if self.record.undo.is_empty() {
@@ -174,7 +158,8 @@ impl AgentTask {
         self.record.step = Step::Writing { target };
         self.save()?;
         self.at(ApplyStep::Journaled)?;
-        for (number, written) in changes.part(Part::Others) {
+        let staged = || changes.written.iter().enumerate();
+        for (number, written) in staged().filter(|(_, written)| !written.is_config()) {
             self.tree.put(number, written)?;
             self.at(ApplyStep::FileRenamed)?;
         }
@@ -182,23 +167,16 @@ impl AgentTask {
             self.tree.remove(path)?;
             self.at(ApplyStep::FileRenamed)?;
         }
-        Ok(())
-    }
-
-    /// Renames the staged configuration: the last file of a set.
-    fn put_config(&mut self, changes: &Changes) -> Result<(), AgentError> {
-        for (number, written) in changes.part(Part::Config) {
+        for (number, written) in staged().filter(|(_, written)| written.is_config()) {
             self.tree.put(number, written)?;
         }
         self.at(ApplyStep::ConfigRenamed)
     }
 
-    /// The worker takes the change first, and then the disk the configuration: it is by far the largest file, no operation
-    /// reads it, and nobody should wait for an answer until it is written.
+    /// Runs the operations once the whole set is verified and on disk.
     async fn run_ops(
         &mut self,
         manifest: &ApplyManifest,
-        changes: &Changes,
         target: KnownSet,
         mut result: ApplyResult,
     ) -> Result<ApplyResult, Failure> {
@@ -208,38 +186,15 @@ impl AgentTask {
         let executed = self.runtime.execute(&ops, self.tree.base()).await;
         result.timing.ops_us = micros(running);
         self.at(ApplyStep::OpsRan)?;
-        let writing = Clock::now();
-        let staged = self.tree.stage(changes, Part::Config);
-        let put = staged.and_then(|()| self.put_config(changes).map_err(NotStaged::Agent));
-        match put {
-            Ok(()) => {}
-            Err(NotStaged::Agent(error @ AgentError::Crashed)) => return Err(error.into()),
-            Err(NotStaged::Unfit(unfit)) => {
-                // Somebody else wrote to the disk. What the worker has is no plan's until the whole content comes, also if
-                // the next plan is the one before.
-                self.config.metrics.violated(Invariant::DiskIsTheRecord);
-                self.record.running = None;
-                self.put_back()?;
-                return Err(self.unfit(unfit));
-            }
-            Err(NotStaged::Agent(error)) => {
-                let error = with_causes(&error);
-                warn!(error, "could not write the configuration; loading the previous set");
-                self.roll_back().await?;
-                result.error = Some(error);
-                result.rolled_back = true;
-                return Ok(self.finish(result, false));
-            }
-        }
-        result.timing.write_us += micros(writing);
         match executed {
             Ok(executed) => {
                 self.config.metrics.ran(&ops);
                 self.commit_runtime(target)?;
+                self.promote(manifest.validated_plan)?;
                 self.defer(executed.deferred);
                 if manifest.ops.iter().any(changes_inventory) {
                     self.refresh_inventory().await;
-                    result.inventory = Some(self.inventory.clone());
+                    result.inventory.clone_from(&self.inventory);
                 }
                 result.mode = Mode::Runtime;
                 result.ops_run = executed.ops;
@@ -251,12 +206,11 @@ impl AgentTask {
                 let message = format!("the worker did not take the change at run time: {}", with_causes(&error));
                 warn!(%message, "falling back to a reload");
                 result.reasons.push(Reason::new(ReasonCode::RuntimeRefused, message));
-                if let Err(error) = self.test_binds(&manifest.binds) {
+                if let Err(failure) = self.test_binds(&manifest.binds) {
                     self.config.metrics.rejected(Stage::Bind);
                     self.roll_back().await?;
-                    result.error = Some(error);
                     result.rolled_back = true;
-                    return Ok(self.finish(result, false));
+                    return Ok(self.fail(result, failure));
                 }
                 self.load_now(manifest, target, result).await
             }
@@ -272,7 +226,7 @@ impl AgentTask {
         let interval = manifest.reload_interval_ms.map_or(self.config.reload_interval_min, Duration::from_millis);
         // One that no clock reaches is none that anybody meant.
         let due = self.last_load.and_then(|last| last.checked_add(interval));
-        match due.filter(|due| self.running.is_some() && *due > Instant::now()) {
+        match due.filter(|due| self.inventory.is_some() && !self.health.is_unresponsive() && *due > Instant::now()) {
             None => self.load_now(manifest, target, result).await,
             Some(due) => self.schedule(manifest, target, result, due).await,
         }
@@ -292,17 +246,17 @@ impl AgentTask {
                 self.binds = Some(manifest.binds.iter().cloned().collect());
                 self.commit_loaded(Some(target))?;
                 result.mode = Mode::Reload;
-                result.inventory = Some(self.inventory.clone());
+                result.inventory.clone_from(&self.inventory);
                 Ok(self.finish(result, true))
             }
             Err(words) => {
                 warn!(%words, "putting the previous set back");
                 self.config.metrics.rejected(Stage::Load);
+                let failure = self.load_failure(words, &manifest.binds);
                 self.roll_back().await?;
-                result.error = Some(words);
                 result.rolled_back = true;
-                result.inventory = Some(self.inventory.clone());
-                Ok(self.finish(result, false))
+                result.inventory.clone_from(&self.inventory);
+                Ok(self.fail(result, failure))
             }
         }
     }
@@ -315,7 +269,8 @@ impl AgentTask {
         mut result: ApplyResult,
         due: Instant,
     ) -> Result<ApplyResult, Failure> {
-        let same_worker = manifest.expected_worker.is_some()
+        let same_worker = self.inventory.is_some()
+            && manifest.expected_worker.is_some()
             && manifest.expected_worker == self.running.map(|running| identity(running.worker));
         let in_place: &[Op] = if same_worker { &manifest.in_place_ops } else { &[] };
         self.record.applied = Some(target);
@@ -324,7 +279,7 @@ impl AgentTask {
         self.record.step = Step::Idle;
         self.save()?;
         self.load_at = Some(self.load_at.map_or(due, |earlier| earlier.min(due)));
-        self.pending_binds.clone_from(&manifest.binds);
+        self.pending_binds = Some(manifest.binds.clone());
         if !in_place.is_empty() {
             self.at(ApplyStep::OpsRunning)?;
             let running = Clock::now();
@@ -413,27 +368,21 @@ impl AgentTask {
         match loaded {
             Ok(()) => {
                 self.commit_loaded(applied)?;
+                // The reload that brings the next valid plan must not wait for the pacing window.
+                self.last_load = None;
                 result.mode = Mode::Reload;
-                result.inventory = Some(self.inventory.clone());
+                result.inventory.clone_from(&self.inventory);
                 Ok(self.finish(result, true))
             }
             Err(words) => {
+                // The worker still runs the rejected plan, and the disk no longer has it.
+                self.record.running = None;
+                self.record.worker_ahead = true;
+                self.save()?;
                 result.error = Some(words);
                 Ok(self.finish(result, false))
             }
         }
-    }
-
-    /// Only addresses that HAProxy does not listen on yet. A start says itself what it cannot bind.
-    pub(crate) fn test_binds(&self, binds: &[BindAddress]) -> Result<(), String> {
-        if self.running.is_none() {
-            return Ok(());
-        }
-        let known = self.binds.as_ref();
-        for bind in binds.iter().filter(|bind| known.is_none_or(|known| !known.contains(bind))) {
-            test_bind(bind.address, bind.port).map_err(|error| error.to_string())?;
-        }
-        Ok(())
     }
 
     /// A refused apply until someone says otherwise.
@@ -444,20 +393,27 @@ impl AgentTask {
             plan_id: manifest.plan_id,
             applied_plan: self.record.applied.map(|set| set.plan),
             running_plan: self.record.running,
+            lkg_plan: None,
             worker: self.running.map(|running| identity(running.worker)),
             reasons: manifest.reasons.clone(),
             ops_run: 0,
             error: None,
+            unbound: Vec::new(),
             rolled_back: false,
             inventory: None,
             timing: Timing::default(),
         }
     }
 
+    fn fail(&self, result: ApplyResult, failure: LoadFailure) -> ApplyResult {
+        self.finish(ApplyResult { error: Some(failure.message), unbound: failure.unbound, ..result }, false)
+    }
+
     fn finish(&self, mut result: ApplyResult, ok: bool) -> ApplyResult {
         result.ok = ok;
         result.applied_plan = self.record.applied.map(|set| set.plan);
         result.running_plan = self.record.running;
+        result.lkg_plan = self.record.lkg.map(|set| set.plan);
         result.worker = self.running.map(|running| identity(running.worker));
         result
     }

@@ -1,9 +1,7 @@
 //! What must hold before anything is written.
 
-use std::collections::BTreeSet;
-
-use haptic_model::{CONFIG_PATH, FilePath};
-use haptic_wire::{ApplyManifest, ApplyMode, Conflict, ConflictReason, MAX_FILES, MAX_OPS};
+use haptic_model::FilePath;
+use haptic_wire::{ApplyManifest, ApplyMode, Conflict, ConflictReason, MAX_OPS, limits};
 
 use crate::{ApplyRefusal, engine::AgentTask};
 
@@ -12,32 +10,10 @@ pub(crate) fn check_shape(manifest: &ApplyManifest) -> Result<(), String> {
     if manifest.mode == ApplyMode::RevertLkg {
         return Ok(());
     }
-    if manifest.files.len() > MAX_FILES {
-        return Err(format!("the set has {} files, over the limit of {MAX_FILES}", manifest.files.len()));
-    }
     if manifest.ops.len() > MAX_OPS || manifest.in_place_ops.len() > MAX_OPS {
         return Err(format!("more than {MAX_OPS} operations; ask for a reload instead"));
     }
-    let mut paths = BTreeSet::new();
-    for file in &manifest.files {
-        if !paths.insert(file.path.as_str()) {
-            return Err(format!("file `{}` is named twice", file.path));
-        }
-    }
-    for path in &paths {
-        // Every directory of a path, from the innermost.
-        let mut directory = *path;
-        while let Some((parent, _)) = directory.rsplit_once('/') {
-            if paths.contains(parent) {
-                return Err(format!("`{parent}` is a file and the directory of `{path}`"));
-            }
-            directory = parent;
-        }
-    }
-    if !paths.contains(CONFIG_PATH) {
-        return Err(format!("the set has no `{CONFIG_PATH}`"));
-    }
-    Ok(())
+    limits::check_sizes(manifest.files.iter().map(|file| (&file.path, file.size))).map_err(|error| error.to_string())
 }
 
 // === impl AgentTask ===

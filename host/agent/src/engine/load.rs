@@ -1,8 +1,8 @@
 //! Loading a set into HAProxy, and going back.
 
 use haptic_haproxy::process::{ReloadError, Running};
-use haptic_model::Mode;
-use haptic_wire::ApplyManifest;
+use haptic_model::{Mode, PlanId};
+use rustix::process::Signal;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -22,6 +22,16 @@ impl AgentTask {
         let Some(before) = self.running.filter(|running| running.master.is_alive()) else {
             return self.start().await;
         };
+        // A hung worker would keep its listeners through a reload, and with them a share of the connections.
+        // A reload also inherits the sockets, so it cannot restore one that was deleted.
+        let sockets = [self.launch.worker_socket(), self.launch.master_socket()];
+        let has_sockets = sockets.iter().all(|socket| socket.try_exists().unwrap_or(true));
+        if !has_sockets || !self.watchdog.ensure_responsive(before).await {
+            self.set_running(None);
+            return self.start().await;
+        }
+        // A stopped master cannot reload.
+        before.master.signal(Signal::CONT);
         let said = match self.master.reload(before.master).await {
             Ok(_) => Ok(()),
             Err(ReloadError::Refused { words }) => Err(words),
@@ -99,18 +109,21 @@ impl AgentTask {
             return Ok(());
         }
         let target = self.record.applied;
-        let binds = std::mem::take(&mut self.pending_binds);
-        let outcome = match self.test_binds(&binds) {
-            Ok(()) => self.load().await?,
-            Err(error) => Err(error),
+        let pending_binds = self.pending_binds.take();
+        let binds = pending_binds.as_deref().unwrap_or_default();
+        let outcome = match self.test_binds(binds) {
+            Ok(()) => self.load().await?.map_err(|output| self.load_failure(output, binds)),
+            Err(failure) => Err(failure),
         };
         match &outcome {
             Ok(()) => {
                 self.commit_loaded(target)?;
-                self.binds = Some(binds.into_iter().collect());
+                if let Some(binds) = pending_binds {
+                    self.binds = Some(binds.into_iter().collect());
+                }
             }
-            Err(words) => {
-                warn!(%words, "the scheduled reload failed; putting the previous set back");
+            Err(failure) => {
+                warn!(words = failure.message, "the scheduled reload failed; putting the previous set back");
                 self.config.metrics.rejected(Stage::Load);
                 self.roll_back().await?;
             }
@@ -119,7 +132,11 @@ impl AgentTask {
             last.ok = outcome.is_ok();
             last.mode = if outcome.is_ok() { Mode::Reload } else { Mode::Rejected };
             last.rolled_back = outcome.is_err();
-            last.error = outcome.err();
+            (last.error, last.unbound) = match outcome {
+                Ok(()) => (None, Vec::new()),
+                Err(failure) => (Some(failure.message), failure.unbound),
+            };
+            last.lkg_plan = self.record.lkg.map(|set| set.plan);
             last.applied_plan = self.record.applied.map(|set| set.plan);
             last.running_plan = self.record.running;
             last.worker = self.running.map(|running| identity(running.worker));
@@ -130,7 +147,12 @@ impl AgentTask {
     /// The worker took every operation: the set is applied and served.
     pub(crate) fn commit_runtime(&mut self, target: KnownSet) -> Result<(), AgentError> {
         let undo = std::mem::take(&mut self.record.undo);
-        let unneeded = if self.record.lkg.is_some() { self.record.to_lkg.fold(undo) } else { undo.backups().collect() };
+        let unneeded = if self.record.lkg.is_some() {
+            let bytes = self.tree.backup_bytes(&undo);
+            self.history.push(undo, bytes, &mut self.record.to_lkg)
+        } else {
+            undo.backups().collect()
+        };
         self.record.applied = Some(target);
         self.record.running = Some(target.plan);
         self.record.worker = self.running.map(|running| identity(running.worker));
@@ -144,7 +166,7 @@ impl AgentTask {
     /// HAProxy loaded the set on disk: it is applied, served and the last known good.
     pub(crate) fn commit_loaded(&mut self, set: Option<KnownSet>) -> Result<(), AgentError> {
         let undo = std::mem::take(&mut self.record.undo);
-        let to_lkg = std::mem::take(&mut self.record.to_lkg);
+        let older = self.history.clear(&mut self.record.to_lkg);
         self.record.applied = set;
         self.record.running = set.map(|set| set.plan);
         self.record.lkg = set;
@@ -153,22 +175,29 @@ impl AgentTask {
         self.record.worker_ahead = false;
         self.record.step = Step::Idle;
         self.load_at = None;
+        self.pending_binds = None;
         self.save()?;
-        self.tree.forget(undo.backups().chain(to_lkg.backups()));
+        self.tree.forget(undo.backups().chain(older));
         self.at(ApplyStep::Committed)
     }
 
-    /// A plan that passed HAProxy's check becomes the last known good, if it is the applied one and served. One that waits
-    /// for its reload is proved by that.
-    pub(crate) fn promote(&mut self, manifest: &ApplyManifest) -> Result<(), AgentError> {
-        let Some(applied) = self.record.applied.filter(|_| !self.record.reload_pending) else { return Ok(()) };
-        if manifest.validated_plan != Some(applied.plan) || self.record.lkg == Some(applied) {
-            return Ok(());
-        }
-        let to_lkg = std::mem::take(&mut self.record.to_lkg);
-        self.record.lkg = Some(applied);
+    /// Makes a plan that passed HAProxy's check the last known good, if the worker runs it or has run it since the last
+    /// known good. A plan that waits for its reload is validated by that reload.
+    pub(crate) fn promote(&mut self, validated: Option<PlanId>) -> Result<(), AgentError> {
+        let Some(plan) = validated else { return Ok(()) };
+        let active = if self.record.reload_pending { self.record.undo.base } else { self.record.applied };
+        let (set, unneeded) = match active.filter(|set| set.plan == plan) {
+            Some(set) if self.record.lkg == Some(set) && self.record.to_lkg.is_empty() => return Ok(()),
+            Some(set) => (Some(set), self.history.clear(&mut self.record.to_lkg)),
+            None if self.record.lkg.is_some_and(|set| set.plan == plan) => return Ok(()),
+            None => match self.history.promote(plan, &mut self.record.to_lkg) {
+                Some(unneeded) => (self.record.to_lkg.base, unneeded),
+                None => return Ok(()),
+            },
+        };
+        self.record.lkg = set;
         self.save()?;
-        self.tree.forget(to_lkg.backups());
+        self.tree.forget(unneeded.into_iter());
         Ok(())
     }
 
@@ -198,9 +227,8 @@ impl AgentTask {
         if to_lkg {
             let journal = self.record.to_lkg.clone();
             self.tree.restore(&journal)?;
-            unneeded.extend(journal.backups());
+            unneeded.extend(self.history.clear(&mut self.record.to_lkg));
             applied = self.record.lkg;
-            self.record.to_lkg = Journal::default();
         }
         let digest = self.tree.digest();
         let applied = applied.filter(|applied| applied.tree == digest);
@@ -209,6 +237,7 @@ impl AgentTask {
         self.record.reload_pending = false;
         self.record.step = Step::Idle;
         self.load_at = None;
+        self.pending_binds = None;
         self.save()?;
         self.tree.forget(unneeded.into_iter());
         Ok(())

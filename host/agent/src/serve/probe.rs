@@ -34,6 +34,8 @@ pub enum Readiness {
     NoWorker,
     /// A worker runs, but what it serves was never acknowledged or is not known.
     NothingAcknowledged,
+    /// The worker is stopped or hung.
+    Unresponsive,
 }
 
 #[derive(Clone)]
@@ -96,6 +98,7 @@ impl IntoResponse for Readiness {
         let reason = match self {
             Self::Ready => return "ready\n".into_response(),
             Self::NoWorker => "not ready: no HAProxy worker serves yet\n",
+            Self::Unresponsive => "not ready: the HAProxy worker does not respond\n",
             Self::NothingAcknowledged => "not ready: no acknowledged configuration is served yet\n",
         };
         (StatusCode::SERVICE_UNAVAILABLE, reason).into_response()

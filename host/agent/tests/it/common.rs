@@ -47,6 +47,8 @@ pub(crate) struct Pod {
     /// Dropped after HAProxy has ended.
     _ports: [TcpSocket; 2],
     interval: Duration,
+    /// Timeout of a runtime command, and of a hung worker; `None` = the defaults.
+    pub(crate) timeouts: Option<(Duration, Duration)>,
     agent: Option<Running>,
     seq: u64,
 }
@@ -77,6 +79,7 @@ impl Pod {
             https_port,
             _ports: [http, https],
             interval,
+            timeouts: None,
             agent: None,
             seq: 0,
         }
@@ -87,6 +90,9 @@ impl Pod {
         let mut config = AgentConfig::new(&base, &state, &run, self.binary.clone());
         config.reload_interval_min = self.interval;
         config.fault_hook = hook;
+        if let Some(timeouts) = self.timeouts {
+            (config.runtime_timeout, config.hang_timeout) = timeouts;
+        }
         let (agent, task) = Agent::open(config).await.unwrap();
         let shutdown = CancellationToken::new();
         let socket = self.path("a.sock");

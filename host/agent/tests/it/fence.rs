@@ -144,7 +144,7 @@ async fn makes_a_file_of_what_it_has_and_asks_for_all_of_it_when_it_has_somethin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_configuration_that_someone_else_changed_is_noticed_after_the_operations_and_loaded_whole() {
+async fn a_configuration_that_someone_else_changed_is_noticed_before_any_operation_runs() {
     let (mut pod, set) = serving().await;
     let text = set.text("haproxy.cfg");
     let next = set.with("haproxy.cfg", FileKind::Config, format!("{text}# next\n")).with(
@@ -167,8 +167,7 @@ async fn a_configuration_that_someone_else_changed_is_noticed_after_the_operatio
     let conflict = refused(&pod, &manifest, &parts).await;
     assert_eq!(conflict.reason, ConflictReason::Missing);
     assert_eq!(conflict.missing.iter().map(ToString::to_string).collect::<Vec<_>>(), ["haproxy.cfg"]);
-    let state = &conflict.state;
-    assert_eq!((state.applied_plan, state.running_plan), (None, None), "neither disk nor worker has what a plan says");
+    assert_eq!((pod.get("next.test").await, pod.get("one.test").await), ("none".to_owned(), "one".to_owned()));
 
     let result = pod.reload(&next).await;
     assert!(result.ok, "{result:?}");

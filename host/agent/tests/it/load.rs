@@ -75,7 +75,7 @@ async fn an_address_that_cannot_be_bound_is_found_before_the_reload() {
     manifest.binds.push(BindAddress { address: Some([127, 0, 0, 1].into()), port });
     let result = pod.client().apply(&manifest, &parts).await.unwrap();
     assert!(!result.ok && result.error.as_ref().unwrap().contains(&format!("127.0.0.1:{port}")), "{result:?}");
-    assert_eq!(result.worker, worker);
+    assert_eq!((result.worker, &result.unbound[..]), (worker, &manifest.binds[2..]));
     pod.assert_on_disk(&set);
     drop(holder);
     let result = pod.client().apply(&manifest, &parts).await.unwrap();
@@ -244,16 +244,50 @@ async fn a_configuration_that_the_disk_does_not_take_leaves_the_previous_set_ser
         // In the place of the staged file.
         let obstacle = pod.base().join(".haptic/stage/0");
         std::fs::create_dir(&obstacle).unwrap();
-        let result = pod.run(&next, ops.clone()).await;
-        assert!(!result.ok && result.rolled_back, "{version}: {result:?}");
-        assert!(result.error.as_ref().unwrap().contains("stage/0"), "{version}: {result:?}");
-        assert_eq!((result.applied_plan, result.running_plan), (Some(set.plan()), Some(set.plan())), "{version}");
+        let (manifest, parts) = pod.manifest(&next, ApplyMode::Auto, ops.clone()).await;
+        let error = pod.client().apply(&manifest, &parts).await.unwrap_err();
+        assert!(error.to_string().contains("stage/0"), "{version}: {error}");
+        let state = pod.state().await;
+        assert_eq!((state.applied_plan, state.running_plan), (Some(set.plan()), Some(set.plan())), "{version}");
         pod.assert_on_disk(&set);
-        assert_eq!(pod.get("one.test").await, "one", "{version}: the worker took the operation, and was replaced");
+        assert_eq!((pod.get("one.test").await.as_str(), state.reloads), ("one", 0), "{version}: no operation ran");
 
         std::fs::remove_dir(&obstacle).unwrap();
         let result = pod.run(&next, ops).await;
         assert!(result.ok && result.mode == Mode::Runtime, "{version}: {result:?}");
         pod.assert_on_disk(&next);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn addresses_that_haproxy_itself_cannot_bind_are_reported() {
+    for version in VERSIONS {
+        let mut pod = Pod::new(version).await;
+        let set = set_for(&pod).await;
+        let holders = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = holders.each_ref().map(|holder| holder.local_addr().unwrap());
+        let lines = addresses.map(|address| format!("    bind {address}\n")).concat();
+        let config = set.text("haproxy.cfg").replace("frontend https", &format!("{lines}frontend https"));
+        let (mut manifest, parts) =
+            pod.manifest(&set.with("haproxy.cfg", FileKind::Config, config), ApplyMode::Reload, Vec::new()).await;
+        let mut busy = addresses.map(|address| BindAddress { address: Some(address.ip()), port: address.port() });
+        busy.sort();
+        manifest.binds.extend(busy.clone());
+        let result = pod.client().apply(&manifest, &parts).await.unwrap();
+        assert_eq!((result.ok, &result.unbound[..]), (false, &busy[..]), "{version}: {result:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn thousands_of_certificates_are_loaded_and_audited() {
+    const COUNT: usize = 5_000;
+    let mut pod = Pod::new("3.4").await;
+    let mut set = set_for(&pod).await;
+    let pem = bytes::Bytes::from(set.text("ssl/default.pem"));
+    set.files.extend((0..COUNT).map(|number| (path(&format!("ssl/{number}.pem")), FileKind::Cert, pem.clone())));
+    let entries: String = (0..COUNT).map(|number| format!("ssl/{number}.pem host-{number}.test\n")).collect();
+    set.put("lists/certs.list", FileKind::CrtList, format!("ssl/default.pem\n{entries}"));
+    let result = pod.reload(&set).await;
+    assert_eq!(result.inventory.map(|loaded| loaded.certificates.len()), Some(COUNT + 1), "{:?}", result.error);
+    assert_eq!(pod.client().verified_state().await.unwrap().audit.unwrap().differing, []);
 }

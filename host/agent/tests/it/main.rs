@@ -7,10 +7,13 @@
 mod authority;
 mod common;
 mod crash;
+mod drift;
 mod fence;
+mod health;
 mod load;
 mod metrics;
 mod ops;
+mod promotion;
 mod rotation;
 mod service;
 mod tls;

@@ -15,7 +15,7 @@ async fn starts_reloads_operations_refusals_and_rollbacks_are_counted() {
     let before = pod.metrics();
     has(&before, "haptic_agent_haproxy_up 0");
     has(&before, "haptic_agent_reloads_total{result=\"refused\"} 0");
-    has(&before, "haptic_agent_limit{name=\"files\"} 4096");
+    has(&before, "haptic_agent_limit{name=\"files\"} 50000");
 
     let set = Set::new(&pod, &backend("be_one", &[("s1", echo("one").await)]), "one.test be_one\n");
     assert!(pod.reload(&set).await.ok);

@@ -369,7 +369,7 @@ fn two_of_one_name_are_the_fault_of_who_came_second() {
 fn more_files_than_a_pod_takes_are_denied() {
     let scene = Scene::new(&[secret("key"), service("web", "deny")]);
     let with_files = |count| scene.judge_one(write(&with(service("many", "deny"), "/spec/files", count)));
-    allowed(&with_files("4095"));
-    let reason = denied(&with_files("4096"));
-    assert!(reason.contains("Service shop/many") && reason.contains("4097 files"), "{reason}");
+    allowed(&with_files("49999"));
+    let reason = denied(&with_files("50000"));
+    assert!(reason.contains("Service shop/many") && reason.contains("50001 files"), "{reason}");
 }

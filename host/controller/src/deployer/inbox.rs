@@ -39,6 +39,10 @@ pub(super) struct Waiting {
     /// Another assignment waits for its turn.
     pub(super) more: bool,
     pub(super) refused: VecDeque<PlanId>,
+    /// The number of the first render that the gate rejected since its last other verdict.
+    pub(super) rejected_since: Option<u64>,
+    /// The newest plan that the gate let through. Any `rejected_since` is later than that.
+    pub(super) released: Option<PlanId>,
     pub(super) validated: Option<Validated>,
     pub(super) doubted: bool,
     pub(super) closed: bool,
@@ -66,15 +70,25 @@ impl Inbox {
     }
 
     pub(super) fn validated(&self, validated: Validated) {
+        let plan = validated.render.plan();
         let mut waiting = self.waiting.lock();
-        waiting.refused.retain(|refused| *refused != validated.render.plan());
+        waiting.refused.retain(|refused| *refused != plan);
         waiting.validated = Some(validated);
+        drop(waiting);
+        self.released(plan);
+    }
+
+    /// Records a verdict that lets a render through.
+    pub(super) fn released(&self, plan: PlanId) {
+        let mut waiting = self.waiting.lock();
+        (waiting.released, waiting.rejected_since) = (Some(plan), None);
         drop(waiting);
         self.arrived.notify_one();
     }
 
-    pub(super) fn refused(&self, plan: PlanId) {
+    pub(super) fn refused(&self, plan: PlanId, seq: u64) {
         let mut waiting = self.waiting.lock();
+        waiting.rejected_since.get_or_insert(seq);
         if waiting.refused.len() == REFUSALS {
             waiting.refused.pop_front();
         }

@@ -117,6 +117,7 @@ impl Known {
         if result.worker.is_some() {
             self.worker = result.worker;
         }
+        self.last_known_good = result.lkg_plan.or(self.last_known_good);
         if let Some(loaded) = &result.inventory {
             self.inventory = inventory(loaded);
         }

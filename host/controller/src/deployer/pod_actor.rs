@@ -1,10 +1,10 @@
 //! One pod's side of the deployer: its baseline, its retries, its verdicts.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_haproxy::plan::diff;
-use haptic_model::{Mode, Op, Plan, PlanId, Verdict};
-use haptic_wire::{ApplyResult, Conflict, ConflictReason, Timing};
+use haptic_model::{BindRecord, Mode, Op, Plan, PlanId, Reason, ReasonCode, Verdict};
+use haptic_wire::{ApplyResult, BindAddress, Conflict, ConflictReason, Timing};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},
@@ -15,6 +15,7 @@ use crate::{
     agent_port::{Agent, AgentError, ApplyAnswer, StateQuery},
     clock::until,
     deployer::{
+        audit,
         inbox::{Assignment, Inbox, Validated, Waiting},
         known::{Known, UNKNOWN_VERSION},
         plan_upload::PlanUpload,
@@ -28,15 +29,16 @@ use crate::{
 /// Applies of one assignment before it counts as failed and waits for its retry.
 const ATTEMPTS: usize = 4;
 const FIRST_RETRY: Duration = Duration::from_millis(250);
-const LAST_RETRY: Duration = Duration::from_secs(30);
+const LAST_RETRY: Duration = Duration::from_secs(5);
 /// HAProxy's own refusal of a reload rarely goes away by itself.
 const FIRST_RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(5);
+const LAST_RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(30);
 /// How often a pod with a pending reload or removals is asked how far it is.
 const POLL: Duration = Duration::from_millis(250);
 /// How often a settled pod is asked whether it still serves what it acknowledged.
 const WATCH: Duration = Duration::from_secs(1);
-/// How long a pod must be quiet before a promotion travels alone instead of with the next apply.
-const PROMOTE: Duration = Duration::from_secs(1);
+/// Most differences between worker and plan that are reported one by one.
+const REPORTED_DIFFERENCES: usize = 8;
 
 pub(super) struct PodActor {
     pod: Pod,
@@ -48,10 +50,18 @@ pub(super) struct PodActor {
     known: Option<Known>,
     /// The agent is to verify its state before the next diff.
     doubted: bool,
+    /// How the worker differs from its plan. Kept until a reload has been accepted.
+    drift: Vec<Reason>,
     /// Documents at hand, which spare reading them from the agent.
     remembered: Vec<Arc<Plan>>,
     /// The newest plan that the gate passed.
     validated: Option<Validated>,
+    /// The last promotion that the agent received.
+    offered: Option<Promotion>,
+    /// Renders from this number on may contain what the gate rejected, and wait for its next verdict.
+    rejected_since: Option<u64>,
+    /// The newest assignment that waits for that verdict.
+    held: Option<Assignment>,
     last: Option<Assignment>,
     /// The number of the last render that the pod's own HAProxy loaded: its last known good is not older.
     loaded: u64,
@@ -80,6 +90,14 @@ pub(super) enum PodEnd {
     },
 }
 
+/// A validated plan, and whether it was the applied plan when the agent received it. Older agents promote only the
+/// applied plan, so the same plan is offered again once it is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Promotion {
+    plan: PlanId,
+    is_applied: bool,
+}
+
 /// Why an assignment is not done.
 enum Setback {
     /// Try again later; the report says why.
@@ -103,9 +121,13 @@ impl PodActor {
             inbox,
             results,
             known: None,
-            doubted: false,
+            doubted: true,
+            drift: Vec::new(),
             remembered: Vec::new(),
             validated: None,
+            offered: None,
+            rejected_since: None,
+            held: None,
             last: None,
             loaded: 0,
             retry: None,
@@ -148,10 +170,18 @@ impl PodActor {
             self.validated = Some(validated);
             self.plan_promotion();
         }
+        if let Some(plan) = waiting.released {
+            self.release(plan);
+        }
+        self.rejected_since = self.rejected_since.or(waiting.rejected_since);
         for plan in &waiting.refused {
             self.validated.take_if(|validated| validated.render.plan() == *plan);
             self.retry.take_if(|(_, assignment)| assignment.render.plan() == *plan);
-            self.revert(*plan).await;
+        }
+        if !waiting.refused.is_empty() {
+            let since = self.rejected_since;
+            self.retry.take_if(|(_, assignment)| is_suspect(&assignment.render, since));
+            self.revert(|plan| waiting.refused.contains(&plan)).await;
         }
         if waiting.more {
             self.retry = None;
@@ -163,7 +193,15 @@ impl PodActor {
                 self.report(&assignment, report).await;
                 return Ok(());
             }
-            self.retry = None;
+            if is_suspect(&assignment.render, self.rejected_since) {
+                let mut report = self.blank(&assignment.render);
+                report.error =
+                    Some("haproxy -c rejected an earlier render, so this one waits for its check".to_owned());
+                self.report(&assignment, report).await;
+                self.held = Some(assignment);
+                return Ok(());
+            }
+            (self.retry, self.held) = (None, None);
             return self.assignment(assignment).await;
         }
         let now = Instant::now();
@@ -186,23 +224,61 @@ impl PodActor {
         Ok(())
     }
 
-    /// Sends the last render again to a pod that does not serve what it acknowledged: nothing acknowledged is lost.
+    /// Ends the hold after a rejection. The scheduler sends the render that passed, and it may have arrived first.
+    fn release(&mut self, plan: PlanId) {
+        self.rejected_since = None;
+        if let Some(held) = self.held.take().filter(|held| held.render.plan() == plan) {
+            self.retry = Some((Instant::now(), held));
+        }
+    }
+
+    /// Returns the assignment that the pod should run: the last one, or after a rejection the newest that passed the gate.
+    fn wanted(&self) -> Option<Assignment> {
+        let last = self.last.as_ref()?;
+        // A render that the pod's own HAProxy has loaded is valid for that pod.
+        if !is_suspect(&last.render, self.rejected_since) || last.render.seq == self.loaded {
+            return Some(last.clone());
+        }
+        self.newest_passed()
+    }
+
+    /// Returns the newest render that passed the gate, unless the pod's own HAProxy has loaded a later one.
+    fn newest_passed(&self) -> Option<Assignment> {
+        let passed = self.validated.as_ref().filter(|validated| validated.render.seq >= self.loaded)?;
+        Some(Assignment { render: passed.render.clone(), ..self.last.clone()? })
+    }
+
+    /// Detects a pod that no longer runs what it acknowledged, and starts a drift check that no render has started.
     async fn look_after(&mut self) {
         self.watch = Some(Instant::now() + WATCH);
-        if self.retry.is_some() || self.poll.is_some() {
+        if self.retry.is_some() {
             return;
         }
-        let (Some(known), Some(last)) = (&self.known, &self.last) else { return };
+        if self.doubted {
+            self.retry = self.wanted().map(|wanted| (Instant::now(), wanted));
+            return;
+        }
+        let Some(known) = self.known.as_ref().filter(|_| self.poll.is_none()) else { return };
         match self.agent.serving().await {
             Ok(now) if known.holds(&now) => {}
-            Ok(now) => {
-                let correlation = last.render.correlation;
-                tracing::warn!(pod = %self.pod.name, %correlation, ?now, "the pod does not serve what it acknowledged");
-                self.retry = Some((Instant::now(), last.clone()));
-                self.forget();
-            }
-            Err(error) => tracing::warn!(pod = %self.pod.name, %error, "the pod does not say what it serves"),
+            Ok(now) => self.restore(now.applied_plan, now.running_plan).await,
+            Err(error) => tracing::warn!(pod = %self.pod.name, %error, "could not read the pod's active plan"),
         }
+    }
+
+    /// Reports a pod whose worker was replaced or does not respond, and deploys to it again.
+    async fn restore(&mut self, applied_plan: Option<PlanId>, running_plan: Option<PlanId>) {
+        if let Some(wanted) = self.wanted() {
+            let correlation = wanted.render.correlation;
+            tracing::warn!(pod = %self.pod.name, %correlation, ?running_plan, "the pod's worker changed; deploying again");
+            if running_plan != Some(wanted.render.plan()) {
+                let error = Some("its worker was restarted or does not respond; deploying again".to_owned());
+                let report = PodReport { applied_plan, running_plan, error, ..self.blank(&wanted.render) };
+                self.report(&wanted, report).await;
+            }
+            self.retry = Some((Instant::now(), wanted));
+        }
+        self.forget();
     }
 
     async fn assignment(&mut self, assignment: Assignment) -> Result<(), String> {
@@ -237,8 +313,9 @@ impl PodActor {
 
     /// Plans a retry, later after every failure.
     fn try_again(&mut self, assignment: &Assignment, refused: bool) {
-        let first = if refused { FIRST_RETRY_AFTER_REFUSAL } else { FIRST_RETRY };
-        let wait = first.saturating_mul(1 << self.failures.min(16)).min(LAST_RETRY);
+        let (first, last) =
+            if refused { (FIRST_RETRY_AFTER_REFUSAL, LAST_RETRY_AFTER_REFUSAL) } else { (FIRST_RETRY, LAST_RETRY) };
+        let wait = first.saturating_mul(1 << self.failures.min(16)).min(last);
         self.failures += 1;
         self.retry = Some((Instant::now() + wait, assignment.clone()));
     }
@@ -247,13 +324,19 @@ impl PodActor {
         let Assignment { render, token, .. } = assignment;
         let plan = &render.output.rendered.plan;
         let mut report = self.blank(render);
-        let (mut missing, mut refreshed) = (Vec::new(), false);
+        let (mut missing, mut refreshed) = (BTreeSet::new(), false);
         for _ in 0..ATTEMPTS {
             self.read_state().await.map_err(|error| failed(&report, &error))?;
             let known = self.known.as_mut().expect("read above");
             report.haproxy.clone_from(&known.haproxy_version);
             let began = Instant::now();
-            let decision = diff(plan, &render.output.rendered.files, &known.baseline());
+            if !self.drift.is_empty() {
+                known.running = None;
+            }
+            let mut decision = diff(plan, &render.output.rendered.files, &known.baseline());
+            if !self.drift.is_empty() {
+                decision.reasons.clone_from(&self.drift);
+            }
             report.diff = began.elapsed();
             report.course = Some(Course { diffed: began, sent: None, agent: Timing::default() });
             report.verdict = Some(decision.verdict);
@@ -280,6 +363,7 @@ impl PodActor {
                 validated,
                 missing: &missing,
             };
+            let promotion = Promotion::of(validated, known);
             let (manifest, parts) = request::apply(&sending, decision, known);
             let began = Instant::now();
             let answer = self.agent.apply(manifest, parts).await;
@@ -288,8 +372,11 @@ impl PodActor {
                 course.sent = Some(began);
             }
             match answer.map_err(|error| failed(&report, &error))? {
-                ApplyAnswer::Acted(result) => return self.acted(report, assignment, *result, &removed),
-                ApplyAnswer::Conflict(conflict) => missing = self.conflict(*conflict)?,
+                ApplyAnswer::Acted(result) => {
+                    self.offered = promotion;
+                    return self.acted(report, assignment, *result, &removed);
+                }
+                ApplyAnswer::Conflict(conflict) => missing = self.conflict(*conflict)?.into_iter().collect(),
             }
         }
         report.error = Some(format!("the agent's state changed {ATTEMPTS} times while this render was sent"));
@@ -317,23 +404,21 @@ impl PodActor {
             }
         }
         if !result.ok {
+            report.unbound = bind_records(plan, &result.unbound);
             report.error = Some(result.error.unwrap_or_else(|| "the agent gave no reason".to_owned()));
             return Err(Setback::Failed { report: Box::new(report), refused: true });
         }
         let known = self.known.as_mut().expect("an apply needs a known state");
         known.acknowledge(plan, &result, removed);
         known.epoch = token.leader_epoch;
-        let validated = validated_plan(self.validated.as_ref(), known);
-        if validated.is_some() && validated == known.applied {
-            known.last_known_good = validated;
-        }
+        self.drift.clear();
         self.poll = known.is_unsettled().then(|| Instant::now() + POLL);
         if known.haproxy == UNKNOWN_VERSION {
             // The first apply started HAProxy: only now can the agent say which one it is.
             self.poll = Some(Instant::now());
         }
         report.outcome = if known.reload_pending { PodOutcome::Scheduled } else { PodOutcome::Serving };
-        self.remembered = known.plans().cloned().collect();
+        self.remember();
         self.upload.offer(plan);
         self.plan_promotion();
         Ok(report)
@@ -344,6 +429,7 @@ impl PodActor {
         report.outcome = PodOutcome::Serving;
         report.applied_plan = Some(plan.id);
         report.running_plan = Some(plan.id);
+        self.remember();
         self.plan_promotion();
         report
     }
@@ -361,16 +447,26 @@ impl PodActor {
         }
     }
 
-    async fn revert(&mut self, refused: PlanId) {
-        let Some((token, correlation)) = self.last.as_ref().map(|last| (last.token, last.render.correlation)) else {
-            return;
-        };
-        let Some(known) = &self.known else { return };
-        // What the pod's own HAProxy loaded is left alone: its verdict is better than ours.
-        if known.applied != Some(refused) || known.loaded_by_reload {
+    /// Reverts a pod that runs a rejected plan, or a later one that it took before the verdict arrived.
+    async fn revert(&mut self, is_rejected: impl Fn(PlanId) -> bool) {
+        let Some(last) = self.last.clone() else { return };
+        let (token, correlation) = (last.token, last.render.correlation);
+        let is_suspect = is_suspect(&last.render, self.rejected_since);
+        if self.known.is_none()
+            && let Err(error) = self.read_state().await
+        {
+            tracing::error!(pod = %self.pod.name, %correlation, %error, "could not read the pod's state to revert it");
+            self.retry = self.newest_passed().map(|passed| (Instant::now(), passed));
             return;
         }
-        let manifest = request::revert(refused, known, token);
+        let Some(known) = &self.known else { return };
+        let validated = validated_plan(self.validated.as_ref(), known);
+        let Some(refused) = known.applied.filter(|applied| is_rejected(*applied) || is_suspect) else { return };
+        // What the pod's own HAProxy loaded is left alone: its verdict is better than ours.
+        if known.loaded_by_reload || [validated, known.last_known_good].contains(&Some(refused)) {
+            return;
+        }
+        let manifest = request::revert(refused, known, token, validated);
         match self.agent.apply(manifest, Vec::new()).await {
             Ok(ApplyAnswer::Acted(result)) if result.ok => {
                 let plan = refused.0.short();
@@ -381,11 +477,9 @@ impl PodActor {
             }
         }
         self.forget();
-        // A plan is promoted only while it is the applied one. Under steady change no verdict comes in time for that, and
-        // the pod's last known good may have the endpoints of hours ago.
-        let passed = self.validated.as_ref().filter(|validated| validated.render.seq >= self.loaded);
-        if let (Some(validated), Some(last)) = (passed, &self.last) {
-            self.retry = Some((Instant::now(), Assignment { render: validated.render.clone(), ..last.clone() }));
+        // The pod's last known good is older if the newest plan that passed was superseded before it reached the pod.
+        if let Some(passed) = self.newest_passed() {
+            self.retry = Some((Instant::now(), passed));
         }
     }
 
@@ -397,6 +491,8 @@ impl PodActor {
             return;
         };
         let last_apply = state.last_apply.clone();
+        let running = state.running_plan;
+        let before = self.known.as_ref().map(|known| known.applied);
         let known = Known::from_state(state, &self.remembered);
         let still_pending = known.reload_pending;
         if known.is_unsettled() {
@@ -406,67 +502,109 @@ impl PodActor {
         self.known = Some(known);
         self.plan_promotion();
         let Some(last) = self.last.clone() else { return };
+        if !pending && self.retry.is_none() && (before != Some(applied) || running != applied) {
+            return self.restore(applied, running).await;
+        }
         if !pending || still_pending {
             return;
         }
         let mut report = self.blank(&last.render);
         report.applied_plan = applied;
-        report.running_plan = applied;
+        report.running_plan = running;
         report.mode = Some(Mode::Reload);
         if let Some(result) = last_apply {
             report.reasons = result.reasons;
             report.error = result.error;
+            report.unbound = bind_records(&last.render.output.rendered.plan, &result.unbound);
         }
-        if applied == Some(last.render.plan()) {
+        if applied == Some(last.render.plan()) && running == applied {
             report.outcome = PodOutcome::Serving;
             report.error = None;
         } else {
             // HAProxy refused it, or died meanwhile and serves its last known good: it is sent again.
-            self.try_again(&last, report.error.is_some());
+            if let Some(wanted) = self.wanted() {
+                self.try_again(&wanted, report.error.is_some());
+            }
             report.error.get_or_insert_with(|| "the scheduled reload did not load this render".to_owned());
         }
         self.report(&last, report).await;
     }
 
-    fn plan_promotion(&mut self) {
-        let due = self.known.as_ref().is_some_and(|known| {
-            let validated = validated_plan(self.validated.as_ref(), known);
-            let applied = validated.is_some() && known.applied == validated && !known.reload_pending;
-            applied && known.last_known_good != validated
-        });
-        self.promote = due.then(|| Instant::now() + PROMOTE);
+    /// Returns the promotion that the agent has not received yet.
+    fn due_promotion(&self) -> Option<Promotion> {
+        let (known, last, validated) = (self.known.as_ref()?, self.last.as_ref()?, self.validated.as_ref()?);
+        let promotion = Promotion::of(validated_plan(Some(validated), known), known)?;
+        let was_run = promotion.is_applied || (self.loaded..last.render.seq).contains(&validated.render.seq);
+        let is_new = known.last_known_good != Some(promotion.plan) && self.offered != Some(promotion);
+        (was_run && is_new && !known.reload_pending).then_some(promotion)
     }
 
+    fn plan_promotion(&mut self) {
+        self.promote = self.due_promotion().map(|_| Instant::now());
+    }
+
+    /// Promotes with an apply that changes nothing, when no other apply is waiting to carry the promotion.
     async fn promote_alone(&mut self) {
+        let Some(promotion) = self.due_promotion() else { return };
         let (Some(known), Some(last)) = (&mut self.known, &self.last) else { return };
-        let Some(plan) = validated_plan(self.validated.as_ref(), known) else { return };
-        let Some(document) = known.plans().find(|document| document.id == plan).cloned() else { return };
-        if known.applied != Some(plan) {
-            return;
-        }
-        let manifest = request::promotion(&document, known, last.token, plan);
+        let Some(document) = known.plans().find(|document| Some(document.id) == known.applied) else { return };
+        let manifest = request::promotion(document, known, last.token, promotion.plan);
+        self.offered = Some(promotion);
         match self.agent.apply(manifest, Vec::new()).await {
-            Ok(ApplyAnswer::Acted(result)) if result.ok => known.last_known_good = Some(plan),
+            Ok(ApplyAnswer::Acted(result)) if result.ok && result.mode != Mode::Scheduled => {
+                known.last_known_good = result.lkg_plan.or(known.last_known_good);
+                self.remember();
+            }
             answer => {
-                tracing::debug!(pod = %self.pod.name, ?answer, "the promotion waits for the next apply");
+                tracing::debug!(pod = %self.pod.name, ?answer, "the promotion failed; deploying again");
+                if self.retry.is_none() {
+                    self.retry = self.wanted().map(|wanted| (Instant::now(), wanted));
+                }
                 self.forget();
             }
         }
     }
 
     async fn read_state(&mut self) -> Result<(), AgentError> {
-        if self.known.is_some() && !self.doubted {
+        // After the apply that started HAProxy, its version is still to be read.
+        let is_complete = |known: &Known| known.haproxy != UNKNOWN_VERSION || known.worker.is_none();
+        if self.known.as_ref().is_some_and(is_complete) && !self.doubted {
             return Ok(());
         }
         let query = if self.doubted { StateQuery::Verified } else { StateQuery::Recorded };
         let mut state = self.agent.state(query).await?;
         self.doubted = false;
+        let audit = state.audit.take().zip(state.applied_plan);
         let at_hand = |id: PlanId| self.remembered.iter().any(|plan| plan.id == id);
         if state.applied_plan.is_some_and(|applied| !at_hand(applied)) {
             state = self.agent.state(StateQuery::WithPlan).await?;
         }
-        self.known = Some(Known::from_state(state, &self.remembered));
+        let known = Known::from_state(state, &self.remembered);
+        if let (Some((audit, audited)), Some(plan)) = (audit, &known.running)
+            && plan.id == audited
+        {
+            self.note_drift(&audit::differences(&audit, plan));
+        }
+        self.known = Some(known);
         Ok(())
+    }
+
+    fn note_drift(&mut self, differences: &[String]) {
+        let reason = |difference| Reason::new(ReasonCode::NoBaseline, format!("drift in the worker: {difference}"));
+        self.drift = differences.iter().take(REPORTED_DIFFERENCES).map(reason).collect();
+        if let Some(first) = differences.first() {
+            let count = differences.len();
+            tracing::warn!(pod = %self.pod.name, count, first, "the worker differs from its plan; reloading");
+        }
+    }
+
+    /// Keeps the plans that the pod runs or may return to. With its last known good at hand, a restarted pod catches up
+    /// through runtime commands.
+    fn remember(&mut self) {
+        let Some(known) = &self.known else { return };
+        let validated = self.validated.as_ref().map(|validated| &validated.render.output.rendered.plan);
+        let last_known_good = self.remembered.iter().find(|plan| Some(plan.id) == known.last_known_good);
+        self.remembered = known.plans().chain(validated).chain(last_known_good).cloned().collect();
     }
 
     fn forget(&mut self) {
@@ -486,6 +624,7 @@ impl PodActor {
             reasons: Vec::new(),
             ops_run: 0,
             error: None,
+            unbound: Vec::new(),
             diff: Duration::ZERO,
             apply: Duration::ZERO,
             course: None,
@@ -502,6 +641,23 @@ impl PodActor {
         // The receiver is gone only when the deployer has ended.
         let _ = self.results.send(done).await;
     }
+}
+
+// === impl Promotion ===
+
+impl Promotion {
+    fn of(validated: Option<PlanId>, known: &Known) -> Option<Self> {
+        Some(Self { plan: validated?, is_applied: known.applied == validated })
+    }
+}
+
+fn is_suspect(render: &Render, rejected_since: Option<u64>) -> bool {
+    rejected_since.is_some_and(|seq| render.seq >= seq)
+}
+
+fn bind_records(plan: &Plan, addresses: &[BindAddress]) -> Vec<BindRecord> {
+    let is_listed = |bind: &&BindRecord| addresses.contains(&BindAddress { address: bind.address, port: bind.port });
+    plan.binds.iter().filter(is_listed).cloned().collect()
 }
 
 /// A pod is promoted only by its own version's pass.

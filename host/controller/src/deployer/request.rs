@@ -1,6 +1,6 @@
 //! From a diff to the manifest of an apply: the whole set by name and digest, and the content the agent does not have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use haptic_haproxy::plan::Diff;
@@ -20,7 +20,7 @@ pub(super) struct Sending<'a> {
     pub(super) token: Token,
     pub(super) validated: Option<PlanId>,
     /// Content that the agent asked for.
-    pub(super) missing: &'a [FilePath],
+    pub(super) missing: &'a BTreeSet<FilePath>,
 }
 
 /// An apply of the render as `diff` decided.
@@ -44,8 +44,8 @@ pub(super) fn apply(sending: &Sending<'_>, diff: Diff, known: &Known) -> (ApplyM
             content.push(file.content.clone());
             continue;
         };
-        if let Some(named) = manifest.files.iter_mut().find(|named| named.path == *path) {
-            named.patch = Some(patch);
+        if let Ok(position) = manifest.files.binary_search_by(|named| named.path.cmp(path)) {
+            manifest.files[position].patch = Some(patch);
         }
         content.push(part);
     }
@@ -57,15 +57,15 @@ pub(super) fn promotion(plan: &Plan, known: &Known, token: Token, validated: Pla
     frame(plan, known, token, Some(validated))
 }
 
-/// Back to the last known good set, if the agent took `refused` without loading it.
-pub(super) fn revert(refused: PlanId, known: &Known, token: Token) -> ApplyManifest {
+/// Back to the last known good set, after promoting `validated_plan`. `refused` is the applied plan.
+pub(super) fn revert(refused: PlanId, known: &Known, token: Token, validated_plan: Option<PlanId>) -> ApplyManifest {
     ApplyManifest {
         api_version: API_VERSION,
         plan_id: refused,
         token,
         expected_plan: Some(refused),
         expected_worker: known.worker,
-        validated_plan: None,
+        validated_plan,
         mode: ApplyMode::RevertLkg,
         files: Vec::new(),
         parts: Vec::new(),
@@ -120,7 +120,7 @@ impl Sending<'_> {
 }
 
 /// Files whose content the agent does not have, the configuration last: it is what makes the others matter.
-fn parts(plan: &Plan, on_disk: &BTreeMap<FilePath, Digest>, missing: &[FilePath]) -> Vec<FilePath> {
+fn parts(plan: &Plan, on_disk: &BTreeMap<FilePath, Digest>, missing: &BTreeSet<FilePath>) -> Vec<FilePath> {
     let absent = |path: &FilePath, digest: Digest| on_disk.get(path) != Some(&digest) || missing.contains(path);
     let mut parts: Vec<_> =
         plan.files.iter().filter(|(path, file)| absent(path, file.digest)).map(|(path, _)| path.clone()).collect();

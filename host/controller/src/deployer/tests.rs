@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_model::Digest;
-use haptic_wire::ApplyMode;
+use haptic_wire::{ApplyMode, WorkerAudit};
 use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     events::{Correlation, Event, EventKind, GateOutcome, GateVerdict},
     pipeline::{Pacing, Render},
     pod::{PodOutcome, PodReport},
-    testing::{FakeAgent, Fault, next, pod, refused, render},
+    testing::{FakeAgent, Fault, next, pod, refused, render, with_note},
 };
 
 struct Scene {
@@ -98,6 +98,8 @@ async fn a_pod_that_fell_back_gets_the_last_render_again() {
         scene.report().await;
     }
     scene.agent.fall_back(first.plan());
+    let lost = scene.report().await;
+    assert_eq!((lost.outcome, lost.running_plan), (PodOutcome::Failed, Some(first.plan())));
     let again = scene.report().await;
     assert_eq!((again.outcome, again.applied_plan), (PodOutcome::Serving, Some(second.plan())));
 }
@@ -251,6 +253,7 @@ async fn a_refusal_reverts_what_was_taken_without_a_reload_and_leaves_the_rest_a
     scene.judge(&first, refused(), (3, 2));
     assert!(scene.nothing_after(1).await, "nothing is sent");
     assert_eq!(scene.agent.state_now().applied_plan, Some(first.plan()), "its own HAProxy has loaded it");
+    scene.judge(&second, unchecked(), (3, 2));
     scene.schedule(&second);
     scene.report().await;
     let before = scene.agent.applies().len();
@@ -263,12 +266,11 @@ async fn a_refusal_reverts_what_was_taken_without_a_reload_and_leaves_the_rest_a
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_was_reverted_gets_the_newest_render_that_passed() {
     let mut scene = Scene::new();
-    let (good, bad) = (runtime_render(2, "a"), crate::testing::with_note(3, "a", "bad"));
+    let (good, bad) = (runtime_render(2, "a"), with_note(3, "a", "bad"));
     for one in [&render(1, "a"), &good, &bad] {
         scene.schedule(one);
         scene.report().await;
     }
-    // Too late for a promotion.
     scene.judge(&good, GateVerdict::Passed, (3, 2));
     scene.judge(&bad, refused(), (3, 2));
     assert_eq!(scene.report().await.running_plan, Some(good.plan()));
@@ -276,6 +278,7 @@ async fn a_pod_that_was_reverted_gets_the_newest_render_that_passed() {
 
     // Not one that is older than what its own HAProxy has loaded since.
     let (loaded, bad) = (render(4, "b"), runtime_render(5, "b"));
+    scene.judge(&loaded, unchecked(), (3, 2));
     for one in [&loaded, &bad] {
         scene.schedule(one);
         scene.report().await;
@@ -375,7 +378,85 @@ async fn a_deployment_that_takes_too_long_is_told_and_tried_again() {
     assert_eq!(scene.report().await.outcome, PodOutcome::Serving);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pass_is_promoted_after_later_renders_were_applied() {
+    let mut scene = Scene::new();
+    let renders = [render(1, "a"), with_note(2, "a", "2"), with_note(3, "a", "3"), with_note(4, "a", "4")];
+    scene.deploy_all(&renders).await;
+    scene.judge(&renders[2], GateVerdict::Passed, (3, 2));
+    scene.agent.applied(5).await;
+    assert!(scene.nothing_after(5).await, "a promotion is sent once");
+    let state = scene.agent.state_now();
+    assert_eq!((state.lkg_plan, state.applied_plan), (Some(renders[2].plan()), Some(renders[3].plan())));
+
+    // A restart from that plan catches up without a reload.
+    scene.agent.fall_back(renders[2].plan());
+    let again = scene.agent.applied(6).await.pop().unwrap();
+    assert_eq!((again.plan_id, again.mode), (renders[3].plan(), ApplyMode::Auto));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_that_passed_before_it_was_applied_is_promoted() {
+    let mut scene = Scene::new();
+    scene.deploy_all(&[render(1, "a")]).await;
+    let second = with_note(2, "a", "2");
+    scene.judge(&second, GateVerdict::Passed, (3, 2));
+    scene.schedule(&second);
+    scene.agent.applied(3).await;
+    assert_eq!(scene.agent.state_now().lkg_plan, Some(second.plan()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_reverts_and_holds_the_renders_that_followed_the_rejected_one() {
+    let mut scene = Scene::new();
+    let renders = [render(1, "a"), with_note(2, "a", "good"), with_note(3, "a", "bad"), with_note(4, "a", "bad too")];
+    scene.deploy_all(&renders).await;
+    scene.judge(&renders[1], GateVerdict::Passed, (3, 2));
+    scene.judge(&renders[2], refused(), (3, 2));
+    assert_eq!(scene.report().await.running_plan, Some(renders[1].plan()));
+
+    let late = with_note(5, "a", "scheduled before the verdict");
+    scene.schedule(&late);
+    assert_eq!(scene.report().await.outcome, PodOutcome::Failed);
+    assert_eq!(scene.agent.state_now().running_plan, Some(renders[1].plan()));
+    scene.judge(&late, GateVerdict::Passed, (3, 2));
+    assert_eq!(scene.report().await.running_plan, Some(late.plan()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_is_noticed_while_a_removed_server_waits_for_its_connections() {
+    let mut scene = Scene::new();
+    scene.agent.alter(|state| state.pending_deletes.push("web/old".to_owned()));
+    let renders = [render(1, "a"), with_note(2, "a", "2")];
+    scene.deploy_all(&renders[..1]).await;
+    scene.bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(0) });
+    scene.deploy_all(&renders[1..]).await;
+    scene.agent.fall_back(renders[0].plan());
+    assert_eq!(scene.report().await.outcome, PodOutcome::Failed);
+    assert_eq!(scene.report().await.running_plan, Some(renders[1].plan()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn drift_in_the_worker_is_reloaded_even_if_no_render_follows_the_trigger() {
+    let mut scene = Scene::new();
+    scene.deploy_all(&[render(1, "a")]).await;
+    let differing = vec![haptic_model::FilePath::new(haptic_model::CONFIG_PATH).unwrap()];
+    scene.agent.alter(|state| state.audit = Some(WorkerAudit { differing, ..WorkerAudit::default() }));
+    scene.bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(0) });
+    scene.agent.fail_next(Fault::Unreachable);
+    assert_eq!(scene.report().await.outcome, PodOutcome::Failed);
+    assert_eq!(scene.report().await.outcome, PodOutcome::Serving);
+    assert_eq!(scene.agent.state_now().reloads, 2, "the difference is remembered across the failed attempt");
+}
+
 impl Scene {
+    async fn deploy_all(&mut self, renders: &[Arc<Render>]) {
+        for render in renders {
+            self.schedule(render);
+            assert_eq!(self.report().await.outcome, PodOutcome::Serving);
+        }
+    }
+
     /// Until no task has anything to do: only then does the paused clock move.
     async fn idle(&self) {
         let _ = tokio::time::timeout(Duration::from_millis(1), std::future::pending::<()>()).await;
@@ -433,5 +514,10 @@ impl Scene {
 
 /// The sections of `text`, and a file beside them that no worker has to load.
 fn runtime_render(seq: u64, text: &str) -> Arc<Render> {
-    crate::testing::with_note(seq, text, "note")
+    with_note(seq, text, "note")
+}
+
+/// A verdict that lets renders through again after a rejection, and promotes nothing.
+fn unchecked() -> GateVerdict {
+    GateVerdict::Unknown { reason: haptic_model::Reason::new(haptic_model::ReasonCode::Note, "no checker") }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use haptic_model::{FilePath, Mode, ObjectRef, Origin, SourceMap, SourceSpans};
+use haptic_model::{FilePath, ObjectRef, Origin, SourceMap, SourceSpans};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -12,10 +12,9 @@ use crate::{
     core::ActiveCore,
     events::{Correlation, Event, EventKind, GateOutcome, GateVerdict},
     pipeline::Render,
-    pod::{PodOutcome, PodReport},
     quarantine::Quarantine,
     render_gate::RenderGate,
-    testing::{ScriptedCheck, core, next, passed, pod, pod_report, refused_at, render, render_of, trigger},
+    testing::{ScriptedCheck, core, next, passed, pod, refused_at, render, render_of, trigger},
 };
 
 struct Scene {
@@ -73,36 +72,6 @@ async fn without_a_checker_the_verdict_is_open() {
     let outcome = scene.verdict().await;
     assert!(matches!(outcome.verdict, GateVerdict::Unknown { .. }));
     assert!(outcome.passed_by.is_empty(), "nothing is promoted");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_costly_check_rests_only_while_changes_keep_coming_that_the_workers_take() {
-    // In milliseconds: the last check's duration, the newest render, and the next check.
-    for (took, rendered, modes, due) in [
-        (300, 2_500, &[Mode::Runtime, Mode::Noop][..], 3_000),
-        (900, 4_500, &[Mode::Runtime], 5_000),
-        (300, 1_200, &[Mode::Runtime], 2_200),
-        (20, 500, &[Mode::Runtime], 1_000),
-        (300, 900, &[Mode::Rejected, Mode::Runtime], 1_000),
-        (300, 900, &[Mode::Runtime, Mode::FileOnly], 1_000),
-        (300, 900, &[], 1_000),
-    ] {
-        let (core, check) = (ActiveCore::new(Arc::new(core("global\n"))), ScriptedCheck::new([passed()]));
-        let mut gate = RenderGate::new(&EventBus::new(), core, check, Arc::default(), (3, 2), CancellationToken::new());
-        let correlation = Correlation(0);
-        gate.handle(Event::TemplateRendered { correlation, render: render(1, "a") });
-        gate.judge_newest().await;
-        let began = Instant::now();
-        gate.last_check = Some((began, Duration::from_millis(took)));
-        tokio::time::advance(Duration::from_millis(rendered)).await;
-        let render = render(2, "b");
-        gate.handle(Event::TemplateRendered { correlation, render: render.clone() });
-        for mode in modes {
-            let report = PodReport { mode: Some(*mode), ..pod_report("a", render.plan(), PodOutcome::Serving) };
-            gate.handle(Event::DeploymentCompleted { correlation, render: render.clone(), reports: [report].into() });
-        }
-        assert_eq!(gate.due(), Some(began + Duration::from_millis(due)), "{took} {rendered} {modes:?}");
-    }
 }
 
 impl Scene {

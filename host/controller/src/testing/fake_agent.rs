@@ -61,6 +61,8 @@ struct Inner {
     state: AgentState,
     document: Option<Arc<Plan>>,
     faults: VecDeque<Fault>,
+    /// The plans that the worker has run since its load.
+    history: Vec<PlanId>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -91,6 +93,7 @@ impl FakeAgent {
             pending_deletes: Vec::new(),
             reloads: 0,
             last_apply: None,
+            audit: None,
         };
         Self {
             inner: Arc::new(Mutex::new(Inner {
@@ -100,6 +103,7 @@ impl FakeAgent {
                 state,
                 document: None,
                 faults: VecDeque::new(),
+                history: Vec::new(),
             })),
             gate: Arc::new(Semaphore::new(1)),
             applies: watch::Sender::new(Vec::new()),
@@ -195,6 +199,7 @@ impl Agent for FakeAgent {
             }
             let inner = self.inner.lock();
             let mut state = inner.state.clone();
+            state.audit.take_if(|_| query != StateQuery::Verified);
             if query == StateQuery::WithPlan {
                 state.plan = inner.document.as_ref().and_then(|plan| serde_json::to_value(&**plan).ok());
             }
@@ -285,8 +290,9 @@ impl Inner {
     fn act(&mut self, manifest: &ApplyManifest, fault: Option<&Fault>) -> ApplyResult {
         let state = &mut self.state;
         state.token = manifest.token;
-        if manifest.validated_plan.is_some() && manifest.validated_plan == state.applied_plan {
-            state.lkg_plan = state.applied_plan;
+        self.history.extend(state.running_plan);
+        if manifest.validated_plan.is_some_and(|plan| self.history.contains(&plan)) {
+            state.lkg_plan = manifest.validated_plan;
         }
         let before = (state.applied_plan, state.files.clone());
         state.applied_plan = Some(manifest.plan_id);
@@ -318,6 +324,9 @@ impl Inner {
             }
             (ApplyMode::Auto, _) => state.running_plan = state.applied_plan,
         }
+        if mode == Mode::Reload {
+            self.history.clear();
+        }
         let result = ApplyResult {
             ok: error.is_none(),
             mode,
@@ -329,6 +338,8 @@ impl Inner {
             ops_run: manifest.ops.len(),
             rolled_back: error.is_some(),
             error,
+            unbound: Vec::new(),
+            lkg_plan: state.lkg_plan,
             inventory: None,
             timing: Timing::default(),
         };

@@ -71,6 +71,7 @@ fn report(render: &Render, course: Course) -> PodReport {
         verdict: Some(Verdict::Runtime),
         mode: Some(Mode::Runtime),
         ops_run: 2,
+        unbound: Vec::new(),
         diff: Duration::from_millis(1),
         apply: Duration::from_millis(4),
         course: Some(course),

@@ -306,6 +306,7 @@ fn report(render: &Arc<Render>, pod: &str, outcome: PodOutcome) -> PodReport {
         reasons: Vec::new(),
         ops_run: 1,
         error: applied.is_none().then(|| "the agent does not answer".to_owned()),
+        unbound: Vec::new(),
         diff: Duration::ZERO,
         apply: Duration::ZERO,
         course: None,

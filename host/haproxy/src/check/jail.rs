@@ -23,7 +23,7 @@ use landlock::{
     RulesetStatus, Scope, path_beneath_rules,
 };
 use rustix::{
-    process::{Pid, Resource, Rlimit, prlimit, setpriority_process},
+    process::{Pid, Resource, Rlimit, prlimit},
     thread::{CapabilitySet, UnshareFlags},
 };
 use seccompiler::{
@@ -86,12 +86,7 @@ pub(super) fn spawn(
     let executable = executable_paths(binary);
     let started = thread::scope(|scope| {
         let confined = thread::Builder::new().name("check-jail".to_owned());
-        let running = confined.spawn_scoped(scope, || {
-            if mode == CheckMode::TolerateUnresolved {
-                give_way();
-            }
-            confined_spawn(command, &readable, &executable, parent)
-        })?;
+        let running = confined.spawn_scoped(scope, || confined_spawn(command, &readable, &executable, parent))?;
         running.join().map_err(|_| io::Error::other("the thread that starts checks panicked"))
     })?;
     let (child, [namespaces, landlock, seccomp]) = started?;
@@ -136,12 +131,6 @@ fn confined_spawn(
     };
     let seccomp = Measure::from_result(confine_calls(parent));
     Ok((command.spawn()?, [namespaces, landlock, seccomp]))
-}
-
-/// On Linux a priority belongs to a thread and is inherited; to lower it needs no privilege. A kernel that refuses it takes
-/// nothing from the check.
-fn give_way() {
-    let _ = setpriority_process(None, 19);
 }
 
 /// Only with `CAP_SYS_ADMIN`: a process with several threads cannot make a user namespace, which would give it.

@@ -25,7 +25,17 @@ pub(super) fn scratch_directory() -> PathBuf {
 // === impl Tree ===
 
 impl Tree {
+    /// Falls back to the temporary directory if `scratch` is full: a container's `/dev/shm` holds only 64 MiB.
     pub(super) fn write(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
+        match Self::write_in(scratch, files) {
+            Err(CheckError::Tree { source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
+                Self::write_in(&std::env::temp_dir(), files)
+            }
+            written => written,
+        }
+    }
+
+    fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
         let failed = |path: &Path, source: io::Error| CheckError::Tree { path: path.to_owned(), source };
         let directory = tempfile::Builder::new()
             .prefix("haptic-check-")

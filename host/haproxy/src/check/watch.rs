@@ -12,7 +12,12 @@ use rustix::{
     process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open},
 };
 
-use crate::check::Cancellation;
+use crate::check::{Cancellation, progress::Progress};
+
+/// A check that is short of CPU may take this many times its limit.
+const STARVATION_FACTOR: u32 = 12;
+/// Shortest extension of a deadline.
+const SHORTEST_EXTENSION: Duration = Duration::from_millis(100);
 
 pub(super) struct Watched {
     pub(super) ending: Ending,
@@ -21,7 +26,12 @@ pub(super) struct Watched {
 
 pub(super) enum Ending {
     Exited(ExitStatus),
+    /// It used up its time, by computing or by blocking.
     TimedOut,
+    /// It got only this much CPU time, even after every extension.
+    Starved {
+        cpu: Duration,
+    },
     Cancelled,
 }
 
@@ -31,7 +41,7 @@ struct Group(Child);
 /// Reads standard output and error of `child`, a leader of its process group, until it ends.
 pub(super) fn until_end(
     child: Child,
-    deadline: Instant,
+    limit: Duration,
     output_bytes: usize,
     cancellation: &Cancellation,
 ) -> io::Result<Watched> {
@@ -42,11 +52,27 @@ pub(super) fn until_end(
     rustix::io::ioctl_fionbio(&stdout, true)?;
     let exit = pidfd_open(group.pid(), PidfdFlags::empty())?;
     let mut output = Vec::new();
+    let started = Instant::now();
+    let mut deadline = started + limit;
+    let mut was_blocked = false;
     let ending = loop {
         if cancellation.is_cancelled() {
             break Ending::Cancelled;
         }
-        let Some(left) = deadline.checked_duration_since(Instant::now()) else { break Ending::TimedOut };
+        if Instant::now() >= deadline {
+            let Progress { cpu, runnable } = Progress::of_group(group.0.id());
+            // One sample is not enough: the check may have been waiting for this thread to read its output.
+            if cpu >= limit || (was_blocked && !runnable) {
+                break Ending::TimedOut;
+            }
+            if started.elapsed() >= limit.saturating_mul(STARVATION_FACTOR) {
+                break Ending::Starved { cpu };
+            }
+            was_blocked = !runnable;
+            let unused = if runnable { limit.saturating_sub(cpu) } else { Duration::ZERO };
+            deadline = Instant::now() + unused.max(SHORTEST_EXTENSION);
+        }
+        let left = deadline.saturating_duration_since(Instant::now());
         let mut watched = vec![exit.as_fd(), stderr.as_fd(), stdout.as_fd()];
         watched.extend(cancellation.event());
         wait(&watched, left)?;

@@ -26,6 +26,16 @@ pub fn test_bind(address: Option<IpAddr>, port: u16) -> Result<(), BindError> {
     try_bind(address).map_err(|errno| BindError { address, source: errno.into() })
 }
 
+/// Returns the addresses in HAProxy's `cannot bind socket (…) for [ADDRESS:PORT]` alerts.
+pub fn failed_binds(output: &str) -> Vec<SocketAddr> {
+    let address = |line: &str| {
+        let (_, rest) = line.split_once("cannot bind socket")?;
+        let (ip, port) = rest.rsplit_once('[')?.1.split_once(']')?.0.rsplit_once(':')?;
+        Some(SocketAddr::new(ip.parse().ok()?, port.parse().ok()?))
+    };
+    output.lines().filter_map(address).collect()
+}
+
 fn try_bind(address: SocketAddr) -> Result<(), rustix::io::Errno> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = socket(family, SocketType::STREAM, None)?;

@@ -10,7 +10,7 @@ use tokio::{
 use tracing::{info, warn};
 
 use crate::{
-    process::{Launch, Master, ProcessIdentity, Running, StartError, check_socket_path, master::words},
+    process::{Launch, MASTER_TIMEOUT, Master, ProcessIdentity, Running, StartError, check_socket_path, master::words},
     runtime::RuntimeClient,
     version::OLDEST,
 };
@@ -53,7 +53,7 @@ pub(crate) async fn end_all(launch: &Launch, signal: Signal, grace: Duration) ->
 }
 
 pub(crate) async fn drain(launch: &Launch, bound: Duration) -> Result<(), StartError> {
-    let master = Master::new(&launch.master_socket(), launch.start_timeout).show_proc().await;
+    let master = Master::new(&launch.master_socket(), launch.start_timeout.min(MASTER_TIMEOUT)).show_proc().await;
     if let Some(master) = master.ok().and_then(|processes| ProcessIdentity::of(processes.master)) {
         master.signal(Signal::USR1);
         if wait_until_gone(launch, bound).await {

@@ -1,0 +1,180 @@
+//! The agent's knowledge of the running worker. Whatever cannot be established leads to a reload.
+
+use std::time::Duration;
+
+use haptic_haproxy::{
+    inspect::{Backend, InspectError},
+    process::{Exit, ProcessIdentity, Running},
+    runtime::LoadedFiles,
+};
+use haptic_model::{CONFIG_PATH, FilePath};
+use haptic_wire::{Inventory, LiveBackend, LiveServer, WorkerAudit, WorkerIdentity};
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::{
+    AgentError,
+    engine::{AgentTask, identity, with_causes},
+    metrics::Invariant,
+};
+
+/// Shortest time between two reloads that the agent starts by itself.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(2);
+/// Actions by which a configuration writes to its own maps and pattern files.
+const WRITING_ACTIONS: [&str; 4] = ["set-map(", "del-map(", "add-acl(", "del-acl("];
+
+// === impl AgentTask ===
+
+impl AgentTask {
+    /// Hashes the tree and inspects the worker. Returns no audit if the worker's state is unknown or a reload is pending.
+    pub(crate) async fn verify(&mut self) -> Result<Option<WorkerAudit>, AgentError> {
+        // A file that cannot be read must not stop the agent, and with it the pod.
+        let hashed = self.tree.hash().map(|files| self.tree.files = files);
+        if let Err(error) = &hashed {
+            warn!(error = with_causes(error), "the file tree could not be verified");
+        }
+        let digest = self.tree.digest();
+        if self.record.applied.is_some_and(|applied| hashed.is_err() || applied.tree != digest) {
+            warn!("the file tree differs from the record; the applied plan is unknown");
+            self.config.metrics.violated(Invariant::DiskIsTheRecord);
+            self.record.applied = None;
+            self.save()?;
+        }
+        let Some(worker) = self.observe_worker().await else { return Ok(None) };
+        self.refresh_inventory().await;
+        if self.is_in_doubt() || self.record.applied.is_none() {
+            return Ok(None);
+        }
+        match self.audit(worker.pid).await {
+            Ok(audit) => Ok(Some(audit)),
+            Err(error) => {
+                warn!(error = with_causes(&error), "could not inspect the worker; reloading");
+                self.inventory = None;
+                Ok(None)
+            }
+        }
+    }
+
+    async fn audit(&self, worker: u32) -> Result<WorkerAudit, InspectError> {
+        let base = self.tree.base();
+        let config = std::fs::read(base.join(CONFIG_PATH)).unwrap_or_default();
+        let config = String::from_utf8_lossy(&config);
+        let written_by_traffic: Vec<_> = WRITING_ACTIONS
+            .iter()
+            .flat_map(|action| config.split(action).skip(1).filter_map(|rest| Some(rest.split_once(')')?.0)))
+            .collect();
+        let files = &self.tree.files;
+        let read = |path: &FilePath| {
+            let is_compared = files.contains_key(path) && !written_by_traffic.contains(&path.as_str());
+            is_compared.then(|| std::fs::read(base.join(path.as_str())).ok()).flatten()
+        };
+        let found = self.inspector.compare_files(worker, read).await?;
+        let backends = self.inspector.backends(worker).await?.into_iter().map(live_backend).collect();
+        Ok(WorkerAudit { differing: found.differing, reordered: found.reordered, backends })
+    }
+
+    /// Returns the worker that responds on the runtime socket. A worker that does not respond, or that the agent did not
+    /// load, is replaced by a reload.
+    pub(crate) async fn observe_worker(&mut self) -> Option<WorkerIdentity> {
+        let known = self.running?;
+        let seen = match self.inspector.worker_pid().await {
+            Ok(pid) => ProcessIdentity::of(pid),
+            Err(_) if !known.master.is_alive() => {
+                self.set_running(None);
+                // That also ended the wait for the master's exit.
+                self.start_at = Some(Instant::now());
+                return None;
+            }
+            Err(error) => {
+                warn!(error = with_causes(&error), "the worker's state is unknown; reloading");
+                self.inventory = None;
+                return None;
+            }
+        };
+        if seen == Some(known.worker) {
+            return Some(identity(known.worker));
+        }
+        // The old worker may still respond just after a reload, so the master decides which one is current.
+        let now = self.launch.adopt().await?;
+        if now.worker != known.worker {
+            warn!(worker = now.worker.pid, "the running worker is not the one that the agent loaded; reloading");
+            self.config.metrics.violated(Invariant::WorkerIsOurs);
+            self.set_running(Some(now));
+            self.schedule_repair();
+        }
+        Some(identity(now.worker))
+    }
+
+    /// Schedules a reload if a running worker's inventory is unknown.
+    pub(crate) fn repair_if_unknown(&mut self) {
+        let is_unknown = self.running.is_some() && self.inventory.is_none() && self.has_config();
+        if is_unknown && !(self.record.reload_pending && self.record.worker_ahead) {
+            self.schedule_repair();
+        }
+    }
+
+    fn schedule_repair(&mut self) {
+        let now = Instant::now();
+        let due = self.last_repair.map_or(now, |last| now.max(last + REPAIR_INTERVAL));
+        self.last_repair = Some(due);
+        self.record.reload_pending = true;
+        self.record.worker_ahead = true;
+        self.load_at = Some(self.load_at.map_or(due, |earlier| earlier.min(due)));
+        self.tell();
+    }
+
+    /// Discards everything that was known about the previous worker.
+    pub(crate) fn set_running(&mut self, running: Option<Running>) {
+        if self.running.map(|before| before.worker) != running.map(|now| now.worker) {
+            self.deletions.clear();
+            self.config.metrics.waiting_deletes(0);
+            self.delete_at = None;
+            self.inventory = None;
+        }
+        if self.running.map(|before| before.master) != running.map(|now| now.master) || self.exit.is_none() {
+            self.exit = running.map(|running| Exit::watch(running.master));
+        }
+        if running.is_none() {
+            self.binds = None;
+        }
+        self.runtime.bind_to(running);
+        self.running = running;
+        self.watched.send_replace(running);
+        self.tell();
+    }
+
+    pub(crate) async fn refresh_inventory(&mut self) {
+        self.inventory = match self.runtime.loaded_files().await {
+            Ok(loaded) => Some(inventory(loaded)),
+            Err(error) => {
+                warn!(%error, "could not list the files that the worker has loaded; reloading");
+                None
+            }
+        };
+    }
+}
+
+fn live_backend(backend: Backend) -> (String, LiveBackend) {
+    let servers = backend.servers.into_iter().map(|server| {
+        let live =
+            LiveServer { address: server.address, port: server.port, weight: server.weight, state: server.state };
+        (server.name, live)
+    });
+    (backend.name, LiveBackend { unpublished: backend.unpublished, servers: servers.collect() })
+}
+
+fn inventory(loaded: LoadedFiles) -> Inventory {
+    let sorted = |mut paths: Vec<FilePath>| {
+        paths.sort();
+        paths.dedup();
+        paths
+    };
+    Inventory {
+        maps: sorted(loaded.maps),
+        patterns: sorted(loaded.patterns),
+        certificates: sorted(loaded.certificates),
+        ca_files: sorted(loaded.ca_files),
+        crl_files: sorted(loaded.crl_files),
+        crt_lists: sorted(loaded.crt_lists),
+    }
+}

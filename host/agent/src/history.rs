@@ -1,0 +1,122 @@
+//! The sets that the worker has run since the last known good one.
+//!
+//! The render gate's verdict on a plan arrives after later plans have been applied. The history keeps the backups that
+//! lead to each of those plans, so that any of them can still be promoted. It is held in memory only: after a restart
+//! the record's journal leads to the last known good set, and promotion continues with the next verdict.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use haptic_model::PlanId;
+
+use crate::record::Journal;
+
+/// Limits of the history. Beyond them the oldest sets can no longer be promoted.
+const MAX_STEPS: usize = 1024;
+const MAX_BYTES: u64 = 256 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    /// Oldest first.
+    steps: VecDeque<Step>,
+}
+
+/// One committed runtime apply.
+#[derive(Debug)]
+struct Step {
+    /// Leads back to the set before the apply.
+    undo: Journal,
+    /// Size of its backups.
+    bytes: u64,
+}
+
+// === impl History ===
+
+impl History {
+    /// Records an apply and extends `to_lkg` by it. Returns the backups that are no longer needed.
+    pub(crate) fn push(&mut self, undo: Journal, bytes: u64, to_lkg: &mut Journal) -> Vec<u64> {
+        if undo.is_empty() {
+            return Vec::new();
+        }
+        to_lkg.fold(undo.clone());
+        self.steps.push_back(Step { undo, bytes });
+        let mut total: u64 = self.steps.iter().map(|step| step.bytes).sum();
+        let mut dropped = Vec::new();
+        while (self.steps.len() > MAX_STEPS || total > MAX_BYTES)
+            && let Some(oldest) = self.steps.pop_front()
+        {
+            total -= oldest.bytes;
+            dropped.extend(oldest.undo.backups());
+        }
+        if !dropped.is_empty() {
+            let needed: BTreeSet<u64> = to_lkg.backups().collect();
+            dropped.retain(|backup| !needed.contains(backup));
+        }
+        dropped
+    }
+
+    /// Makes `to_lkg` lead to the newest set of `plan`, and returns the backups that are no longer needed. Returns `None`
+    /// and changes nothing if the plan is not in the history.
+    pub(crate) fn promote(&mut self, plan: PlanId, to_lkg: &mut Journal) -> Option<Vec<u64>> {
+        let position = self.steps.iter().rposition(|step| step.undo.base.is_some_and(|set| set.plan == plan))?;
+        let mut unneeded: BTreeSet<u64> = std::mem::take(to_lkg).backups().collect();
+        for step in self.steps.drain(..position) {
+            unneeded.extend(step.undo.backups());
+        }
+        for step in &self.steps {
+            for backup in step.undo.backups() {
+                unneeded.remove(&backup);
+            }
+            to_lkg.fold(step.undo.clone());
+        }
+        Some(unneeded.into_iter().collect())
+    }
+
+    /// Empties the history and `to_lkg`, and returns all their backups.
+    pub(crate) fn clear(&mut self, to_lkg: &mut Journal) -> Vec<u64> {
+        let mut unneeded: Vec<u64> = std::mem::take(to_lkg).backups().collect();
+        for step in self.steps.drain(..) {
+            unneeded.extend(step.undo.backups());
+        }
+        unneeded
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use haptic_model::{Digest, FilePath};
+
+    use super::*;
+    use crate::record::{Before, KnownSet};
+
+    fn set(number: u64) -> KnownSet {
+        let tree = Digest::of(&number.to_be_bytes());
+        KnownSet { plan: PlanId(tree), tree }
+    }
+
+    /// The apply that left set `number` and kept the old `file` as backup `number`.
+    fn undo(number: u64, file: &str) -> Journal {
+        let path = FilePath::new(file).expect("a path");
+        Journal { base: Some(set(number)), entries: [(path, Before::Kept(number))].into() }
+    }
+
+    #[test]
+    fn promotion_releases_only_the_backups_of_older_sets() {
+        let (mut history, mut to_lkg) = (History::default(), Journal::default());
+        for (number, file) in [(0, "a"), (1, "a"), (2, "a"), (3, "b"), (4, "a")] {
+            assert!(history.push(undo(number, file), 1, &mut to_lkg).is_empty());
+        }
+        assert_eq!(history.promote(set(2).plan, &mut to_lkg), Some(vec![0, 1]));
+        assert_eq!((to_lkg.base, to_lkg.backups().collect::<Vec<_>>()), (Some(set(2)), vec![2, 3]));
+        assert_eq!(history.promote(set(1).plan, &mut to_lkg), None, "promotion never goes backwards");
+        assert_eq!(history.promote(set(4).plan, &mut to_lkg), Some(vec![2, 3]));
+    }
+
+    #[test]
+    fn a_full_history_keeps_the_backups_of_the_last_known_good_set() {
+        let (mut history, mut to_lkg) = (History::default(), Journal::default());
+        let released: Vec<_> =
+            (0..5).flat_map(|number| history.push(undo(number, "a"), MAX_BYTES / 2, &mut to_lkg)).collect();
+        assert_eq!((released, to_lkg.backups().collect::<Vec<_>>()), (vec![1, 2], vec![0]));
+        assert_eq!(history.promote(set(3).plan, &mut to_lkg), Some(vec![0]));
+    }
+}

@@ -1,0 +1,92 @@
+//! A worker that is stopped or stalls: readiness, replacement, and what the agent reports meanwhile.
+
+use std::time::Duration;
+
+use haptic_haproxy::process::Running;
+use haptic_model::{FileKind, Mode};
+use haptic_wire::ApplyMode;
+use rustix::process::Signal;
+
+use crate::common::{Pod, Set, backend, echo, path, until};
+
+const HOUR: Duration = Duration::from_hours(1);
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn serving(version: &str, hang_timeout: Duration) -> (Pod, Set, Running) {
+    let mut pod = Pod::stopped(version, HOUR);
+    pod.timeouts = Some((SECOND, hang_timeout));
+    pod.open(None).await;
+    let set = Set::new(&pod, &backend("be_one", &[("s1", echo("one").await)]), "one.test be_one\n");
+    assert!(pod.reload(&set).await.ok);
+    let running = pod.launch().adopt().await.unwrap();
+    (pod, set, running)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_worker_fails_readiness_and_is_replaced() {
+    for (version, stop_master) in [("3.0", false), ("3.4", true)] {
+        let (pod, set, running) = serving(version, 3 * SECOND).await;
+        running.worker.signal(Signal::STOP);
+        if stop_master {
+            running.master.signal(Signal::STOP);
+        }
+        until("readiness fails", async || !pod.client().ready().await.unwrap()).await;
+        until("the worker is killed", async || !running.worker.is_alive()).await;
+        pod.until_state("the set runs again", |state| {
+            state.running_plan == Some(set.plan())
+                && state.haproxy.as_ref().is_some_and(|haproxy| haproxy.worker.pid != running.worker.pid)
+        })
+        .await;
+        until("the pod is ready", async || pod.client().ready().await.unwrap()).await;
+        assert_eq!(pod.get("one.test").await, "one", "{version}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stall_during_verification_leads_to_a_reload_instead_of_an_empty_inventory() {
+    for version in ["3.0", "3.4"] {
+        let (pod, set, running) = serving(version, Duration::from_mins(1)).await;
+        running.worker.signal(Signal::STOP);
+        let state = pod.client().verified_state().await.unwrap();
+        running.worker.signal(Signal::CONT);
+        assert_eq!((state.running_plan, state.reload_pending, state.audit), (None, true, None), "{version}");
+        pod.until_state("the reload", |state| state.running_plan == Some(set.plan())).await;
+        let state = pod.state().await;
+        assert_eq!((state.reloads, state.inventory.maps), (1, vec![path("maps/hosts.map")]), "{version}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_apply_without_operations_is_not_acknowledged_by_a_stopped_worker() {
+    let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
+    let (manifest, parts) = pod.manifest(&set.with("note.txt", FileKind::General, "x"), ApplyMode::Auto, vec![]).await;
+    running.worker.signal(Signal::STOP);
+    let outcome = pod.client().apply(&manifest, &parts).await;
+    running.worker.signal(Signal::CONT);
+    assert!(outcome.is_err(), "{outcome:?}");
+    pod.assert_on_disk(&set);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reload_leaves_no_stopped_worker_on_the_listeners() {
+    for version in ["3.0", "3.4"] {
+        let (mut pod, set, running) = serving(version, 3 * SECOND).await;
+        let next = set.with("maps/hosts.map", FileKind::Map, "two.test be_one\n");
+        let (mut manifest, parts) = pod.manifest(&next, ApplyMode::Reload, Vec::new()).await;
+        manifest.reload_interval_ms = Some(0);
+        running.worker.signal(Signal::STOP);
+        let result = pod.client().apply(&manifest, &parts).await.unwrap();
+        assert!(result.ok && result.mode == Mode::Reload, "{version}: {result:?}");
+        assert!(!running.worker.is_alive(), "{version}");
+        assert_eq!(pod.get("two.test").await, "one", "{version}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_whose_socket_was_deleted_is_restarted() {
+    let (pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
+    std::fs::remove_file(pod.launch().worker_socket()).unwrap();
+    assert_eq!(pod.client().verified_state().await.unwrap().running_plan, None);
+    pod.until_state("the restart", |state| state.running_plan == Some(set.plan())).await;
+    assert_ne!(pod.state().await.haproxy.unwrap().worker.pid, running.worker.pid);
+}

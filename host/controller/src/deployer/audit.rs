@@ -1,0 +1,140 @@
+//! Drift prevention inside the worker: compares an agent's audit of its worker with the plan that it should run.
+
+use haptic_model::{BackendRecord, Entries, FileKind, Plan, ServerAddress, ServerRecord, ServerState};
+use haptic_wire::{LiveBackend, LiveServer, WorkerAudit};
+
+/// Returns one sentence for each difference.
+pub(super) fn differences(audit: &WorkerAudit, plan: &Plan) -> Vec<String> {
+    let mut found = Vec::new();
+    for path in &audit.differing {
+        // `reloadOnChange: false` lets a file run ahead of the worker.
+        if let Some(file) = plan.files.get(path).filter(|file| file.kind != FileKind::General || file.reload_on_change)
+        {
+            found.push(format!("{} {path} has other content", file.kind));
+        }
+    }
+    for path in &audit.reordered {
+        if plan.files.get(path).is_some_and(|file| matches!(file.entries, Entries::Map { ordered: true, .. })) {
+            found.push(format!("map {path} has its entries in another order"));
+        }
+    }
+    for backend in plan.backends.values() {
+        let settings = Settings::of(plan, backend);
+        match audit.backends.get(&*backend.name) {
+            _ if settings.has_directive("disabled") => {}
+            Some(live) => compare_backend(backend, &settings, live, &mut found),
+            None => found.push(format!("backend {} is missing", backend.name)),
+        }
+    }
+    found
+}
+
+/// The lines of a backend and its profile that can make its servers differ from their records.
+struct Settings<'a>(Vec<&'a str>);
+
+// === impl Settings ===
+
+impl<'a> Settings<'a> {
+    fn of(plan: &'a Plan, backend: &'a BackendRecord) -> Self {
+        let inherited = plan.profiles.get(&backend.profile).into_iter().flat_map(|profile| &profile.server_lines);
+        Self(inherited.map(|line| &**line).chain(backend.body.lines()).collect())
+    }
+
+    fn has_directive(&self, name: &str) -> bool {
+        self.0.iter().any(|line| line.split_whitespace().next() == Some(name))
+    }
+
+    fn has_keyword(&self, server: &ServerRecord, name: &str) -> bool {
+        let mut defaults = self.0.iter().filter(|line| line.trim_start().starts_with("default-server"));
+        server.keywords.iter().any(|keyword| &*keyword.name == name)
+            || defaults.any(|line| line.split_whitespace().any(|word| word == name))
+    }
+}
+
+fn compare_backend(backend: &BackendRecord, settings: &Settings<'_>, live: &LiveBackend, found: &mut Vec<String>) {
+    let name = &backend.name;
+    if live.unpublished && !settings.has_directive("be-unpublished") {
+        found.push(format!("backend {name} is unpublished"));
+    }
+    let mut undeclared = live.servers.clone();
+    for server in &backend.servers {
+        let difference = match undeclared.remove(&*server.name) {
+            Some(live) => compare_server(server, settings, &live),
+            None => Some("is missing".to_owned()),
+        };
+        found.extend(difference.map(|difference| format!("server {name}/{} {difference}", server.name)));
+    }
+    if settings.has_directive("server") || settings.has_directive("server-template") {
+        return;
+    }
+    // A removed server stays in maintenance until its last connection closes.
+    let active = undeclared.iter().filter(|(_, live)| live.state != ServerState::Maint);
+    found.extend(active.map(|(server, _)| format!("server {name}/{server} is not in the plan")));
+}
+
+fn compare_server(server: &ServerRecord, settings: &Settings<'_>, live: &LiveServer) -> Option<String> {
+    // HAProxy resolves the address of a host name itself, and an SRV record also sets the port and weight.
+    if let ServerAddress::Ip(address) = server.address
+        && (live.address.map(|live| live.to_canonical()), live.port) != (Some(address.to_canonical()), server.port)
+    {
+        return Some("has another address or port".to_owned());
+    }
+    // An agent check sets the weight and state.
+    if settings.has_keyword(server, "agent-check") {
+        return None;
+    }
+    if matches!(server.address, ServerAddress::Ip(_)) && live.weight != server.weight {
+        return Some(format!("has weight {} instead of {}", live.weight, server.weight));
+    }
+    let state = if server.disabled { ServerState::Maint } else { ServerState::Ready };
+    (live.state != state && !settings.has_keyword(server, "disabled"))
+        .then(|| format!("is in state {} instead of {state}", live.state))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use std::sync::Arc;
+
+    use haptic_model::ProxyMode;
+
+    use super::*;
+    use crate::testing::render;
+
+    const LIVE: LiveServer = LiveServer {
+        address: Some(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST)),
+        port: 80,
+        weight: 1,
+        state: ServerState::Ready,
+    };
+
+    /// Compares a backend that declares the server `a` and has `body` with these live servers.
+    fn count(body: &str, servers: &[(&str, LiveServer)]) -> usize {
+        let address = ServerAddress::Ip(LIVE.address.unwrap());
+        let server = ServerRecord { name: "a".into(), address, port: 80, weight: 1, disabled: false, keywords: vec![] };
+        let (name, profile) = (Arc::<str>::from("web"), "p".into());
+        let backend = BackendRecord {
+            name: name.clone(),
+            profile,
+            mode: ProxyMode::Http,
+            body: body.into(),
+            servers: vec![server],
+        };
+        let mut plan = Plan::clone(&render(1, "").output.rendered.plan);
+        plan.backends.insert(name, Arc::new(backend));
+        let servers = servers.iter().map(|(name, live)| ((*name).to_owned(), *live)).collect();
+        let backends = [("web".to_owned(), LiveBackend { unpublished: false, servers })].into();
+        differences(&WorkerAudit { backends, ..WorkerAudit::default() }, &plan).len()
+    }
+
+    #[test]
+    fn state_that_the_configuration_itself_causes_is_not_drift() {
+        let drained = LiveServer { weight: 7, state: ServerState::Drain, ..LIVE };
+        assert_eq!(count("", &[("a", drained)]), 1);
+        assert_eq!(count("default-server agent-check agent-port 9", &[("a", drained)]), 0);
+        assert_eq!(count("timeout server 1s", &[("a", LIVE), ("b", LIVE)]), 1);
+        assert_eq!(count("server-template b 1 web.test:80", &[("a", LIVE), ("b1", LIVE)]), 0);
+        assert_eq!(count("", &[("a", LIVE), ("removed", LiveServer { state: ServerState::Maint, ..LIVE })]), 0);
+    }
+}

@@ -1,0 +1,178 @@
+//! Faults in the pod: a tampered, stopped or killed worker, and a port that another process holds.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use haptic_e2e::{
+    CONFIG, HaproxyBuild, Haptic, SLICES, Shop, eventually, exclusive, get, ingress, is_alive, on_haproxy,
+    tls::{self, Sni},
+};
+use haptic_wire::AgentClient;
+use rustix::process::{Pid, Signal, kill_process};
+
+async fn shop_with_fast_drift_checks() -> Result<Shop> {
+    let shop = Shop::open().await?;
+    let deployment = "{driftPreventionInterval: 200ms, minDeploymentInterval: 100ms}";
+    shop.edit(CONFIG, "\nspec:\n", &format!("\nspec:\n  deployment: {deployment}\n"))?;
+    Ok(shop)
+}
+
+fn agent(shop: &Shop) -> AgentClient {
+    AgentClient::unix(&shop.state().join("run/agent.sock"))
+}
+
+fn signal(pid: i32, signal: Signal) -> Result<()> {
+    Ok(kill_process(Pid::from_raw(pid).context("a pid")?, signal)?)
+}
+
+/// Writes an Ingress for `HOST.localhost`. Changing the host of an existing Ingress needs no reload on any version.
+fn set_host(shop: &Shop, name: &str, host: &str) -> Result<()> {
+    shop.write(&format!("standalone/{name}.yaml"), &ingress(name, &format!("{host}.localhost"), "/", &[], "web"))
+}
+
+fn add_host(shop: &Shop, name: &str) -> Result<()> {
+    set_host(shop, name, name)
+}
+
+async fn status_of(shop: &Shop, name: &str) -> Option<u16> {
+    Some(get(shop.http(), &format!("{name}.localhost"), "/").await.ok()?.status)
+}
+
+async fn wait_for_status(shop: &Shop, name: &str, status: u16) {
+    eventually(&format!("status {status} for {name}"), async || (status_of(shop, name).await? == status).then_some(()))
+        .await;
+}
+
+/// Waits for two complete drift checks. Each ends with a new reconciliation in the status.
+async fn wait_for_drift_checks(haptic: &Haptic) {
+    for _ in 0..3 {
+        let before = haptic.status_text("config");
+        eventually("a drift check", async || (haptic.status_text("config") != before).then_some(())).await;
+    }
+}
+
+async fn tampered_worker(haproxy: HaproxyBuild) -> Result<()> {
+    let _turn = exclusive().await;
+    let shop = shop_with_fast_drift_checks().await?;
+    add_host(&shop, "moving")?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let before = haptic.processes()?;
+
+    // Changes that the agent makes at run time are not drift.
+    set_host(&shop, "moving", "added")?;
+    shop.edit(SLICES, &shop.address(22), &shop.address(23))?;
+    let rotated = shop.issue("shop-tls", "shop.localhost")?;
+    wait_for_status(&shop, "added", 200).await;
+    eventually("the rotated certificate", async || {
+        let (_, leaf) = tls::get(shop.https(), Sni::Name("shop.localhost"), "shop.localhost").await.ok()?;
+        (leaf == rotated.der).then_some(())
+    })
+    .await;
+    wait_for_drift_checks(&haptic).await;
+    assert_eq!(haptic.processes()?, before, "{}", haptic.lines().join("\n"));
+
+    let servers = haptic.worker("show servers state")?;
+    let row = servers.lines().find(|row| row.contains(" web-1 ")).context("the server web-1")?;
+    let backend = row.split(' ').nth(1).context("its backend")?;
+    for (command, named) in [
+        ("clear map maps/path-prefix.map".to_owned(), "maps/path-prefix.map"),
+        ("add ssl crt-list ssl/https.crtlist ssl/default.pem".to_owned(), "https.crtlist"),
+        (format!("set server {backend}/web-1 state maint"), "web-1"),
+        (format!("set server {backend}/web-1 addr {}", shop.address(31)), "web-1"),
+        (format!("add server {backend}/stray {}:9003;enable server {backend}/stray", shop.address(31)), "stray"),
+    ] {
+        let (printed, worker) = (haptic.lines().len(), haptic.processes()?.worker);
+        haptic.worker(&command)?;
+        haptic.said(printed, &["differs from its plan", named]).await;
+        eventually(&format!("the repair of `{command}`"), async || (!is_alive(worker)).then_some(())).await;
+        for _ in 0..4 {
+            let answer = get(shop.http(), "added.localhost", "/").await?;
+            assert!(answer.served_by().is_some_and(|name| name.starts_with("web-")), "{command}: {answer:?}");
+        }
+    }
+    let repaired = haptic.processes()?;
+    wait_for_drift_checks(&haptic).await;
+    assert_eq!(haptic.processes()?, repaired, "a repaired worker is left alone");
+    Ok(())
+}
+
+on_haproxy!(tampered_worker:
+    drift_prevention_repairs_a_tampered_worker_on_3_0 = "3.0",
+    drift_prevention_repairs_a_tampered_worker_on_3_4 = "3.4",
+);
+
+async fn stopped_worker(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let (agent, worker) = (agent(&shop), haptic.processes()?.worker);
+    let outcome = async |wanted: &str| {
+        let wanted = format!("outcome: {wanted}");
+        eventually(&wanted, async || haptic.status_text("pods").contains(&wanted).then_some(())).await;
+    };
+    outcome("serving").await;
+    signal(worker, Signal::STOP)?;
+    eventually("readiness to fail", async || (!agent.ready().await.ok()?).then_some(())).await;
+    outcome("failed").await;
+    add_host(&shop, "meanwhile")?;
+    eventually("the worker to be killed", async || (!is_alive(worker)).then_some(())).await;
+    wait_for_status(&shop, "meanwhile", 200).await;
+    outcome("serving").await;
+    assert!(agent.ready().await?);
+    add_host(&shop, "later")?;
+    wait_for_status(&shop, "later", 200).await;
+    Ok(())
+}
+
+on_haproxy!(stopped_worker:
+    a_stopped_worker_is_reported_and_replaced_on_3_0 = "3.0",
+    a_stopped_worker_is_reported_and_replaced_on_3_4 = "3.4",
+);
+
+async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
+    let _turn = exclusive().await;
+    let shop = Shop::open().await?;
+    add_host(&shop, "deleted")?;
+    add_host(&shop, "churn")?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let (agent, before) = (agent(&shop), haptic.processes()?);
+    wait_for_status(&shop, "deleted", 200).await;
+    let changes = async {
+        let mut ticks = tokio::time::interval(Duration::from_millis(100));
+        for number in 0..u32::MAX {
+            ticks.tick().await;
+            set_host(&shop, "churn", &format!("churn-{number}"))?;
+        }
+        Ok(())
+    };
+    let scenario = async {
+        set_host(&shop, "deleted", "live")?;
+        wait_for_status(&shop, "deleted", 404).await;
+        wait_for_status(&shop, "live", 200).await;
+        // The first promotion may be of a check that began before these changes.
+        for _ in 0..3 {
+            let promoted = agent.state(false).await?.lkg_plan;
+            eventually("a promotion", async || (agent.state(false).await.ok()?.lkg_plan != promoted).then_some(()))
+                .await;
+        }
+        assert_eq!(haptic.processes()?, before, "no reload has promoted anything");
+
+        signal(before.worker, Signal::KILL)?;
+        add_host(&shop, "newest")?;
+        eventually("the newest route in a new worker", async || {
+            assert_ne!(status_of(&shop, "deleted").await, Some(200), "a deleted route is back");
+            assert_ne!(status_of(&shop, "live").await, Some(404), "a live route is lost");
+            (status_of(&shop, "newest").await? == 200).then_some(())
+        })
+        .await;
+        Ok(())
+    };
+    tokio::select! {
+        ended = changes => ended,
+        ended = scenario => ended,
+    }
+}
+
+on_haproxy!(crash_under_steady_change:
+    a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_0 = "3.0",
+    a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_4 = "3.4",
+);
