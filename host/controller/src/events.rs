@@ -191,6 +191,8 @@ pub enum Cause {
         epoch: u64,
     },
     Drift,
+    /// Units whose ports were busy are tried again.
+    BindRetry,
     Config {
         name: Arc<str>,
     },
@@ -454,6 +456,7 @@ impl fmt::Display for Cause {
             Self::Resource(change) => write!(f, "{change}"),
             Self::Synchronized => f.write_str("all resources are read"),
             Self::Leadership { epoch } => write!(f, "leads with epoch {epoch}"),
+            Self::BindRetry => f.write_str("retry of busy ports"),
             Self::Drift => f.write_str("drift prevention"),
             Self::Config { name } => write!(f, "configuration {name}"),
             Self::Quarantined { units: 1 } => f.write_str("1 object left out"),

@@ -111,6 +111,11 @@ impl Quarantine {
         self.entries.lock().quarantined(|_| true)
     }
 
+    /// Ends the quarantine of a unit. Returns whether it was quarantined.
+    pub fn release(&self, unit: &str) -> bool {
+        self.entries.lock().units.remove(unit).is_some()
+    }
+
     /// New templates are a new trial for everyone.
     pub fn clear(&self) {
         *self.entries.lock() = Entries::default();

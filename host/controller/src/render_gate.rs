@@ -3,6 +3,10 @@
 //! A refusal names object and template line. If a unit wrote the refused line, that unit goes into quarantine and the
 //! outcome makes the Reconciler render again without it; if not, the render stays refused and the scheduler holds what
 //! follows until it passes. Verdicts are per plan content and HAProxy minor version.
+//!
+//! The gate also quarantines the units whose ports a pod cannot bind (`busy_ports`).
+
+mod busy_ports;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,11 +23,12 @@ use crate::{
     check::{Answer, Cancellation, CheckAsk, ConfigCheck, NameResolution},
     clock::until,
     core::{ActiveCore, Core, fingerprint},
-    events::{Event, EventKind, GateOutcome, GateVerdict},
+    events::{Cause, Correlation, Event, EventKind, GateOutcome, GateVerdict, Trigger},
     latch::Latch,
     pipeline::Render,
     pod::Pod,
     quarantine::Quarantine,
+    render_gate::busy_ports::BusyPorts,
     reports::{Refusal, refusal},
 };
 
@@ -49,6 +54,7 @@ pub struct RenderGate {
     last_check: Option<Instant>,
     /// When a check that did not finish is repeated.
     again: Option<Instant>,
+    busy_ports: BusyPorts,
 }
 
 // === impl RenderGate ===
@@ -64,7 +70,12 @@ impl RenderGate {
     ) -> Self {
         let events = bus.subscribe(
             "RenderGate",
-            &[EventKind::BecameLeader, EventKind::TemplateRendered, EventKind::HAProxyPodsDiscovered],
+            &[
+                EventKind::BecameLeader,
+                EventKind::TemplateRendered,
+                EventKind::HAProxyPodsDiscovered,
+                EventKind::DeploymentCompleted,
+            ],
         );
         Self {
             bus: bus.clone(),
@@ -80,6 +91,7 @@ impl RenderGate {
             latch: Latch::of_a_new_term(),
             last_check: None,
             again: None,
+            busy_ports: BusyPorts::default(),
         }
     }
 
@@ -93,6 +105,7 @@ impl RenderGate {
                     None => return,
                 },
                 () = until(due) => self.judge_newest().await,
+                () = until(self.busy_ports.next_retry()) => self.retry_busy_ports(),
             }
         }
     }
@@ -111,8 +124,27 @@ impl RenderGate {
                 self.unjudged |= self.newest.is_some() && !versions.is_subset(&self.versions);
                 self.versions = versions;
             }
+            Event::DeploymentCompleted { correlation, reports, .. } => {
+                // Reports may be about older renders. Only a unit that still declares the address is quarantined.
+                let Some(newest) = &self.newest else { return };
+                let units = self.busy_ports.quarantine(&reports, newest, &self.quarantine);
+                if units > 0 {
+                    self.render_again(correlation, Cause::Quarantined { units });
+                }
+            }
             _ => {}
         }
+    }
+
+    fn retry_busy_ports(&mut self) {
+        if self.busy_ports.release_due(&self.quarantine) > 0 {
+            self.render_again(self.bus.correlate(), Cause::BindRetry);
+        }
+    }
+
+    /// Triggers a render directly. A busy port is no verdict on the plan, so it neither closes the latch nor reverts a pod.
+    fn render_again(&self, correlation: Correlation, cause: Cause) {
+        self.bus.publish(Event::ReconciliationTriggered { correlation, trigger: Trigger::new(cause, Instant::now()) });
     }
 
     fn due(&self) -> Option<Instant> {

@@ -1,10 +1,13 @@
 //! Faults in the pod: a tampered, stopped or killed worker, and a port that another process holds.
 
-use std::time::Duration;
+use std::{
+    net::{SocketAddr, TcpListener},
+    time::Duration,
+};
 
 use anyhow::{Context, Result};
 use haptic_e2e::{
-    CONFIG, HaproxyBuild, Haptic, SLICES, Shop, eventually, exclusive, get, ingress, is_alive, on_haproxy,
+    CONFIG, HaproxyBuild, Haptic, Load, SLICES, Shop, eventually, exclusive, get, ingress, is_alive, on_haproxy,
     tls::{self, Sni},
 };
 use haptic_wire::AgentClient;
@@ -175,4 +178,65 @@ async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
 on_haproxy!(crash_under_steady_change:
     a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_0 = "3.0",
     a_crash_under_steady_change_restarts_from_a_recent_plan_on_3_4 = "3.4",
+);
+
+/// Gives each Service with the annotation `port` a frontend on that port.
+const PORT_SNIPPETS: &str = r#"  templateSnippets:
+    frontends/60-ports:
+      template: |
+        {{ render_each("port", resources.services.list()) }}
+    port:
+      template: |
+        {% set port = item | dig("metadata", "annotations", "port") %}
+        {% if port %}
+        frontend {{ item.metadata.name }} from haptic
+          {{ bind(item.metadata.name, port | int, address=bind_address) }}
+          http-request return status 204
+        {% endif %}
+"#;
+
+/// Holds a port, and adds a Service that requests it.
+fn request_busy_port(shop: &Shop, name: &str) -> Result<(TcpListener, SocketAddr)> {
+    let holder = TcpListener::bind((shop.http().ip(), 0))?;
+    let address = holder.local_addr()?;
+    let metadata = format!("{{name: {name}, namespace: shop, annotations: {{port: \"{}\"}}}}", address.port());
+    let service = format!("apiVersion: v1\nkind: Service\nmetadata: {metadata}\nspec: {{ports: [{{port: 80}}]}}\n");
+    shop.write(&format!("standalone/{name}.yaml"), &service)?;
+    Ok((holder, address))
+}
+
+async fn busy_port(haproxy: HaproxyBuild) -> Result<()> {
+    let _turn = exclusive().await;
+    let shop = Shop::open().await?;
+    shop.edit(CONFIG, "  templateSnippets:\n", PORT_SNIPPETS)?;
+    let (first_holder, first) = request_busy_port(&shop, "first")?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let load = Load::start(shop.http(), &Shop::targets());
+    let (_second_holder, second) = request_busy_port(&shop, "second")?;
+    for (name, address) in [("first", first), ("second", second)] {
+        eventually(&format!("a finding for {name}"), async || {
+            let status = haptic.status_text("objects");
+            (status.contains(&format!("shop/{name}")) && status.contains(&address.to_string())).then_some(())
+        })
+        .await;
+        add_host(&shop, &format!("after-{name}"))?;
+        wait_for_status(&shop, &format!("after-{name}"), 200).await;
+    }
+
+    drop(first_holder);
+    eventually("the freed port", async || (get(first, "any", "/").await.ok()?.status == 204).then_some(())).await;
+    eventually("only the second finding", async || {
+        let status = haptic.status_text("objects");
+        (!status.contains("shop/first") && status.contains("shop/second")).then_some(())
+    })
+    .await;
+    add_host(&shop, "last")?;
+    wait_for_status(&shop, "last", 200).await;
+    load.finish().await.assert_clean();
+    Ok(())
+}
+
+on_haproxy!(busy_port:
+    a_busy_port_excludes_only_its_object_until_it_is_free_on_3_0 = "3.0",
+    a_busy_port_excludes_only_its_object_until_it_is_free_on_3_4 = "3.4",
 );

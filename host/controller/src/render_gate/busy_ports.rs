@@ -1,0 +1,91 @@
+//! Quarantines the units whose addresses a pod cannot bind, and retries them with exponential backoff.
+//!
+//! `haproxy -c` binds nothing, so only a pod can report a busy port. A retry releases the unit. If the port is still
+//! busy, the agent's bind test rejects the render without a reload and the unit is quarantined again.
+
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+
+use haptic_model::{BindRecord, Finding, FindingCode, Origin, ServerLines};
+use tokio::time::Instant;
+
+use crate::{
+    core::fingerprint,
+    pipeline::Render,
+    pod::PodReport,
+    quarantine::{Quarantine, RefusedUnit},
+};
+
+const FIRST_RETRY: Duration = Duration::from_secs(5);
+const LAST_RETRY: Duration = Duration::from_mins(5);
+
+#[derive(Debug, Default)]
+pub(super) struct BusyPorts {
+    units: BTreeMap<Arc<str>, Backoff>,
+}
+
+#[derive(Debug)]
+struct Backoff {
+    delay: Duration,
+    retry_at: Instant,
+    released: bool,
+}
+
+// === impl BusyPorts ===
+
+impl BusyPorts {
+    /// Quarantines the units of `render` that declare an unbound address. Returns how many are new in the quarantine.
+    pub(super) fn quarantine(&mut self, reports: &[PodReport], render: &Render, quarantine: &Quarantine) -> usize {
+        let now = Instant::now();
+        let rendered = &render.output.rendered;
+        let mut rejected = Vec::new();
+        for report in reports {
+            for bind in &report.unbound {
+                // An address that belongs to no unit cannot be excluded. The pod's error reports it.
+                let Some(origin) = rendered.bind_origin(bind) else { continue };
+                let Some(unit) = origin.unit.clone() else { continue };
+                let first = Backoff { delay: FIRST_RETRY, retry_at: now + FIRST_RETRY, released: false };
+                let backoff = self.units.entry(unit.clone()).or_insert(first);
+                if backoff.released {
+                    let delay = (backoff.delay * 2).min(LAST_RETRY);
+                    *backoff = Backoff { delay, retry_at: now + delay, released: false };
+                }
+                let finding = finding(bind, &report.pod, origin);
+                let output =
+                    rendered.owners.as_ref().and_then(|owners| owners.unit_digest(&unit, ServerLines::Ignored));
+                rejected.push(RefusedUnit { unit, object: origin.object.clone(), finding, file: None, output });
+            }
+        }
+        if rejected.is_empty() {
+            return 0;
+        }
+        quarantine.add(rejected, |object| fingerprint(&render.snapshot, object))
+    }
+
+    pub(super) fn next_retry(&self) -> Option<Instant> {
+        self.units.values().filter(|backoff| !backoff.released).map(|backoff| backoff.retry_at).min()
+    }
+
+    /// Releases the units whose retry is due. Returns how many were still in the quarantine.
+    pub(super) fn release_due(&mut self, quarantine: &Quarantine) -> usize {
+        let now = Instant::now();
+        // A unit that has not failed again starts from the first delay next time.
+        self.units.retain(|_, backoff| !backoff.released || now < backoff.retry_at + LAST_RETRY);
+        let mut released = 0;
+        for (unit, backoff) in self.units.iter_mut().filter(|(_, backoff)| !backoff.released && backoff.retry_at <= now)
+        {
+            backoff.released = true;
+            released += usize::from(quarantine.release(unit));
+        }
+        released
+    }
+}
+
+fn finding(bind: &BindRecord, pod: &str, origin: &Origin) -> Finding {
+    let address =
+        bind.address.map_or_else(|| format!("port {}", bind.port), |ip| SocketAddr::new(ip, bind.port).to_string());
+    let message = format!("pod {pod} cannot bind {address} for frontend {}", bind.frontend);
+    let finding = Finding::error(FindingCode::RefusedByHAProxy, message)
+        .at(origin.template.clone(), 0, 0)
+        .hint("free the port or choose another address; the bind is retried automatically");
+    Finding { object: origin.object.clone(), ..finding }
+}
