@@ -1,0 +1,41 @@
+//! Decodes arbitrary bytes as a manifest file.
+
+#![no_main]
+
+#[allow(dead_code, reason = "the target uses a part of the module")]
+#[path = "../../../host/api/src"]
+mod api {
+    pub mod yaml;
+}
+#[path = "../../../host/store/src/directory/encoding.rs"]
+mod encoding;
+
+use api::yaml;
+use serde_json::Value;
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let text = match encoding::decode(bytes.to_vec()) {
+        Ok(text) => text,
+        Err(error) => return assert!((1..=bytes.len() + 1).contains(&(error.line as usize))),
+    };
+    assert!(!text.contains('\r'));
+    let utf16 = format!("\u{feff}#{text}").encode_utf16().flat_map(u16::to_be_bytes).collect();
+    assert_eq!(encoding::decode(utf16).ok(), Some(format!("#{text}")), "UTF-16 gives another text");
+
+    // The parser may report the end of the text as the start of one more line.
+    let lines = 1..=text.split('\n').count() + 1;
+    let documents = match yaml::read(&text) {
+        Ok(documents) => documents,
+        Err(error) => return assert!(lines.contains(&(error.position.line as usize)), "{error:?}"),
+    };
+    for document in documents {
+        document.for_each_scalar(&mut |_, _, position| assert!(lines.contains(&(position.line as usize))));
+        let value = document.into_value();
+        let json = value.to_string();
+        serde_json::from_str::<Value>(&json).expect("the store reads every object back from JSON");
+        // JSON is YAML, except for a few characters and for very long names.
+        if let Ok(mut again) = yaml::read(&json) {
+            assert_eq!(again.pop().map(yaml::Document::into_value), Some(value));
+        }
+    }
+});
