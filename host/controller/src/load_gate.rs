@@ -107,7 +107,8 @@ impl Vetted {
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),
         };
-        Ok(Accepted { core, warnings: located(proof.findings), refused: proof.refused })
+        let warnings = core.store.lock().locate(located(proof.findings));
+        Ok(Accepted { core, warnings, refused: proof.refused })
     }
 }
 
