@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use haptic_haproxy::process::test_bind;
 use haptic_model::{FileKind, Mode, Op, ServerState};
 use haptic_wire::{ApplyMode, BindAddress};
 use rustix::process::Signal;
@@ -78,6 +79,8 @@ async fn an_address_that_cannot_be_bound_is_found_before_the_reload() {
     assert_eq!((result.worker, &result.unbound[..]), (worker, &manifest.binds[2..]));
     pod.assert_on_disk(&set);
     drop(holder);
+    // A child process that another test is starting holds a copy of the socket until it executes.
+    until("the port is free", async || test_bind(Some([127, 0, 0, 1].into()), port).is_ok()).await;
     let result = pod.client().apply(&manifest, &parts).await.unwrap();
     assert!(result.ok && result.mode == Mode::Reload, "{result:?}");
 }
