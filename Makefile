@@ -28,7 +28,7 @@ BENCH := HAPTIC_BIN=$(DIST) $(CARGO_TARGET_DIR)/dist/haptic-bench
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 # Workspaces beside the main one: what is built to wasm has its own lock file and lints.
-SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/Cargo.toml tests/guests/Cargo.toml tests/bench/native/Cargo.toml tests/promql/Cargo.toml))
+SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/Cargo.toml tests/guests/Cargo.toml tests/bench/native/Cargo.toml tests/promql/Cargo.toml tests/fuzz/Cargo.toml))
 
 .PHONY: help
 help: ## List the targets
@@ -117,9 +117,14 @@ test: haproxies registry-tools cluster-tools helm-tools browser build-debug auth
 test-model: haproxies build-debug ## Run 10,000 steps of the model test
 	HAPTIC_BIN=$(DEBUG) HAPTIC_MODEL_STEPS=10000 $(CARGO) test --workspace --test model -- --nocapture
 
+FUZZ_SECONDS ?= 40
+.PHONY: fuzz
+fuzz: toolchain ## Fuzz the sinks and parsers, each for FUZZ_SECONDS
+	tests/tools/fuzz.sh $(FUZZ_SECONDS)
+
 .PHONY: test-side
 test-side: toolchain
-	@for side in $(filter-out tests/guests tests/bench/native,$(SIDE_WORKSPACES)); do \
+	@for side in $(filter-out tests/guests tests/bench/native tests/fuzz,$(SIDE_WORKSPACES)); do \
 	  echo "== tests of $$side"; (cd $$side && $(CARGO) test --workspace); done
 
 .PHONY: test-cluster
