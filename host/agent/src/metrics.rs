@@ -413,7 +413,7 @@ fn kind(error: &RuntimeError) -> &'static str {
     match error {
         RuntimeError::Socket { .. } => "socket",
         RuntimeError::Timeout { .. } => "timeout",
-        RuntimeError::OtherWorker { .. } | RuntimeError::Replaced { .. } => "other_worker",
+        RuntimeError::OtherWorker { .. } => "other_worker",
         RuntimeError::Refused { .. } => "refused",
         RuntimeError::Unframed { .. } => "unframed",
         // A port that is none is as little a token as a word with a line break.

@@ -150,17 +150,6 @@ impl Launch {
     }
 }
 
-// === impl Running ===
-
-impl Running {
-    /// Whether the worker is its master's only child, so that no other can answer at the runtime socket. `false` also where
-    /// the kernel does not tell (`CONFIG_PROC_CHILDREN`).
-    pub fn is_only_worker(&self) -> bool {
-        let children = std::fs::read_to_string(format!("/proc/{0}/task/{0}/children", self.master.pid));
-        children.is_ok_and(|children| children.trim_end().parse() == Ok(self.worker.pid))
-    }
-}
-
 // === impl ProcessIdentity ===
 
 impl ProcessIdentity {

@@ -3,8 +3,8 @@
 //! Every batch is one line (`set severity-output number;a;b;c`) of at most [`REQUEST_BYTES`] on a fresh connection, so
 //! a reload between two batches can never leave commands with the old worker (haproxy-facts §0 trap 2). The old worker
 //! shares the listening socket and, on a busy machine, takes a connection or two after the master has called the reload
-//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it, unless the master has
-//! no other, for `show info` costs a worker as much as a change of servers. A payload stands last on its line with a
+//! done (measured on 3.2 and 3.4): a client that is bound to a worker asks each batch who runs it.
+//! A payload stands last on its line with a
 //! mark of its own. Answers come in order, each ended by an empty line. An answer that is not the known success text of
 //! its command is a failure: the caller then falls back to a reload.
 //!
@@ -112,8 +112,6 @@ pub enum RuntimeError {
     Timeout { socket: PathBuf, limit: Duration },
     #[error("worker {got} answered at HAProxy's runtime socket {socket} where worker {expected} is meant")]
     OtherWorker { socket: PathBuf, expected: u32, got: u32 },
-    #[error("HAProxy was reloaded or ended while commands were sent to worker {expected}")]
-    Replaced { expected: u32 },
     #[error("HAProxy refused `{command}`: {answer}")]
     Refused { command: String, answer: String },
     #[error("HAProxy answered {got} of {expected} commands, the first being `{first}`")]
@@ -162,13 +160,9 @@ impl RuntimeClient {
         execute::try_delete(self, deletions).await
     }
 
-    /// The pid of the worker that answers, whether or not it is the one that this client is bound to. An only worker
-    /// is not asked, so this is no sign of its health.
+    /// The pid of the worker that answers, whether or not it is the one that this client is bound to.
     pub async fn worker_pid(&self) -> Result<u32, RuntimeError> {
-        match self.running.filter(Running::is_only_worker) {
-            Some(running) => Ok(running.worker.pid),
-            None => pid(&self.ask_any(&["show info".to_owned()], None).await?[0]),
-        }
+        pid(&self.ask_any(&["show info".to_owned()], None).await?[0])
     }
 
     /// What the worker has loaded.
@@ -202,10 +196,6 @@ impl RuntimeClient {
     pub(crate) async fn ask(&self, commands: &[String], payload: Option<&str>) -> Result<Vec<Answer>, RuntimeError> {
         let Some(running) = self.running else { return self.ask_any(commands, payload).await };
         let expected = running.worker.pid;
-        if running.is_only_worker() {
-            let answers = self.ask_any(commands, payload).await?;
-            return if running.is_only_worker() { Ok(answers) } else { Err(RuntimeError::Replaced { expected }) };
-        }
         let mut bound = Vec::with_capacity(commands.len() + 1);
         bound.push("show info".to_owned());
         bound.extend_from_slice(commands);
@@ -283,11 +273,6 @@ impl std::fmt::Display for Deletion {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        io::{BufRead as _, Write as _},
-        process::Stdio,
-    };
-
     use tokio::{io::AsyncBufReadExt as _, io::BufReader, net::UnixListener};
 
     use super::*;
@@ -331,35 +316,6 @@ mod tests {
         assert!(answer.unwrap().is_silent());
         let line = "set severity-output number;show info;set server b/s weight 1\n";
         assert_eq!(sent, [1, 1, 2].map(|pid| (pid, line.to_owned())));
-    }
-
-    #[tokio::test]
-    async fn an_only_worker_is_not_asked_who_it_is_and_one_that_comes_meanwhile_is_noticed() {
-        // A fake master, for the moment between two system calls: one more child for each line, and its pid.
-        let mut master = std::process::Command::new("sh");
-        master.args(["-c", "while read line; do tail -f /dev/null & all=\"$all $!\"; echo $!; done; kill $all"]);
-        let mut master = master.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let identity = ProcessIdentity::of(master.id()).unwrap();
-        let mut pids = io::BufReader::new(master.stdout.take().unwrap()).lines();
-        let mut fork = || {
-            writeln!(master.stdin.as_ref().unwrap()).unwrap();
-            ProcessIdentity::of(pids.next().unwrap().unwrap().parse().unwrap()).unwrap()
-        };
-        let directory = tempfile::tempdir().unwrap();
-        let socket = directory.path().join("worker.sock");
-        let listener = UnixListener::bind(&socket).unwrap();
-        let mut client = RuntimeClient::new(&socket, OLDEST, Duration::from_secs(10));
-        client.bind_to(Some(Running { master: identity, worker: fork() }));
-
-        let (answer, sent) = tokio::join!(client.ask_one("show map"), fake_workers(&listener, &[1]));
-        assert!(answer.is_ok(), "{answer:?}");
-        assert_eq!(sent[0].1, "set severity-output number;show map\n");
-        let (answer, _) = tokio::join!(client.ask_one("show map"), async {
-            fake_workers(&listener, &[1]).await;
-            fork()
-        });
-        assert!(matches!(answer, Err(RuntimeError::Replaced { .. })), "{answer:?}");
-        master.wait().unwrap();
     }
 
     #[tokio::test]
