@@ -8,6 +8,10 @@ use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 
 const BLANK: [char; 2] = [' ', '\t'];
 
+/// A dump silently omits an entry that does not fit into `tune.bufsize` together with its address. This is below every
+/// practical value of that setting.
+const ALWAYS_DUMPED: usize = 4000;
+
 /// A comparison of a file's content with a dump.
 pub(super) type Matches = fn(&[u8], &str) -> bool;
 
@@ -42,6 +46,7 @@ pub(super) fn compare_map(file: &[u8], dump: &str) -> MapMatch {
     let file = String::from_utf8_lossy(file);
     let mut expected: Vec<_> = lines(&file).map(map_entry).collect();
     let mut actual: Vec<_> = dumped(dump).map(map_entry).collect();
+    expected.retain(|entry| entry.0.len() + entry.1.len() <= ALWAYS_DUMPED || actual.contains(entry));
     if expected == actual {
         return MapMatch::Equal;
     }
@@ -52,7 +57,8 @@ pub(super) fn compare_map(file: &[u8], dump: &str) -> MapMatch {
 }
 
 pub(super) fn patterns_match(file: &[u8], dump: &str) -> bool {
-    lines(&String::from_utf8_lossy(file)).collect::<BTreeSet<_>>() == dumped(dump).collect()
+    let (file, actual) = (String::from_utf8_lossy(file), dumped(dump).collect::<BTreeSet<_>>());
+    lines(&file).filter(|line| line.len() <= ALWAYS_DUMPED || actual.contains(line)).collect::<BTreeSet<_>>() == actual
 }
 
 /// Ignores the order of the entries, which runtime updates change.
@@ -116,4 +122,21 @@ fn crt_list_line(line: &str) -> Option<CrtListLine<'_>> {
 
 fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MapMatch, compare_map, patterns_match};
+
+    #[test]
+    fn only_an_entry_that_is_too_long_to_dump_may_be_missing() {
+        let long = "k".repeat(16_375);
+        let file = format!("a v\n{long} v\n");
+        assert_eq!(compare_map(file.as_bytes(), "0x1 a v\n"), MapMatch::Equal);
+        assert!(patterns_match(file.as_bytes(), "0x1 a v\n"));
+        for dump in [format!("0x1 {long} v\n"), format!("0x1 a v\n0x2 {long} other\n")] {
+            assert_eq!(compare_map(file.as_bytes(), &dump), MapMatch::Different);
+            assert!(!patterns_match(file.as_bytes(), &dump));
+        }
+    }
 }
