@@ -7,7 +7,7 @@ use haptic_model::{
 };
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::RawChange;
-use haptic_wire::MAX_FILES;
+use haptic_wire::limits::{self, LimitError};
 
 use crate::{
     admission::{
@@ -87,7 +87,7 @@ impl Admission {
                 return Ok(warnings);
             };
             let before = states.before.as_ref().ok();
-            count_files(before, &after)?;
+            check_limits(before, &after)?;
             self.ask(Asked::Auxiliary, &question, before, &after, &mut warnings)?;
             proceed(judging.cancelled)?;
             match self.check(&question, before, &after, judging)? {
@@ -236,15 +236,20 @@ impl Admission {
     }
 }
 
-/// Agents refuse a set with too many files, and with it every later change.
-fn count_files(before: Option<&Rendered>, after: &Rendered) -> Result<(), Ended> {
-    let count = after.files.len();
-    if before.is_none_or(|before| count <= MAX_FILES.max(before.files.len())) {
+/// Agents reject a set over their limits, and with it every later change. A write that does not grow such a set passes.
+fn check_limits(before: Option<&Rendered>, after: &Rendered) -> Result<(), Ended> {
+    let Err(error) = limits::check(&after.files) else { return Ok(()) };
+    let bytes = |rendered: &Rendered| rendered.files.values().map(|file| file.content.len()).sum::<usize>();
+    let worse = |before: &Rendered| match (limits::check(&before.files), &error) {
+        (Ok(()), _) => true,
+        (Err(_), LimitError::TooManyFiles { count, .. }) => *count > before.files.len(),
+        (Err(_), _) => bytes(after) > bytes(before),
+    };
+    if !before.is_some_and(worse) {
         return Ok(());
     }
-    let message = format!("the output would have {count} files, and a HAProxy pod takes {MAX_FILES}");
-    let hint = "let routes share a certificate, or give some of them to another installation";
-    Err(Ended::refused(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(hint)]))
+    let message = format!("the output could not be deployed: {error}");
+    Err(Ended::refused(vec![Finding::error(FindingCode::ConfigInvalid, message).hint(error.hint())]))
 }
 
 /// What is nobody's text, such as a line that several units share, is the doing of a write that is judged alone.
