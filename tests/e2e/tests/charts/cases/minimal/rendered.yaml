@@ -205,6 +205,12 @@ spec:
           containerPort: 5555
         - name: probes
           containerPort: 5557
+        startupProbe:
+          httpGet:
+            path: /healthz
+            port: probes
+          periodSeconds: 1
+          failureThreshold: 90
         livenessProbe:
           httpGet:
             path: /healthz
