@@ -21,6 +21,7 @@ use crate::{
     filters, functions,
     resources::{Haproxy, Resources},
     sink,
+    vocabulary::joins,
 };
 
 /// The fuel limit for each unit, and for the templates outside of units. It bounds both time and memory: one fuel is
@@ -119,6 +120,9 @@ fn environment() -> Environment<'static> {
 
 /// Prints a value, escaped for the current template's sink.
 fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error> {
+    if matches!(state.auto_escape(), AutoEscape::Custom(sink) if sink.as_ref() == HAPROXY_SINK) {
+        joins::warn_if_joined(state, value)?;
+    }
     if value.is_safe() {
         return out.write_str(value.as_str().unwrap_or_default()).map_err(Error::from);
     }
@@ -132,7 +136,7 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
         }
         kind => {
             return Err(Cause::data(FindingCode::InvalidValue, format!("a {kind} cannot be printed"))
-                .hint("print its elements individually, or use `| join`")
+                .hint("print a list with `| words`, or as one word with `| join(\",\")`")
                 .into());
         }
     };

@@ -18,7 +18,7 @@ use crate::{
     failure::Cause,
     filter_cache::Key,
     session::{safe, try_with, with},
-    sink,
+    sink, vocabulary,
 };
 
 /// The maximum length of a pattern in bytes. Matching itself takes linear time.
@@ -105,7 +105,7 @@ const ENGINE_FILTERS: &[&str] = &[
 ];
 
 /// A cache of compiled patterns. They are shared and not cloned, because a cloned `Regex` must rebuild its automaton.
-type Patterns = Arc<Mutex<HashMap<String, Arc<Regex>>>>;
+pub(crate) type Patterns = Arc<Mutex<HashMap<String, Arc<Regex>>>>;
 
 pub(crate) fn register(env: &mut Environment<'static>) {
     // `safe` would let object values bypass escaping. Only `raw` may do that, and only if the configuration allows it.
@@ -126,6 +126,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("fromjson", fromjson);
     env.add_filter("glob_match", glob_match);
     let patterns = Patterns::default();
+    vocabulary::register(env, &patterns);
     let cache = Arc::clone(&patterns);
     env.add_filter("regex_match", move |text: &str, pattern: &str| -> Result<bool, Error> {
         Ok(compile(&cache, pattern)?.is_match(text))
@@ -225,9 +226,10 @@ fn not_serializable(error: &serde_json::Error) -> Error {
     Cause::data(FindingCode::InvalidValue, format!("a filter argument cannot be converted to JSON: {error}")).into()
 }
 
-fn escape_with(value: &Value, sink: impl Fn(&str) -> Result<String, String>) -> Result<Value, Error> {
+pub(crate) fn escape_with(value: &Value, sink: impl Fn(&str) -> Result<String, String>) -> Result<Value, Error> {
     if value.is_safe() {
-        return Ok(value.clone());
+        // The copy is not the result of a `join`, so printing it causes no warning.
+        return Ok(safe(value.as_str().unwrap_or_default()));
     }
     let text = match value.kind() {
         ValueKind::String | ValueKind::Number | ValueKind::Bool => plain(value),
@@ -318,7 +320,7 @@ fn glob_match(text: &str, pattern: &str) -> bool {
     pattern[at.1..].iter().all(|c| *c == '*')
 }
 
-fn compile(patterns: &Patterns, pattern: &str) -> Result<Arc<Regex>, Error> {
+pub(crate) fn compile(patterns: &Patterns, pattern: &str) -> Result<Arc<Regex>, Error> {
     if pattern.len() > MAX_PATTERN {
         return Err(Cause::data(FindingCode::InvalidValue, "the pattern is longer than 4096 bytes").into());
     }
@@ -327,6 +329,9 @@ fn compile(patterns: &Patterns, pattern: &str) -> Result<Arc<Regex>, Error> {
         return Ok(Arc::clone(regex));
     }
     let regex = Regex::new(pattern).map_err(|error| {
+        // The earlier lines repeat the pattern.
+        let error = error.to_string();
+        let error = error.lines().next_back().unwrap_or_default().trim_start_matches("error: ");
         Cause::data(
             FindingCode::InvalidValue,
             format!("{} is not a valid regular expression: {error}", sink::quoted(pattern)),

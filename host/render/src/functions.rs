@@ -26,11 +26,13 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "bind(frontend, port=none, address=none, quic=false, dual_stack=false, fallback_certificate=false, keyword=value …): \
          writes and declares a bind line",
     ),
+    ("ca_error", "ca_error(pem): returns why `ca_file` would reject the text, or none"),
     ("ca_file", "ca_file(name, pem): declares a CA file and returns its path"),
     (
         "certificate",
         "certificate(name, certificate, key, keep_last=false): validates and declares a certificate, returns its path",
     ),
+    ("certificate_error", "certificate_error(certificate, key): returns why `certificate` would reject the pair, or none"),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
@@ -69,6 +71,8 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("crt_list_file", tls::crt_list_file);
     env.add_function("crt_list_entry", tls::crt_list_entry);
     env.add_function("certificate", tls::certificate);
+    env.add_function("certificate_error", tls::certificate_error);
+    env.add_function("ca_error", tls::ca_error);
     env.add_function("ca_file", tls::ca_file);
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);

@@ -33,8 +33,12 @@ mod snippet;
 mod tls;
 mod unit;
 mod url_path;
+mod vocabulary;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, LazyLock},
+};
 
 use haptic_model::{Finding, MinorVersion, Rendered, ports::TemplateFilters};
 use haptic_store::Snapshot;
@@ -126,7 +130,12 @@ pub fn functions() -> &'static [(&'static str, &'static str)] {
 
 /// Returns the name and a one-line description of each haptic filter. Excludes MiniJinja's and the plugins' filters.
 pub fn filters() -> &'static [(&'static str, &'static str)] {
-    filters::FILTERS
+    static SORTED: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
+        let mut all = [filters::FILTERS, vocabulary::FILTERS].concat();
+        all.sort_unstable();
+        all
+    });
+    &SORTED
 }
 
 // === impl Renderer ===

@@ -28,6 +28,11 @@ struct Resource {
 #[derive(Debug)]
 pub(crate) struct Selected(pub(crate) Selection);
 
+/// Returns true for `resources` and `resources.NAME`, which look like maps but cannot be listed.
+pub(crate) fn is_handle(value: &Value) -> bool {
+    value.downcast_object_ref::<Resources>().is_some() || value.downcast_object_ref::<Resource>().is_some()
+}
+
 // === impl Resources ===
 
 impl Object for Resources {

@@ -7,4 +7,5 @@ mod parts;
 mod records;
 mod sinks;
 mod tls;
+mod vocabulary;
 mod warm;

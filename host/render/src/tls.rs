@@ -1,6 +1,6 @@
 //! Template functions for certificates, CA files and crt-lists.
 
-use std::sync::Arc;
+use std::{fmt::Display, sync::Arc};
 
 use haptic_model::{File, FileKind, FilePath, FindingCode};
 use minijinja::{Error, Value, value::Kwargs};
@@ -104,8 +104,7 @@ pub(crate) fn certificate(name: &str, certificate: &str, key: &str, kwargs: Kwar
 
 pub(crate) fn ca_file(name: &str, pem: &str) -> Result<Value, Error> {
     let path = path("ssl", name)?;
-    require_pem(&path, pem, "CERTIFICATE")?;
-    certificates::check_chain(pem).map_err(|error| unusable(&path, error).hint("store the CA certificates as PEM"))?;
+    check_ca(&path, pem)?;
     declare(&File::new(path, FileKind::Ca, format!("{}\n", pem.trim())))
 }
 
@@ -115,19 +114,40 @@ pub(crate) fn crl_file(name: &str, pem: &str) -> Result<Value, Error> {
     declare(&File::new(path, FileKind::Crl, format!("{}\n", pem.trim())))
 }
 
+/// Returns why `certificate` would reject the pair, or none. A value that is not a string counts as empty.
+pub(crate) fn certificate_error(certificate: &Value, key: &Value) -> Value {
+    let [certificate, key] = [certificate, key].map(|pem| pem.as_str().unwrap_or_default());
+    Value::from(check_pair(&"the key pair", certificate, key).err().map(|cause| cause.message))
+}
+
+/// Returns why `ca_file` would reject the text, or none.
+pub(crate) fn ca_error(pem: &Value) -> Value {
+    Value::from(check_ca(&"the CA bundle", pem.as_str().unwrap_or_default()).err().map(|cause| cause.message))
+}
+
+fn check_ca(path: &dyn Display, pem: &str) -> Result<(), Cause> {
+    require_pem(path, pem, "CERTIFICATE")?;
+    certificates::check_chain(pem).map_err(|error| unusable(path, error).hint("store the CA certificates as PEM"))
+}
+
 fn bundle(path: &FilePath, certificate: &str, key: &str) -> Result<File, Cause> {
+    check_pair(path, certificate, key).map(|content| File::new(path.clone(), FileKind::Cert, content))
+}
+
+/// Validates a certificate and its key, and returns them as one PEM text.
+fn check_pair(path: &dyn Display, certificate: &str, key: &str) -> Result<String, Cause> {
     require_pem(path, certificate, "CERTIFICATE")?;
     require_pem(path, key, "PRIVATE KEY")?;
     let content = format!("{}\n{}\n", certificate.trim(), key.trim());
     certificates::check_bundle(&content).map_err(|error| unusable(path, error).hint(KEY_PAIR_HINT))?;
-    Ok(File::new(path.clone(), FileKind::Cert, content))
+    Ok(content)
 }
 
-fn unusable(path: &FilePath, error: CertificateError) -> Cause {
+fn unusable(path: &dyn Display, error: CertificateError) -> Cause {
     Cause::data(FindingCode::InvalidValue, format!("{path} {error}"))
 }
 
-fn require_pem(path: &FilePath, pem: &str, label: &str) -> Result<(), Cause> {
+fn require_pem(path: &dyn Display, pem: &str, label: &str) -> Result<(), Cause> {
     let complete = pem.contains("-----BEGIN ") && pem.contains(&format!("{label}-----")) && pem.contains("-----END ");
     let problem = if !complete {
         format!("{path} has no complete {label} block")

@@ -19,6 +19,7 @@ mod selector;
 mod shape;
 mod snapshot;
 mod store;
+mod yaml;
 
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{
@@ -33,3 +34,4 @@ pub use resource::WatchedResource;
 pub use selector::{FieldSelector, InvalidSelector, LabelSelector};
 pub use snapshot::{Changes, Read, ReadError, Selection, Snapshot, Stamp};
 pub use store::{Changed, Overlay, Store, UnknownResource};
+pub use yaml::{InvalidDocument, parse_yaml};

@@ -8,6 +8,7 @@ mod compiler;
 mod example;
 mod first_use;
 mod harness;
+mod header_block;
 mod hostile;
 mod kill;
 mod last_good;
