@@ -280,6 +280,7 @@ spec:
                       - PrivateKey
                       - Binary
                       - TooLarge
+                      - Sensitive
                       type: string
                   required:
                   - path

@@ -51,7 +51,7 @@ spec:
                   compressionThreshold:
                     description: |-
                       Published output larger than this is compressed. Output that would not fit into one object is always compressed.
-                      Default: 1Mi.
+                      Default: 1Mi. Ignored in standalone mode.
                     maxLength: 32
                     nullable: true
                     pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
@@ -214,6 +214,9 @@ spec:
                         updated at runtime, and other files trigger a reload. If false, the file is only written to disk. Default: true.
                       nullable: true
                       type: boolean
+                    sensitive:
+                      description: 'Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.'
+                      type: boolean
                     template:
                       description: The template source, in Jinja syntax.
                       type: string
@@ -265,6 +268,9 @@ spec:
                   properties:
                     ordered:
                       description: 'Whether the order of the entries matters, as it does for `map_reg`, `map_dom` and `map_sub`. Default: false.'
+                      type: boolean
+                    sensitive:
+                      description: 'Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.'
                       type: boolean
                     template:
                       description: The template source, in Jinja syntax.
@@ -388,8 +394,8 @@ spec:
               validationTests:
                 additionalProperties:
                   description: |-
-                    A template test. The name `_global` is reserved: that entry is not run, and its fixtures and assertions are added to
-                    every other test.
+                    A template test. The name `_global` is reserved: that entry is not run, and its fixtures, assertions and settings are
+                    added to every other test.
                   properties:
                     assertions:
                       default: []
@@ -539,7 +545,7 @@ spec:
                       pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
                       type: string
                     enableValidationWebhook:
-                      description: 'Validate changes to these objects in the admission webhook. Default: false.'
+                      description: 'Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.'
                       type: boolean
                     fieldSelector:
                       description: Watch only objects that match this field selector. Supports comma-separated `path=value` and `path!=value`.
@@ -601,7 +607,7 @@ spec:
                       default: full
                       description: |-
                         How objects are cached. `full` keeps whole objects in memory. `on-demand` keeps only metadata and fetches an
-                        object when a template reads it. Default: full.
+                        object when a template reads it. Ignored in standalone mode. Default: full.
                       enum:
                       - full
                       - on-demand

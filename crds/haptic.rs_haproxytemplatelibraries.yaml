@@ -63,6 +63,9 @@ spec:
                         updated at runtime, and other files trigger a reload. If false, the file is only written to disk. Default: true.
                       nullable: true
                       type: boolean
+                    sensitive:
+                      description: 'Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.'
+                      type: boolean
                     template:
                       description: The template source, in Jinja syntax.
                       type: string
@@ -87,6 +90,9 @@ spec:
                   properties:
                     ordered:
                       description: 'Whether the order of the entries matters, as it does for `map_reg`, `map_dom` and `map_sub`. Default: false.'
+                      type: boolean
+                    sensitive:
+                      description: 'Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.'
                       type: boolean
                     template:
                       description: The template source, in Jinja syntax.
@@ -128,8 +134,8 @@ spec:
               validationTests:
                 additionalProperties:
                   description: |-
-                    A template test. The name `_global` is reserved: that entry is not run, and its fixtures and assertions are added to
-                    every other test.
+                    A template test. The name `_global` is reserved: that entry is not run, and its fixtures, assertions and settings are
+                    added to every other test.
                   properties:
                     assertions:
                       default: []
@@ -254,7 +260,7 @@ spec:
                       pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
                       type: string
                     enableValidationWebhook:
-                      description: 'Validate changes to these objects in the admission webhook. Default: false.'
+                      description: 'Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.'
                       type: boolean
                     fieldSelector:
                       description: Watch only objects that match this field selector. Supports comma-separated `path=value` and `path!=value`.
@@ -316,7 +322,7 @@ spec:
                       default: full
                       description: |-
                         How objects are cached. `full` keeps whole objects in memory. `on-demand` keeps only metadata and fetches an
-                        object when a template reads it. Default: full.
+                        object when a template reads it. Ignored in standalone mode. Default: full.
                       enum:
                       - full
                       - on-demand
@@ -334,11 +340,13 @@ spec:
             - revision
             type: object
           status:
-            description: The observed state of the library.
+            description: |-
+              Not used: the controller writes no status to a library. The `Accepted` condition of each configuration that includes
+              the library reports its errors.
             nullable: true
             properties:
               conditions:
-                description: The current conditions of the library.
+                description: 'Not used: never written.'
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -374,7 +382,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               observedGeneration:
-                description: The `metadata.generation` that this status describes.
+                description: 'Not used: never written.'
                 format: int64
                 nullable: true
                 type: integer

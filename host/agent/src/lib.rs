@@ -20,6 +20,7 @@ mod http;
 mod metrics;
 mod output;
 mod record;
+mod sensitive;
 mod serve;
 mod sizing;
 mod step;

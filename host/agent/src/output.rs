@@ -24,6 +24,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use crate::{
     AgentMetrics, LineQueue,
     output::{log_file::LogFile, messages::Messages, records::Records},
+    sensitive::SensitiveFiles,
 };
 
 /// Pause after each read, so that a busy HAProxy wakes the thread once for many lines.
@@ -60,11 +61,12 @@ impl OutputReader {
         log_file: Option<&Path>,
         stdout: Option<LineQueue>,
         metrics: AgentMetrics,
+        sensitive: SensitiveFiles,
     ) -> io::Result<Self> {
         let parsers = Parsers {
             buffer: vec![0; PIPE_BYTES],
             records: Records::new(stdout, metrics),
-            messages: Messages::default(),
+            messages: Messages::new(sensitive),
             log_file: log_file.and_then(LogFile::open),
         };
         let shared = Arc::new(Shared { pipes, parsers: Mutex::new(parsers) });

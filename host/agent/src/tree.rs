@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -42,6 +42,7 @@ pub(crate) struct Changes {
 pub(crate) struct FileWrite {
     pub(crate) path: FilePath,
     pub(crate) kind: FileKind,
+    sensitive: bool,
     pub(crate) digest: Digest,
     /// Already verified against `digest`.
     content: Content,
@@ -163,6 +164,7 @@ impl Tree {
                     changes.written.push(FileWrite {
                         path: file.path.clone(),
                         kind: file.kind,
+                        sensitive: file.sensitive,
                         digest: file.digest,
                         content,
                     });
@@ -205,12 +207,26 @@ impl Tree {
         (rest <= base.len()).then(|| Content::Patched { base, offset, rest, part: part.clone() })
     }
 
+    /// Makes those of the files that already exist readable only by their owner.
+    pub(crate) fn restrict(&self, paths: &[FilePath]) -> Result<(), AgentError> {
+        for path in paths.iter().filter(|path| self.files.contains_key(*path)) {
+            let path = self.base.join(path.as_str());
+            match fs::set_permissions(&path, fs::Permissions::from_mode(0o600)) {
+                // The next drift check restores a missing file.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                result => result.map_err(file_error("restrict", &path))?,
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the new content to the staging area, numbered by its position in `changes`.
     pub(crate) fn stage(&self, changes: &Changes) -> Result<(), AgentError> {
         for (number, written) in changes.written.iter().enumerate() {
             let content = &written.content;
             let path = self.staged(number);
             let mode = match written.kind {
+                _ if written.sensitive => 0o600,
                 // These files hold private keys or are stored alongside them.
                 FileKind::Cert | FileKind::Ca | FileKind::Crl => 0o600,
                 FileKind::Config | FileKind::Map | FileKind::CrtList | FileKind::General => 0o644,

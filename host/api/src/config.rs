@@ -201,7 +201,7 @@ pub struct ControllerSettings {
     /// Leader election among the controller replicas. Ignored in standalone mode.
     pub leader_election: LeaderElection,
     /// Published output larger than this is compressed. Output that would not fit into one object is always compressed.
-    /// Default: 1Mi.
+    /// Default: 1Mi. Ignored in standalone mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compression_threshold: Option<Bytes>,
     /// The addresses to write to the status of the Ingresses that this controller handles. Default: none. Ignored in

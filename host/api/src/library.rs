@@ -67,14 +67,15 @@ pub struct HAProxyTemplateLibrarySpec {
     pub validation_tests: Named<ValidationTest>,
 }
 
-/// The observed state of the library.
+/// Not used: the controller writes no status to a library. The `Accepted` condition of each configuration that includes
+/// the library reports its errors.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HAProxyTemplateLibraryStatus {
-    /// The `metadata.generation` that this status describes.
+    /// Not used: never written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The current conditions of the library.
+    /// Not used: never written.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Vec<Condition>,

@@ -90,6 +90,8 @@ pub enum WithheldReason {
     Binary,
     /// The file is too large, even when compressed and split into parts.
     TooLarge,
+    /// The templates mark the file as sensitive.
+    Sensitive,
 }
 
 /// The rendered `haproxy.cfg`.

@@ -24,6 +24,9 @@ pub struct MapTemplate {
     /// Whether the order of the entries matters, as it does for `map_reg`, `map_dom` and `map_sub`. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub ordered: bool,
+    /// Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub sensitive: bool,
 }
 
 /// The template of a general file.
@@ -36,6 +39,9 @@ pub struct FileTemplate {
     /// updated at runtime, and other files trigger a reload. If false, the file is only written to disk. Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reload_on_change: Option<bool>,
+    /// Whether the content is secret. It is then never published, shown or logged, like a private key. Default: false.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub sensitive: bool,
 }
 
 /// A Kubernetes resource that the controller watches. Templates read it as `resources.NAME`.
@@ -78,7 +84,7 @@ pub struct WatchedResource {
     #[schemars(length(max = 1024), inner(length(min = 1, max = 63)))]
     pub namespaces: Vec<String>,
     /// How objects are cached. `full` keeps whole objects in memory. `on-demand` keeps only metadata and fetches an
-    /// object when a template reads it. Default: full.
+    /// object when a template reads it. Ignored in standalone mode. Default: full.
     #[serde(default)]
     pub store: StorePolicy,
     /// The window in which changes to this resource are batched. The first change is processed immediately. `0`
@@ -94,7 +100,7 @@ pub struct WatchedResource {
     /// false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub optional: bool,
-    /// Validate changes to these objects in the admission webhook. Default: false.
+    /// Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub enable_validation_webhook: bool,
 }

@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 
 use crate::{schema, templates::is_false};
 
-/// A template test. The name `_global` is reserved: that entry is not run, and its fixtures and assertions are added to
-/// every other test.
+/// A template test. The name `_global` is reserved: that entry is not run, and its fixtures, assertions and settings are
+/// added to every other test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ValidationTest {

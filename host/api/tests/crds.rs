@@ -65,3 +65,50 @@ fn every_schema_is_structural() {
         walk(&version["schema"]["openAPIV3Schema"], kind);
     }
 }
+
+/// Finds fields that the schema accepts and that nothing reads or writes.
+#[test]
+fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
+    fn read_sources(directory: &Path, words: &mut BTreeSet<String>) {
+        for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+            let name = path.file_name().unwrap().to_string_lossy();
+            if name.contains("test") {
+                continue;
+            }
+            if path.is_dir() {
+                read_sources(&path, words);
+            } else if name.ends_with(".rs") {
+                let text = fs::read_to_string(&path).unwrap();
+                let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+                let found = code.flat_map(|line| line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
+                words.extend(found.map(|word| word.replace('_', "").to_lowercase()));
+            }
+        }
+    }
+    fn find_unused(schema: &Value, path: &str, words: &BTreeSet<String>, unused: &mut Vec<String>) {
+        for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
+            let (path, description) = (format!("{path}.{name}"), inner["description"].as_str().unwrap_or_default());
+            if description.starts_with("Not supported: ") || description.starts_with("Not used: ") {
+                continue;
+            }
+            if !words.contains(&name.to_lowercase()) {
+                unused.push(path.clone());
+            }
+            find_unused(inner, &path, words, unused);
+        }
+        for inner in ["items", "additionalProperties"].iter().filter_map(|part| schema.get(part)) {
+            find_unused(inner, path, words, unused);
+        }
+    }
+    let mut words = BTreeSet::new();
+    for name in ["controller", "haptic", "kubernetes", "pipeline", "stages", "store"] {
+        read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}/src")), &mut words);
+    }
+    let mut unused = Vec::new();
+    for crd in haptic_api::crds() {
+        let crd = serde_json::to_value(&crd).unwrap();
+        let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+        find_unused(schema, crd["spec"]["names"]["kind"].as_str().unwrap(), &words, &mut unused);
+    }
+    assert!(unused.is_empty(), "use these fields, or start their description with `Not supported: `: {unused:#?}");
+}

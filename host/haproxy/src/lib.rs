@@ -10,4 +10,5 @@ pub mod inspect;
 pub mod plan;
 pub mod process;
 pub mod runtime;
+pub mod sensitive;
 pub mod version;

@@ -53,7 +53,7 @@ impl RenderOptions {
                 fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
                 // Like the agent, make private keys owner-only. Remove an existing file first, so that its mode is not
                 // kept.
-                let mode = if file.kind == FileKind::Cert { 0o600 } else { 0o644 };
+                let mode = if file.sensitive || file.kind == FileKind::Cert { 0o600 } else { 0o644 };
                 let written = fs::remove_file(&path).or_else(ignore_not_found).and_then(|()| {
                     let mut options = fs::OpenOptions::new();
                     options.write(true).create_new(true).mode(mode).open(&path)?.write_all(&file.content)
@@ -70,6 +70,9 @@ impl RenderOptions {
         // Never print private keys.
         if file.kind == FileKind::Cert {
             anyhow::bail!("`{wanted}` contains a private key; use --out to write it to a directory");
+        }
+        if file.sensitive {
+            anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
         }
         output::print(&String::from_utf8_lossy(&file.content));
         Ok(code)

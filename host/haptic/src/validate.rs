@@ -1,5 +1,6 @@
 //! `haptic validate`, which runs the controller's validation offline.
 
+mod profile;
 mod report;
 
 use std::process::ExitCode;
@@ -16,7 +17,7 @@ use crate::{
     exit,
     offline::{self, HaproxyChoice, Loaded, Manifests},
     output,
-    validate::report::Report,
+    validate::{profile::ProfileOptions, report::Report},
 };
 
 #[derive(Args, Debug)]
@@ -31,9 +32,11 @@ pub(crate) struct ValidateOptions {
     /// Output format
     #[arg(long, short, value_enum, default_value_t)]
     output: Output,
-    /// Print the rendered files of each test, except certificates
+    /// Print the rendered files of each test, except certificates and sensitive files
     #[arg(long)]
     dump_rendered: bool,
+    #[command(flatten)]
+    profile: ProfileOptions,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -111,6 +114,8 @@ impl ValidateOptions {
             }
             Err(error) => error.findings,
         };
+        drop(progress);
+        self.profile.print(&run, &self.tests, &prepared);
         Ok((results, loaded.complete_findings(&prepared, findings)))
     }
 }

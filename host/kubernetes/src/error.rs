@@ -34,7 +34,9 @@ pub enum ApiError {
          if the cluster was restored from a backup"
     )]
     StaleList { listed: ResourceVersion, last_seen: ResourceVersion },
-    #[error("no version of `{resources}` is served ({versions}); install its CRD, or set `optional: true`")]
+    #[error(
+        "no version of `{resources}` is served ({versions}); check the spelling, install its CRD, or set `optional: true`"
+    )]
     Missing { resources: String, versions: String },
     #[error("`{resources}` of {api_version} has the kind {served}, but {expected} is expected; set `kind: {served}`")]
     KindMismatch { resources: String, api_version: String, served: String, expected: String },

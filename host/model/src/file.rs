@@ -44,6 +44,8 @@ pub struct File {
     pub digest: Digest,
     /// Whether a change must be applied to the worker: by a reload, or at run time if the file holds only ACL patterns.
     pub reload_on_change: bool,
+    /// Whether the templates marked the content as secret, so that it must never be published or quoted.
+    pub sensitive: bool,
 }
 
 /// All files of a render, `haproxy.cfg` included.
@@ -104,7 +106,7 @@ impl File {
     pub fn new(path: FilePath, kind: FileKind, content: impl Into<Bytes>) -> Self {
         let content = content.into();
         let digest = Digest::of(&content);
-        Self { path, kind, content, digest, reload_on_change: false }
+        Self { path, kind, content, digest, reload_on_change: false, sensitive: false }
     }
 }
 

@@ -124,6 +124,8 @@ pub struct FileRecord {
     pub size: u64,
     pub kind: FileKind,
     pub reload_on_change: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sensitive: bool,
     #[serde(default, skip_serializing_if = "Entries::is_opaque")]
     pub entries: Entries,
 }
@@ -168,11 +170,21 @@ impl Plan {
         for (path, file) in files {
             framer
                 .field(path.as_str())
-                .field([file.kind as u8, u8::from(file.reload_on_change)])
+                .field([file.kind as u8, u8::from(file.reload_on_change) | (u8::from(file.sensitive) << 1)])
                 .field(file.size.to_be_bytes())
                 .field(file.digest.as_bytes());
         }
         PlanId(framer.finish())
+    }
+
+    /// Returns a copy that may be stored, in which sensitive maps are opaque.
+    #[must_use]
+    pub fn without_sensitive_entries(&self) -> Self {
+        let mut plan = self.clone();
+        for file in plan.files.values_mut().filter(|file| file.sensitive) {
+            Arc::make_mut(file).entries = Entries::Opaque;
+        }
+        plan
     }
 }
 

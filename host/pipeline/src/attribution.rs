@@ -14,7 +14,7 @@ use haptic_render::Renderer;
 use crate::{
     check::CheckMessage,
     quarantine::RejectedUnit,
-    redact::{display_line, is_displayable, redacted},
+    redact::{display_line, is_displayable, redacted, withheld},
 };
 
 /// The findings and affected units for a render that HAProxy rejected.
@@ -124,7 +124,9 @@ fn diagnostic_finding(
     renderer: &Renderer,
 ) -> Finding {
     let path = if diagnostic.path.is_empty() { report.path.as_str() } else { diagnostic.path.as_str() };
-    let message = format!("plugin `{}`: {}", report.plugin, redacted(&diagnostic.message));
+    let replacement = withheld(&format!("{path} {} {}", report.path, diagnostic.message), &rendered.files);
+    let text = replacement.map_or_else(|| redacted(&diagnostic.message), Cow::Owned);
+    let message = format!("plugin `{}`: {text}", report.plugin);
     let source = LineSource::of(path, diagnostic.line, rendered, renderer);
     let finding = Finding { severity, ..Finding::error(FindingCode::RefusedByValidator, message) };
     source.annotate(finding, diagnostic.column)

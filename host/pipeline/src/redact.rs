@@ -2,7 +2,8 @@
 
 use std::{borrow::Cow, sync::LazyLock};
 
-use haptic_model::{File, FileKind};
+use haptic_haproxy::sensitive;
+use haptic_model::{File, FileKind, FileSet};
 use regex::Regex;
 
 /// The replacement for a secret.
@@ -33,11 +34,21 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
     SECRETS.replace_all(text, format!("${{user}}${{quoted}}${{auth}}${{header}}${{piece}}{MASK}${{groups}}"))
 }
 
+/// Redacts HAProxy's output about a file set, and withholds the lines about its sensitive files.
+pub fn redacted_output(output: &str, files: &FileSet) -> String {
+    sensitive::withhold_lines(&redacted(output), sensitive::in_files(files))
+}
+
+/// Returns a replacement for a message that names one of the sensitive files.
+pub fn withheld(message: &str, files: &FileSet) -> Option<String> {
+    sensitive::withhold(message, sensitive::in_files(files))
+}
+
 /// Returns whether the file's lines may be displayed through [`display_line`]. Certificate files contain keys, and general
 /// files may contain anything.
 pub(crate) fn is_displayable(file: &File) -> bool {
     let known = matches!(file.kind, FileKind::Config | FileKind::Map | FileKind::CrtList);
-    known && str::from_utf8(&file.content).is_ok_and(|text| !has_private_key(text))
+    known && !file.sensitive && str::from_utf8(&file.content).is_ok_and(|text| !has_private_key(text))
 }
 
 /// Returns a line of the file for display. Only the configuration is redacted, because only it has keywords that mark

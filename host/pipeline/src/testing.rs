@@ -107,6 +107,7 @@ pub fn rendered(text: &str) -> Rendered {
         size: file.content.len() as u64,
         kind: FileKind::Config,
         reload_on_change: false,
+        sensitive: false,
         entries: haptic_model::Entries::Opaque,
     };
     let sections =
@@ -145,6 +146,7 @@ pub fn rendered_with_note(text: &str, note: &str) -> Rendered {
         size: file.content.len() as u64,
         kind: FileKind::General,
         reload_on_change: false,
+        sensitive: false,
         entries: haptic_model::Entries::Opaque,
     };
     plan.files.insert(path.clone(), Arc::new(record));

@@ -130,6 +130,13 @@ impl TestRun<'_> {
         }
     }
 
+    /// Renders the fixtures of one test once, without evaluating its assertions.
+    pub fn render_fixtures(&self, name: &str) {
+        if let Some(test) = self.candidate.tests.get(name) {
+            Subject::render(self, &merge_global(test, self.candidate.tests.get(GLOBAL_TEST)));
+        }
+    }
+
     fn run_all(&self, tests: &[(&str, ValidationTest)]) -> Vec<TestResult> {
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
         let next = AtomicUsize::new(0);

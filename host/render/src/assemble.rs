@@ -14,7 +14,7 @@ use haptic_model::{
     PLAN_SCHEMA_VERSION, Plan, ProfileRecord, Rendered, SectionKind, SectionRecord, SourceMap,
 };
 
-use crate::{Memo, RenderError, compile::Compiled, records::UnitOutput, session::Outcome};
+use crate::{Memo, RenderError, compile::Compiled, records::UnitOutput, sensitive::SensitivePaths, session::Outcome};
 
 use layout::{Backends, Layout, Profiles};
 
@@ -23,6 +23,7 @@ use layout::{Backends, Layout, Profiles};
 pub(crate) struct Assembled {
     layout: Layout,
     shared: merge::SharedFiles,
+    sensitive: SensitivePaths,
     config: File,
     config_record: Arc<FileRecord>,
     plan: Arc<Plan>,
@@ -38,6 +39,11 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
     let patched = match (&earlier, &steps) {
         (Some(earlier), Some(steps)) => earlier.shared.patch(&outside, earlier.layout.units(), &outcome.units, steps),
         _ => None,
+    };
+    // A patch succeeds only if no declaration of a file or map has changed.
+    let sensitive = match (&earlier, &patched) {
+        (Some(earlier), Some(_)) => earlier.sensitive.clone(),
+        _ => compiled.sensitive.paths(&outcome),
     };
     let shared = match patched {
         Some(shared) => shared,
@@ -67,6 +73,7 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
     let failed = layout.with_findings.iter().filter(|(_, unit)| unit.failed);
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
+    sensitive.mask(&mut findings);
     findings.sort();
     findings.dedup();
 
@@ -76,7 +83,8 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
         _ => {
             let path = FilePath::new(CONFIG_PATH).expect("CONFIG_PATH is a valid path");
             let content = layout.config_text.text.clone();
-            let file = File { path, kind: FileKind::Config, content, digest, reload_on_change: false };
+            let file =
+                File { path, kind: FileKind::Config, content, digest, reload_on_change: false, sensitive: false };
             let record = Arc::new(record(&file, Entries::Opaque));
             (file, record)
         }
@@ -86,6 +94,7 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
         shared.files.iter().map(|(path, shared)| (path.clone(), Arc::clone(&shared.record))).collect();
     files.insert(config.path.clone(), config.clone());
     records.insert(config.path.clone(), Arc::clone(&config_record));
+    sensitive.mark(&mut files, &mut records);
     let mut sources = SourceMap { files: shared.sources.clone() };
     sources.files.insert(config.path.clone(), Arc::clone(&layout.config_text.spans));
     let backends = match (&earlier, changed) {
@@ -110,7 +119,7 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
         binds: layout.binds.clone(),
         files: records,
     });
-    memo.assembled = Some(Assembled { layout, shared, config, config_record, plan: Arc::clone(&plan) });
+    memo.assembled = Some(Assembled { layout, shared, sensitive, config, config_record, plan: Arc::clone(&plan) });
     Ok(Rendered {
         plan,
         files: Arc::new(files),
@@ -140,6 +149,7 @@ fn record(file: &File, entries: Entries) -> FileRecord {
         size: file.content.len() as u64,
         kind: file.kind,
         reload_on_change: file.reload_on_change,
+        sensitive: file.sensitive,
         entries,
     }
 }

@@ -20,6 +20,7 @@ use crate::{
     failure::Cause,
     filters, functions,
     resources::{Haproxy, Resources},
+    sensitive::Declared,
     sink,
     vocabulary::joins,
 };
@@ -38,6 +39,7 @@ pub(crate) struct Compiled {
     /// An ID that is unique among the renderers of this process.
     pub(crate) id: u64,
     pub(crate) env: Environment<'static>,
+    pub(crate) sensitive: Declared,
     pub(crate) main: String,
     pub(crate) files: Vec<FileSource>,
     pub(crate) names: Arc<Names>,
@@ -89,8 +91,13 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         return Err(findings);
     }
     let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+    let sensitive = Declared::new(&set, &names);
+    sensitive.register(&mut env);
+    if let Some(tracer) = &set.tracer {
+        tracer.instrument(&mut env, &names).map_err(|error| vec![failure::finding(&names, &error, None)])?;
+    }
     let TemplateSet { raw_text, unit_failure, .. } = set;
-    Ok(Compiled { id, env, main: CONFIG_PATH.to_owned(), files, names, filters, raw_text, unit_failure })
+    Ok(Compiled { id, env, sensitive, main: CONFIG_PATH.to_owned(), files, names, filters, raw_text, unit_failure })
 }
 
 fn environment() -> Environment<'static> {

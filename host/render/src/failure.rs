@@ -143,7 +143,7 @@ fn hint_for(kind: ErrorKind) -> Option<&'static str> {
     })
 }
 
-fn cause(error: &Error) -> Option<&Cause> {
+pub(crate) fn cause(error: &Error) -> Option<&Cause> {
     let mut source: Option<&(dyn std::error::Error + 'static)> = Some(error);
     while let Some(current) = source {
         if let Some(cause) = current.downcast_ref::<Cause>() {

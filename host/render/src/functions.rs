@@ -32,16 +32,22 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "certificate",
         "certificate(name, certificate, key, keep_last=false): validates and declares a certificate, returns its path",
     ),
-    ("certificate_error", "certificate_error(certificate, key): returns why `certificate` would reject the pair, or none"),
+    (
+        "certificate_error",
+        "certificate_error(certificate, key): returns why `certificate` would reject the pair, or none",
+    ),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
     ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
     ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
-    ("file", "file(name, content, reload_on_change=true): declares a general file and returns its path"),
+    (
+        "file",
+        "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
+    ),
     ("hook", "hook(name): renders every snippet whose name starts with `name/`, sorted by name"),
     ("map_entry", "map_entry(map, key, value): adds a line to a map; a key may be a list of parts"),
-    ("map_file", "map_file(name, ordered=false): declares a map and returns its path"),
+    ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
     ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
     (
         "profile",
@@ -84,10 +90,11 @@ pub(crate) fn register(env: &mut Environment<'static>) {
 }
 
 fn map_file(name: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let ordered: Option<bool> = kwargs.get("ordered")?;
+    let ordered = kwargs.get::<Option<bool>>("ordered")?.unwrap_or(false);
+    let sensitive = kwargs.get::<Option<bool>>("sensitive")?.unwrap_or(false);
     kwargs.assert_all_used()?;
     let path = path("maps", name)?;
-    with(|session| session.declare_map(MapDeclaration { path: path.clone(), ordered: ordered.unwrap_or(false) }))?;
+    with(|session| session.declare_map(MapDeclaration { path: path.clone(), ordered, sensitive }))?;
     Ok(safe(path.as_str()))
 }
 
@@ -111,9 +118,11 @@ fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
 
 fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let reload: Option<bool> = kwargs.get("reload_on_change")?;
+    let sensitive = kwargs.get::<Option<bool>>("sensitive")?.unwrap_or(false);
     kwargs.assert_all_used()?;
     let mut file = File::new(path("general", name)?, FileKind::General, content.to_owned());
     file.reload_on_change = reload.unwrap_or(true);
+    file.sensitive = sensitive;
     declare(&file)
 }
 

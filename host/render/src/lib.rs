@@ -27,10 +27,12 @@ mod quarantine;
 mod readers;
 mod records;
 mod resources;
+mod sensitive;
 mod session;
 mod sink;
 mod snippet;
 mod tls;
+mod trace;
 mod unit;
 mod url_path;
 mod vocabulary;
@@ -45,6 +47,7 @@ use haptic_store::Snapshot;
 
 pub use memo::Memo;
 pub use quarantine::{Quarantined, content_at};
+pub use trace::{Span, Tracer};
 pub use url_path::normalize_path;
 
 /// The templates to compile, already merged from the libraries and the configuration. Keys are snippet or file names.
@@ -62,6 +65,8 @@ pub struct TemplateSet {
     pub crt_lists: BTreeMap<String, Template>,
     /// Available to every template as `extraContext`. Each key is also a global variable.
     pub extra_context: serde_json::Value,
+    /// If set, the templates are compiled with instrumentation that reports to it.
+    pub tracer: Option<Tracer>,
     pub raw_text: RawText,
     pub unit_failure: UnitFailure,
 }
@@ -86,6 +91,7 @@ pub struct MapTemplate {
     pub template: Template,
     /// Whether the order of the entries matters to HAProxy (`map_reg`, `map_dom`, `map_sub`).
     pub ordered: bool,
+    pub sensitive: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -93,6 +99,7 @@ pub struct FileTemplate {
     pub template: Template,
     /// Whether a change requires a reload, because HAProxy reads the file only at startup.
     pub reload_on_change: bool,
+    pub sensitive: bool,
 }
 
 /// Whether `| raw` may print unescaped object values into the configuration.
@@ -160,8 +167,9 @@ impl Renderer {
     /// Fails if the error is not specific to one object (see [`RenderError`]). Errors in objects are reported in
     /// [`Rendered::findings`].
     pub fn render(&self, inputs: &Inputs, memo: &mut Memo) -> Result<Rendered, RenderError> {
-        let outcome = session::run(&self.compiled, inputs, memo)?;
-        assemble::assemble(&self.compiled, outcome, memo)
+        session::run(&self.compiled, inputs, memo)
+            .and_then(|outcome| assemble::assemble(&self.compiled, outcome, memo))
+            .map_err(|error| self.compiled.sensitive.mask_failure(error))
     }
 
     /// Finds the template and line that most likely produced a rendered line.

@@ -57,6 +57,7 @@ pub(crate) struct BackendSection {
 pub(crate) struct MapDeclaration {
     pub(crate) path: FilePath,
     pub(crate) ordered: bool,
+    pub(crate) sensitive: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,8 +182,11 @@ impl Records {
     }
 
     pub(crate) fn add_file(&mut self, file: &File) -> Result<(), Cause> {
-        match self.files.iter().find(|existing| existing.path == file.path) {
-            Some(existing) if existing.digest == file.digest => Ok(()),
+        match self.files.iter_mut().find(|existing| existing.path == file.path) {
+            Some(existing) if existing.digest == file.digest => {
+                existing.sensitive |= file.sensitive;
+                Ok(())
+            }
             Some(_) => Err(declared_twice("file", file.path.as_str())),
             None => {
                 self.files.push(file.clone());

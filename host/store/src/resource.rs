@@ -185,12 +185,12 @@ impl ErrorCollector<'_> {
 }
 
 /// Returns the group of an API version, which is empty for the core group.
-fn group_of(version: &str) -> &str {
+pub(crate) fn group_of(version: &str) -> &str {
     version.split_once('/').map_or("", |(group, _)| group)
 }
 
 /// Pluralizes a kind as Kubernetes does.
-fn plural_of(kind: &str) -> String {
+pub(crate) fn plural_of(kind: &str) -> String {
     let singular = kind.to_ascii_lowercase();
     let consonant = |c: char| !matches!(c, 'a' | 'e' | 'i' | 'o' | 'u');
     if singular == "endpoints" {

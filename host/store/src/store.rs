@@ -1,5 +1,6 @@
 //! The mutable store, from which snapshots are taken.
 
+mod unmatched;
 mod versions;
 
 use std::{
@@ -30,6 +31,7 @@ pub struct Store {
     resources: Vec<Resource>,
     /// Objects of a watched kind in an API version that no resource watches.
     wrong_versions: BTreeMap<RawKey, WrongVersion>,
+    unmatched: unmatched::Unmatched,
     interner: Interner,
     snapshot: Arc<Snapshot>,
 }
@@ -106,6 +108,7 @@ impl Store {
         let mut store = Self {
             resources,
             wrong_versions: BTreeMap::new(),
+            unmatched: unmatched::Unmatched::default(),
             interner: Interner::default(),
             snapshot: Arc::default(),
         };
@@ -171,6 +174,7 @@ impl Store {
         let mut findings: Vec<_> =
             self.resources.iter().flat_map(|resource| resource.findings.values().cloned()).collect();
         findings.extend(self.wrong_versions.values().map(|wrong| wrong.finding.clone()));
+        findings.extend(self.unmatched.findings().cloned());
         findings.sort();
         findings
     }
@@ -205,6 +209,8 @@ impl Store {
         for change in changes {
             self.check_version(change, &mut changed);
         }
+        // Findings are published with a render, so a change of them counts as a change of the resource.
+        changed.resources.extend(self.unmatched.update(changes, &self.resources));
         self.publish(&changed);
         changed
     }

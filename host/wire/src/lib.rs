@@ -131,6 +131,9 @@ pub struct ManifestFile {
     pub size: u64,
     /// The purpose for which HAProxy uses the file.
     pub kind: FileKind,
+    /// Whether the content is secret. Older agents ignore this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sensitive: bool,
     /// If set, the file's part holds only the difference from the content that the agent has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<FilePatch>,

@@ -166,7 +166,7 @@ mod tests {
         let digest = Digest::of(b"");
         let patch = Some(FilePatch { base: digest, offset: u64::MAX, replaced: u64::MAX, length: u64::MAX });
         let path = path(&"a".repeat(FilePath::MAX_BYTES));
-        let entry = ManifestFile { path, digest, size: u64::MAX, kind: FileKind::General, patch };
+        let entry = ManifestFile { path, digest, size: u64::MAX, kind: FileKind::General, sensitive: true, patch };
         // Each file is listed once in `files` and once in `parts`.
         let per_file = serde_json::to_vec(&entry).unwrap().len() + FilePath::MAX_BYTES + 4;
         assert!(MAX_SET_BYTES + MAX_FILES * per_file < MAX_BODY_BYTES);

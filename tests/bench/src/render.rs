@@ -105,6 +105,7 @@ fn libraries(directory: &Path) -> Result<(TemplateSet, Vec<WatchedResource>)> {
         certificates: BTreeMap::new(),
         crt_lists: BTreeMap::new(),
         extra_context: serde_json::Value::Object(extra),
+        tracer: None,
         raw_text: RawText::Refused,
         unit_failure: haptic_render::UnitFailure::LeaveOut,
     };

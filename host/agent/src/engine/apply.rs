@@ -105,6 +105,7 @@ impl AgentTask {
             return Ok(self.fail(result, failure));
         }
         let runs_ops = !wants_load && has_ops;
+        self.tree.restrict(&self.sensitive.replace(&manifest.files))?;
         self.tree.stage(&changes)?;
         result.timing.stage_us = micros(started);
         self.at(ApplyStep::Staged)?;
@@ -208,7 +209,8 @@ impl AgentTask {
             Err(error) => {
                 self.config.metrics.op_failed(&error);
                 // The worker may have applied part of the change, so this reload ignores the minimum reload interval.
-                let message = format!("failed to apply the change through the runtime API: {}", ErrorChain(&error));
+                let error = self.sensitive.message(ErrorChain(&error).to_string());
+                let message = format!("failed to apply the change through the runtime API: {error}");
                 warn!(%message, "falling back to a reload");
                 result.reasons.push(Reason::new(ReasonCode::RuntimeRefused, message));
                 if let Err(failure) = self.test_binds(&manifest.binds) {
@@ -316,7 +318,8 @@ impl AgentTask {
                 }
                 Err(error) => {
                     metrics.op_failed(&error);
-                    info!(%error, "an in-place operation failed; the scheduled reload will apply the change");
+                    let message = self.sensitive.message(error.to_string());
+                    info!(error = %message, "an in-place operation failed; the scheduled reload will apply the change");
                     if !matches!(error, RuntimeError::Rejected { .. }) {
                         break;
                     }

@@ -8,7 +8,10 @@ use haptic_util::ErrorChain;
 use tokio::net::TcpSocket;
 use tracing::warn;
 
-use crate::{AgentConfig, AgentError, engine::AgentTask, fallback_certificate, output::OutputReader, tree::file_error};
+use crate::{
+    AgentConfig, AgentError, engine::AgentTask, fallback_certificate, output::OutputReader, sensitive::SensitiveFiles,
+    tree::file_error,
+};
 
 // === impl AgentTask ===
 
@@ -18,7 +21,7 @@ impl AgentTask {
         // The run directory may have been emptied, so the pipes are opened again. They must never have two readers.
         self.output = None;
         self.log_file = None;
-        let output = read_output(&self.launch, None, &self.config)?;
+        let output = read_output(&self.launch, None, &self.config, &self.sensitive)?;
         let started = match self.write_settings() {
             Ok(()) => self.launch.start(|| output.take_transcript()).await.map_err(AgentError::from),
             Err(error) => Err(error),
@@ -33,7 +36,7 @@ impl AgentTask {
         if self.log_file.is_some() {
             warn!("the adopted HAProxy writes its output to a file; restart it to get access logs and traffic metrics");
         }
-        self.output = Some(read_output(&self.launch, self.log_file.as_deref(), &self.config)?);
+        self.output = Some(read_output(&self.launch, self.log_file.as_deref(), &self.config, &self.sensitive)?);
         Ok(())
     }
 
@@ -69,8 +72,13 @@ impl AgentTask {
     }
 }
 
-fn read_output(launch: &Launch, log_file: Option<&Path>, config: &AgentConfig) -> Result<OutputReader, AgentError> {
+fn read_output(
+    launch: &Launch,
+    log_file: Option<&Path>,
+    config: &AgentConfig,
+    sensitive: &SensitiveFiles,
+) -> Result<OutputReader, AgentError> {
     let stdout = config.console.as_ref().map(|console| console.stdout.clone());
-    OutputReader::spawn(launch.open_pipes()?, log_file, stdout, config.metrics.clone())
+    OutputReader::spawn(launch.open_pipes()?, log_file, stdout, config.metrics.clone(), sensitive.clone())
         .map_err(file_error("start a reader for the pipes in", &config.run_dir))
 }

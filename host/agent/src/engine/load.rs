@@ -41,7 +41,7 @@ impl AgentTask {
         before.master.signal(Signal::CONT);
         let outcome = match self.master.reload(before.master).await {
             Ok(_) => Ok(()),
-            Err(ReloadError::Rejected { output }) => Err(output),
+            Err(ReloadError::Rejected { output }) => Err(self.sensitive.output(&output)),
             Err(error) => {
                 // The outcome is unknown, so check whether the worker was replaced.
                 let changed = self.launch.adopt().await.is_some_and(|now| now.worker != before.worker);

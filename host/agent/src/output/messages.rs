@@ -2,6 +2,8 @@
 
 use tracing::{Level, debug, error, info, warn};
 
+use crate::sensitive::SensitiveFiles;
+
 /// Maximum size of the transcript, and of an unfinished line.
 const MAX_BYTES: usize = 64 << 10;
 /// Maximum number of prefixes that wait for their text.
@@ -44,6 +46,7 @@ const GOOD_NEWS: [&str; 4] = [" is UP", " changed its IP from ", " changed its F
 
 #[derive(Default)]
 pub(super) struct Messages {
+    sensitive: SensitiveFiles,
     unfinished: Vec<u8>,
     transcript: Vec<u8>,
     /// HAProxy writes a prefix and its text separately, so another process's message can come between them.
@@ -61,19 +64,23 @@ struct Prefix {
 // === impl Messages ===
 
 impl Messages {
+    pub(super) fn new(sensitive: SensitiveFiles) -> Self {
+        Self { sensitive, ..Self::default() }
+    }
+
     pub(super) fn feed(&mut self, bytes: &[u8]) {
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             self.unfinished.extend_from_slice(part);
             if !part.ends_with(b"\n") && self.unfinished.len() < MAX_BYTES {
                 continue;
             }
-            let line = std::mem::take(&mut self.unfinished);
+            let line = self.sensitive.output(&String::from_utf8_lossy(&std::mem::take(&mut self.unfinished)));
             // Warnings about a large configuration must not displace the alert that follows them.
-            let limit = if line.starts_with(b"[WARNING]") { MAX_BYTES / 2 } else { MAX_BYTES };
+            let limit = if line.starts_with("[WARNING]") { MAX_BYTES / 2 } else { MAX_BYTES };
             if self.transcript.len() < limit {
-                self.transcript.extend_from_slice(&line);
+                self.transcript.extend_from_slice(line.as_bytes());
             }
-            if let Some((Prefix { level, pid }, text)) = self.classify(&String::from_utf8_lossy(&line)) {
+            if let Some((Prefix { level, pid }, text)) = self.classify(&line) {
                 match level {
                     Level::ERROR => error!(target: "haptic::haproxy", pid, "HAProxy: {text}"),
                     Level::WARN => warn!(target: "haptic::haproxy", pid, "HAProxy: {text}"),
@@ -87,7 +94,7 @@ impl Messages {
     pub(super) fn take_transcript(&mut self) -> String {
         let mut transcript = std::mem::take(&mut self.transcript);
         transcript.append(&mut self.unfinished);
-        String::from_utf8_lossy(&transcript).into_owned()
+        self.sensitive.output(&String::from_utf8_lossy(&transcript))
     }
 
     fn classify<'a>(&mut self, line: &'a str) -> Option<(Prefix, &'a str)> {

@@ -201,6 +201,7 @@ impl Pod {
                 contents.push(content.clone());
             }
             files.push(ManifestFile {
+                sensitive: false,
                 path: path.clone(),
                 digest,
                 size: content.len() as u64,

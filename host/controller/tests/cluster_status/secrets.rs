@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::scene::{CONFIG, Fixture, INGRESS, eventually};
 
 /// Unique markers that occur nowhere else.
-const SECRETS: [&str; 4] = ["kEYmATERIAL0001", "pASSWORD0002", "hASH0003", "tOKEN0004"];
+const SECRETS: [&str; 5] = ["kEYmATERIAL0001", "sENSITIVE0005", "pASSWORD0002", "hASH0003", "tOKEN0004"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_written_object_contains_a_key_or_password() -> Result<()> {
@@ -33,8 +33,12 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
         let path = FilePath::new(path)?;
         files.insert(path.clone(), File::new(path, kind, key.to_owned()));
     }
+    for (path, kind) in [("general/token", FileKind::General), ("maps/tokens.map", FileKind::Map)] {
+        let path = FilePath::new(path)?;
+        files.insert(path.clone(), File { sensitive: true, ..File::new(path, kind, "sENSITIVE0005 a\n") });
+    }
     let rendered = String::from_utf8_lossy(&files[CONFIG_PATH].content).into_owned();
-    assert!(SECRETS[1..].iter().all(|secret| rendered.contains(secret)), "the render contains the secrets: {rendered}");
+    assert!(SECRETS[2..].iter().all(|secret| rendered.contains(secret)), "the render contains the secrets: {rendered}");
     render.output.rendered.files = Arc::new(files);
     let render = Arc::new(render);
 
@@ -43,7 +47,7 @@ async fn no_written_object_contains_a_key_or_password() -> Result<()> {
     fixture.condition("Deployed", "True", "AllPodsServe").await?;
     let cfg = eventually("everything is published", || async {
         let cfg = fixture.published("haproxycfgs").await?.pop();
-        Ok(cfg.filter(|cfg| cfg["status"]["withheldFiles"].as_array().is_some_and(|files| files.len() == 4)))
+        Ok(cfg.filter(|cfg| cfg["status"]["withheldFiles"].as_array().is_some_and(|files| files.len() == 6)))
     })
     .await?;
     eventually("the broken Ingress has an Event", || async {

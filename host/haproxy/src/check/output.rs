@@ -4,6 +4,8 @@ use std::{collections::BTreeSet, path::Path};
 
 use haptic_model::{FileKind, FilePath, FileSet};
 
+use crate::sensitive;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckMessage {
     pub severity: CheckSeverity,
@@ -195,6 +197,10 @@ impl Redaction<'_> {
             message.text = message.text.replace(&tree, "").replace("./haproxy.cfg", "haproxy.cfg");
             if let Some(file) = &mut message.file {
                 *file = file.replace(&tree, "");
+            }
+            let whole = format!("{} {}", message.file.as_deref().unwrap_or_default(), message.text);
+            if let Some(replacement) = sensitive::withhold(&whole, sensitive::in_files(self.files)) {
+                message.text = replacement;
             }
             let separators = |c: char| c.is_whitespace() || matches!(c, '\'' | '"' | '`' | '<' | '>' | '(' | ')' | ',');
             let quoted: BTreeSet<String> = message

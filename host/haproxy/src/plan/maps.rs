@@ -14,6 +14,10 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
     else {
         return replace(path, script);
     };
+    // Commands for single entries would put them into operations, errors and logs.
+    if next.sensitive || old.sensitive {
+        return replace(path, script);
+    }
     if let Some(entry) = after.iter().find(|entry| entry.key.is_empty() || entry.value.is_empty()) {
         let message = format!("map {path}: the entry `{}` lacks a key or a value", entry.key);
         return script.reload(ReasonCode::UnsafeToken, message);

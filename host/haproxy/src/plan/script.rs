@@ -63,7 +63,9 @@ impl Script {
         for (op, error) in failed {
             let code =
                 if self.credentials.contains(&op) { ReasonCode::FileReloadsOnChange } else { ReasonCode::UnsafeToken };
-            self.reload(code, error.to_string());
+            let message = error.to_string();
+            let withheld = crate::sensitive::withhold(&message, crate::sensitive::in_files(files));
+            self.reload(code, withheld.unwrap_or(message));
             self.oversized.insert(op);
         }
     }

@@ -133,7 +133,8 @@ impl Build {
             let mut file = File::new(path(name), kind, text.to_owned());
             file.reload_on_change = self.reloading.contains(&name);
             let File { digest, reload_on_change, .. } = file;
-            let record = FileRecord { digest, size: text.len() as u64, kind, reload_on_change, entries };
+            let record =
+                FileRecord { digest, size: text.len() as u64, kind, reload_on_change, sensitive: false, entries };
             records.insert(path(name), Arc::new(record));
             files.insert(path(name), file);
         };

@@ -143,6 +143,7 @@ pub(super) fn candidate(
         certificates: merged.certificates,
         crt_lists: merged.crt_lists,
         extra_context: Value::Object(merged.extra_context),
+        tracer: None,
         raw_text: match spec.templating.raw_text {
             haptic_api::RawText::Refused => RawText::Refused,
             haptic_api::RawText::Allowed => RawText::Allowed,
@@ -255,12 +256,13 @@ impl Merged {
         for (name, map) in maps {
             let label = format!("map {name}");
             let template = layer.template(map.template, &label, &["maps", &name], &mut self.sources);
-            self.maps.insert(name, MapTemplate { template, ordered: map.ordered });
+            self.maps.insert(name, MapTemplate { template, ordered: map.ordered, sensitive: map.sensitive });
         }
         for (name, file) in files {
             let label = format!("file {name}");
             let template = layer.template(file.template, &label, &["files", &name], &mut self.sources);
-            self.files.insert(name, FileTemplate { template, reload_on_change: file.reload_on_change.unwrap_or(true) });
+            let reload_on_change = file.reload_on_change.unwrap_or(true);
+            self.files.insert(name, FileTemplate { template, reload_on_change, sensitive: file.sensitive });
         }
     }
 
@@ -276,6 +278,8 @@ impl Merged {
                         known.fixtures.entry(resource).or_default().append(&mut objects);
                     }
                     known.http_resources.extend(test.http_resources);
+                    known.use_deployment_watch_scopes |= test.use_deployment_watch_scopes;
+                    known.current_config = test.current_config.or(known.current_config.take());
                     known.assertions.extend(test.assertions);
                     merge_values(&mut known.extra_context, test.extra_context);
                 }

@@ -211,7 +211,7 @@ impl Explainer<'_> {
 
     /// Returns the entries of a map, or `None` if the map does not exist.
     fn entries(&self, map: &str) -> Option<impl Iterator<Item = &MapEntry>> {
-        match &self.rendered.plan.files.get(map)?.entries {
+        match &self.rendered.plan.files.get(map).filter(|file| !file.sensitive)?.entries {
             Entries::Map { entries, .. } => Some(entries.iter()),
             _ => None,
         }

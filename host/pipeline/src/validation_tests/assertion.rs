@@ -39,7 +39,7 @@ struct Target {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Quoting {
     Allowed,
-    /// The text is a certificate file, or another file with a private key.
+    /// The text is a certificate file, a sensitive file, or another file with a private key.
     Withheld,
 }
 
@@ -47,7 +47,7 @@ enum Quoting {
 
 impl Quoting {
     fn of(file: &File) -> Self {
-        if file.kind == FileKind::Cert || has_private_key(&String::from_utf8_lossy(&file.content)) {
+        if file.sensitive || file.kind == FileKind::Cert || has_private_key(&String::from_utf8_lossy(&file.content)) {
             Self::Withheld
         } else {
             Self::Allowed

@@ -26,6 +26,8 @@ pub(super) fn merge_global(test: &ValidationTest, global: Option<&ValidationTest
             prepared.http_resources.push(resource.clone());
         }
     }
+    prepared.use_deployment_watch_scopes |= global.use_deployment_watch_scopes;
+    prepared.current_config = prepared.current_config.take().or_else(|| global.current_config.clone());
     prepared.assertions.extend(global.assertions.iter().cloned());
     prepared
 }

@@ -100,6 +100,15 @@ fn global_test_is_merged_into_others_and_not_run() {
 }
 
 #[test]
+fn current_config_is_rejected_in_a_test_and_in_the_global_test() {
+    let plain = test(&json!([{ "type": "deterministic" }]));
+    let unsupported = ValidationTest { current_config: Some("global".to_owned()), ..plain.clone() };
+    assert_eq!(run_one(unsupported.clone(), passed()).failed_tests, 1);
+    let tests = BTreeMap::from([(GLOBAL_TEST.to_owned(), unsupported), ("a".to_owned(), plain)]);
+    assert_eq!(run(tests, passed(), &TestSelection::All).failed_tests, 1);
+}
+
+#[test]
 fn test_extra_context_overrides_and_unknown_test_name_fails() {
     let mut own = test(&json!([{ "type": "contains", "pattern": "# gold" }]));
     own.extra_context.insert("tier".to_owned(), json!("gold"));

@@ -306,7 +306,7 @@ impl TopLevel {
         let mut maps = records.maps.clone();
         for (source, _) in &outcome.files {
             if source.kind == FileKind::Map {
-                maps.push(MapDeclaration { path: source.path.clone(), ordered: source.ordered });
+                maps.push(MapDeclaration { path: source.path.clone(), ordered: source.ordered, sensitive: false });
             }
         }
         let kind = |source: &FileSource| (source.kind, source.reload_on_change, source.ordered);

@@ -36,6 +36,7 @@ impl Fixture {
                 certificates: BTreeMap::new(),
                 crt_lists: BTreeMap::new(),
                 extra_context: serde_json::json!({}),
+                tracer: None,
                 raw_text: RawText::Refused,
                 unit_failure: crate::UnitFailure::LeaveOut,
             },
@@ -76,12 +77,14 @@ impl Fixture {
     }
 
     pub(super) fn map(mut self, name: &str, text: &str, ordered: bool) -> Self {
-        self.set.maps.insert(name.to_owned(), MapTemplate { template: template("map", name, text), ordered });
+        self.set
+            .maps
+            .insert(name.to_owned(), MapTemplate { template: template("map", name, text), ordered, sensitive: false });
         self
     }
 
     pub(super) fn file(mut self, name: &str, text: &str) -> Self {
-        let file = FileTemplate { template: template("file", name, text), reload_on_change: true };
+        let file = FileTemplate { template: template("file", name, text), reload_on_change: true, sensitive: false };
         self.set.files.insert(name.to_owned(), file);
         self
     }

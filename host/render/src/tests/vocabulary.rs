@@ -65,7 +65,10 @@ fn documented_equivalents_of_go_functions_work() {
     for (expression, expected) in [
         ("{'a': 1, 'b': 1} | chain({'b': 2})", json!({ "a": 1, "b": 2 })),
         ("[{'k': 'a'}, {'k': 'a'}] | groupby('k') | map('last') | map('length') | list", json!([2])),
-        ("[1.2 | round(method='ceil') | int, 2 ** 3, 'ff' | int(base=16), '%x' | format(255)]", json!([2, 8, 255, "ff"])),
+        (
+            "[1.2 | round(method='ceil') | int, 2 ** 3, 'ff' | int(base=16), '%x' | format(255)]",
+            json!([2, 8, 255, "ff"]),
+        ),
         ("{'b': 1, 'a': 2}.keys() | sort", json!(["a", "b"])),
     ] {
         assert_eq!(evaluate(expression, Value::Null), expected, "{expression}");
@@ -127,7 +130,8 @@ fn bad_input_skips_only_the_unit() {
 fn certificate_checks_return_a_message_instead_of_failing() {
     let ((certificate, key), (_, other)) = (pair("a.example"), pair("b.example"));
     let input = json!({ "crt": certificate, "key": key, "other": other });
-    let valid = "[certificate_error(v.crt, v.key), v.crt | certificate_error(v.key), ca_error(v.crt), v.crt | ca_error]";
+    let valid =
+        "[certificate_error(v.crt, v.key), v.crt | certificate_error(v.key), ca_error(v.crt), v.crt | ca_error]";
     assert_eq!(evaluate(valid, input.clone()), json!([null, null, null, null]));
     for (expression, reason) in [
         ("certificate_error(v.crt, v.other)", "does not match"),

@@ -63,9 +63,12 @@ pub(crate) fn warn_if_joined(state: &State, value: &Value) -> Result<(), Error> 
     with(|session| {
         let source = session.names.template(state.name()).map_or("", |template| &*template.source);
         let line = (1..).zip(source.lines()).find(|(_, line)| PRINTED_JOIN.is_match(line)).map_or(0, |(line, _)| line);
-        let finding = Finding::warning(FindingCode::TemplateWarning, "a list joined with spaces is printed as one word")
-            .at(session.names.display(state.name()), line, 0)
-            .hint("print one word per item with `| words`, or add `| token` after the join if one word is intended");
+        let finding =
+            Finding::warning(FindingCode::TemplateWarning, "a list joined with spaces is printed as one word")
+                .at(session.names.display(state.name()), line, 0)
+                .hint(
+                    "print one word per item with `| words`, or add `| token` after the join if one word is intended",
+                );
         let findings = &mut session.records().findings;
         if !findings.contains(&finding) {
             findings.push(finding);

@@ -58,7 +58,8 @@ pub(super) fn sort_by(state: &State, list: &Value, criteria: Rest<String>) -> Re
     let keys = |item: &Value| criteria.iter().map(|criterion| criterion.key(item)).collect::<Result<Vec<_>, _>>();
     let mut keyed = items.into_iter().map(|item| Ok((keys(&item)?, item))).collect::<Result<Vec<_>, Error>>()?;
     keyed.sort_by(|(left, _), (right, _)| {
-        let mut orders = criteria.iter().zip(left.iter().zip(right)).map(|(by, (a, b))| by.compare(a.as_ref(), b.as_ref()));
+        let mut orders =
+            criteria.iter().zip(left.iter().zip(right)).map(|(by, (a, b))| by.compare(a.as_ref(), b.as_ref()));
         orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
     });
     Ok(keyed.into_iter().map(|(_, item)| item).collect())

@@ -133,7 +133,10 @@ fn formatted_size(pattern: &str, args: &[Value]) -> Result<usize, Error> {
     let fields = pattern.split('{').skip(1).map(|rest| {
         // A `}` before an alignment is the fill character.
         let end = rest.match_indices('}').find(|(at, _)| !rest[at + 1..].starts_with(['<', '>', '^']));
-        let numbers = end.map_or(rest, |(at, _)| &rest[..at]).split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty());
+        let numbers = end
+            .map_or(rest, |(at, _)| &rest[..at])
+            .split(|c: char| !c.is_ascii_digit())
+            .filter(|digits| !digits.is_empty());
         let widths = numbers.map(|digits| digits.parse().unwrap_or(usize::MAX).saturating_mul(size_of::<char>()));
         widths.fold(longest, usize::saturating_add)
     });

@@ -89,7 +89,8 @@ impl Agent for WireAgent {
     fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanStored, AgentError>> {
         Box::pin(async move {
             let id: PlanId = plan.id;
-            let serialized = tokio::task::spawn_blocking(move || serde_json::to_vec(&*plan)).await;
+            let serialized =
+                tokio::task::spawn_blocking(move || serde_json::to_vec(&plan.without_sensitive_entries())).await;
             let document = serialized
                 .map_err(|error| self.error("serializing a plan document", error))?
                 .map_err(|error| self.error("serializing a plan document", error))?;

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_haproxy::plan::diff;
 use haptic_model::{BindRecord, Mode, Op, Plan, PlanId, Reason, ReasonCode, Verdict};
-use haptic_pipeline::{clock::sleep_until_due, redact::redacted};
+use haptic_pipeline::{
+    clock::sleep_until_due,
+    redact::{redacted_output, withheld},
+};
 use haptic_util::Backoff;
 use haptic_wire::{ApplyResult, BindAddress, Conflict, ConflictReason, Timing};
 use tokio::{
@@ -637,7 +640,14 @@ impl PodActor {
             self.loaded = assignment.render.seq;
         }
         // HAProxy quotes the offending line, which may contain a secret, and reports are widely readable.
-        report.error = report.error.map(|error| redacted(&error).into_owned());
+        let files = &assignment.render.output.rendered.files;
+        report.error = report.error.map(|error| redacted_output(&error, files));
+        // An older agent quotes the rejected runtime command even for a sensitive file.
+        for reason in report.reasons.iter_mut().filter(|reason| reason.code == ReasonCode::RuntimeRefused) {
+            if let Some(replacement) = withheld(&reason.message, files) {
+                reason.message = replacement;
+            }
+        }
         let done = PodResult { deployment: assignment.deployment, render: assignment.render.clone(), report };
         // The receiver is dropped only when the Deployer stops.
         let _ = self.results.send(done).await;

@@ -90,6 +90,7 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
         digest: file.digest,
         size: file.size,
         kind: file.kind,
+        sensitive: file.sensitive,
         patch: None,
     });
     let mut binds: Vec<_> =

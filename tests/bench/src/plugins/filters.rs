@@ -100,7 +100,7 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
         "{{% for round in range({rounds}) %}}{{% for value in addresses %}}{{{{ value | {filter} }}}}\n{{% endfor %}}{{% endfor %}}"
     );
     let template = |name: &str, source: &str| Template { name: name.into(), source: source.into() };
-    let file = FileTemplate { template: template("calls", &source), reload_on_change: false };
+    let file = FileTemplate { template: template("calls", &source), reload_on_change: false, sensitive: false };
     let addresses: Vec<String> = (0..MEMOISED).map(|n| format!("10.{}.{}.1", n / 250, n % 250)).collect();
     let set = TemplateSet {
         config: template("main", "global\n"),
@@ -110,6 +110,7 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
         certificates: BTreeMap::new(),
         crt_lists: BTreeMap::new(),
         extra_context: json!({"addresses": addresses}),
+        tracer: None,
         raw_text: RawText::Refused,
         unit_failure: haptic_render::UnitFailure::LeaveOut,
     };

@@ -49,6 +49,7 @@ async fn bad_input_is_reported_and_affects_nothing_else() -> Result<()> {
     unknown_field(env).await?;
     wrong_digest(&stack).await?;
     forbidden_lease(&stack).await?;
+    misspelt_resource(&stack).await?;
 
     // A Secret with an invalid certificate is reported on its Ingress. Other Ingresses are unaffected.
     let broken = json!({ "data": { "tls.crt": "bm8gY2VydGlmaWNhdGU=" } });
@@ -120,6 +121,14 @@ async fn forbidden_lease(stack: &Stack) -> Result<()> {
     stack.wait_for_condition("Accepted", &["False", "leaseName", "not-granted", "haptic rbac"]).await?;
     stack.add_route("same-lease", "same-lease.localhost").await?;
     stack.configure(&lease(LEASE_NAME)).await?;
+    stack.wait_for_condition("Accepted", &["True "]).await
+}
+
+async fn misspelt_resource(stack: &Stack) -> Result<()> {
+    let watch = |resource: Value| json!({ "spec": { "watchedResources": { "misspelt": resource } } });
+    stack.configure(&watch(json!({ "apiVersion": "v1", "resources": "servises" }))).await?;
+    stack.wait_for_condition("Accepted", &["False", "watchedResources.misspelt", "servises"]).await?;
+    stack.configure(&watch(Value::Null)).await?;
     stack.wait_for_condition("Accepted", &["True "]).await
 }
 

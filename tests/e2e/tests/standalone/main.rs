@@ -1,6 +1,7 @@
 //! End-to-end tests that need only the `haptic` binary and HAProxy: standalone mode, the agent and the commands.
 
 mod agent_service;
+mod authoring;
 mod changes;
 mod commands;
 mod compatibility;
@@ -23,6 +24,7 @@ mod product;
 mod protocol_v1;
 mod recovery;
 mod reference;
+mod sensitive;
 mod serve;
 mod tenants;
 mod traffic;

@@ -32,6 +32,8 @@ struct Header {
     path: FilePath,
     kind: FileKind,
     size: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    sensitive: bool,
 }
 
 impl Encoder {
@@ -55,12 +57,13 @@ pub(super) fn decode(archive: &[u8]) -> io::Result<FileSet> {
     let (mut files, mut line) = (FileSet::new(), Vec::new());
     while reader.read_until(b'\n', &mut line)? > 0 {
         // The parser's message is dropped, because it may quote a private key.
-        let Header { path, kind, size } = serde_json::from_slice(&line).map_err(|_| io::ErrorKind::InvalidData)?;
+        let Header { path, kind, size, sensitive } =
+            serde_json::from_slice(&line).map_err(|_| io::ErrorKind::InvalidData)?;
         let mut content = Vec::new();
         if reader.by_ref().take(size).read_to_end(&mut content)? as u64 != size {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        files.insert(path.clone(), File::new(path, kind, content));
+        files.insert(path.clone(), File { sensitive, ..File::new(path, kind, content) });
         line.clear();
     }
     Ok(files)
@@ -77,7 +80,12 @@ fn parts(files: &[&File]) -> Vec<Part> {
 fn compress(files: &[&File]) -> io::Result<Vec<u8>> {
     let mut encoder = zstd::Encoder::new(Vec::new(), zstd::DEFAULT_COMPRESSION_LEVEL)?;
     for file in files {
-        let header = Header { path: file.path.clone(), kind: file.kind, size: file.content.len() as u64 };
+        let header = Header {
+            path: file.path.clone(),
+            kind: file.kind,
+            size: file.content.len() as u64,
+            sensitive: file.sensitive,
+        };
         serde_json::to_writer(&mut encoder, &header)?;
         encoder.write_all(b"\n")?;
         encoder.write_all(&file.content)?;

@@ -11,7 +11,7 @@ use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, 
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId};
 use haptic_pipeline::{
     check::{CancelOnDrop, CheckBudget, CheckRequest, CheckResult, NameResolution},
-    redact::redacted,
+    redact::{redacted, redacted_output},
 };
 use haptic_stages::{
     agent::{Agent, ApplyResponse, StateQuery, client},
@@ -263,13 +263,14 @@ fn is_bootstrap(state: &AgentState) -> bool {
 }
 
 async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &FileSet) -> Result<(), String> {
-    let mut files: Vec<_> = files.values().collect();
-    files.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
-    let listed = files.iter().map(|file| ManifestFile {
+    let mut ordered: Vec<_> = files.values().collect();
+    ordered.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
+    let listed = ordered.iter().map(|file| ManifestFile {
         path: file.path.clone(),
         digest: file.digest,
         size: file.content.len() as u64,
         kind: file.kind,
+        sensitive: file.sensitive,
         patch: None,
     });
     let manifest = ApplyManifest {
@@ -281,7 +282,7 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
         validated_plan: None,
         mode: ApplyMode::Reload,
         files: listed.collect(),
-        parts: files.iter().map(|file| file.path.clone()).collect(),
+        parts: ordered.iter().map(|file| file.path.clone()).collect(),
         binds: checkpoint.binds.iter().cloned().collect(),
         ops: Vec::new(),
         in_place_ops: Vec::new(),
@@ -289,9 +290,9 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
         reload_interval_ms: None,
         correlation: Some("retained".to_owned()),
     };
-    match pod.agent.apply(manifest, files.iter().map(|file| file.content.clone()).collect()).await {
+    match pod.agent.apply(manifest, ordered.iter().map(|file| file.content.clone()).collect()).await {
         Ok(ApplyResponse::Processed(result)) if result.ok => Ok(()),
-        Ok(ApplyResponse::Processed(result)) => Err(redacted(&result.error.unwrap_or_default()).into_owned()),
+        Ok(ApplyResponse::Processed(result)) => Err(redacted_output(&result.error.unwrap_or_default(), files)),
         Ok(ApplyResponse::Conflict(conflict)) => Err(conflict.message),
         Err(error) => Err(error.to_string()),
     }

@@ -107,7 +107,9 @@ fn with_certificate(seq: u64, text: &str, bytes: usize) -> Arc<Render> {
 
 #[test]
 fn archive_round_trips_and_truncation_is_an_error() {
-    let files = with_certificate(1, "global\n", 1_200_000).output.rendered.files.clone();
+    let mut files = with_certificate(1, "global\n", 1_200_000).output.rendered.files.clone();
+    let map = File::new(FilePath::new("maps/keys.map").unwrap(), FileKind::Map, "key value\n");
+    Arc::make_mut(&mut files).insert(map.path.clone(), File { sensitive: true, ..map });
     let parts = Encoder::default().encode(&files);
     assert_eq!(parts.len(), 3, "two for the certificate, one for the rest");
     let archive: Vec<u8> = parts.iter().flat_map(|part| part.content.clone()).collect();

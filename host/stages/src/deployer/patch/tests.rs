@@ -12,6 +12,7 @@ fn file(content: &[u8]) -> File {
         content: Bytes::copy_from_slice(content),
         digest: Digest::of(content),
         reload_on_change: false,
+        sensitive: false,
     }
 }
 

@@ -188,6 +188,7 @@ impl Pod {
         let digest = Digest::of(&content);
         let path = FilePath::new("haproxy.cfg").expect("valid path");
         let file = ManifestFile {
+            sensitive: false,
             path: path.clone(),
             digest,
             size: content.len() as u64,

@@ -36,6 +36,16 @@ const INTRODUCTION: &str = "This page lists the built-in names that a template c
 concepts. In a signature,\n`name=value` is an optional argument with its default, `name=` is one without a default, and `…` \
 means any number.\n";
 
+const METHODS: [(&str, &str); 3] = [
+    (
+        "String",
+        "capitalize count endswith find format isalnum isalpha isascii isdigit islower isnumeric isspace isupper join lower \
+         lstrip partition removeprefix removesuffix replace rfind rpartition rstrip split splitlines startswith strip title upper",
+    ),
+    ("Map", "get items keys values"),
+    ("List", "count"),
+];
+
 #[test]
 fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     let notes: Notes = serde_norway::from_str(include_str!("functions.yaml")).context("parse functions.yaml")?;
@@ -54,8 +64,13 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     page += &format!("\n## Variables\n{}", entries("Variable", &notes.variables));
     page += &format!("\n## Functions\n{}", callables("Function", &functions));
     page += "\n## Filters\n\nA filter receives the value on its left, as in `name | sha256`. \
-             [Escaping](../templates.md#escaping) explains when to use\n`token`, `literal`, `log_format`, `regex_escape` and `raw`.\n";
+             [Escaping](../templates.md#escaping) explains when to use\n`token`, `literal`, `log_format`, `regex_escape`, `words` and `raw`.\n";
     page += &callables("Filter", &filters);
+    page += "\n## Methods\n\nThese work as in Python. Their results are [escaped](../templates.md#escaping) when printed.\n";
+    page += &table(
+        ["Type", "Methods"],
+        METHODS.iter().map(|(kind, names)| [(*kind).to_owned(), code(&names.replace(' ', "`, `"))]),
+    );
     page += "\n## Filters of the built-in plugins\n\nThese filters exist only if the configuration \
              [uses the plugin](../plugins/README.md#use-a-plugin).\n";
     for (plugin, filters) in &plugins {

@@ -26,7 +26,7 @@ filters:
   indent(width=4, first=false, blank=false): Indents each line with spaces, by default except for the first line and blank lines.
   int(default=, base=10): Converts a value to an integer.
   items: Returns a map's key-value pairs.
-  join(separator, attribute=): Joins items into a string.
+  join(separator, attribute=): Joins items into a string, which prints as one word. `words` prints one word per item.
   last: Returns the last item.
   lines: Splits a string into lines.
   list: Converts a value to a list. A map gives its keys, and a string its characters.

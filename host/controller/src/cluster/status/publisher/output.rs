@@ -122,6 +122,10 @@ impl Output {
 
 impl KindCache {
     fn of(&mut self, file: &File) -> Result<Kind, WithheldReason> {
+        // The mark can change while the digest does not, so it is never cached.
+        if file.sensitive {
+            return kind_of(file);
+        }
         match self.0.get(&file.path) {
             Some((digest, kind)) if *digest == file.digest => *kind,
             _ => {
@@ -248,6 +252,9 @@ pub(super) fn first_name(name: &str) -> &str {
 fn kind_of(file: &File) -> Result<Kind, WithheldReason> {
     if file.kind == FileKind::Cert {
         return Err(WithheldReason::Certificate);
+    }
+    if file.sensitive {
+        return Err(WithheldReason::Sensitive);
     }
     let Ok(text) = str::from_utf8(&file.content) else { return Err(WithheldReason::Binary) };
     if has_private_key(text) {
