@@ -15,7 +15,8 @@ import (
 )
 
 const usage = `usage:
-  haptic-cluster up --dir DIR [--images FILE.json] [--nodes N] [--detach]   start a cluster
+  haptic-cluster up --dir DIR [--images FILE.json] [--nodes N]             start a cluster
+                    [--load-balancers] [--detach]
   haptic-cluster down --dir DIR                                            stop a detached cluster
   haptic-cluster ctl --dir DIR COMMAND                                     control a running cluster
   haptic-cluster kubectl ARGS…                                             run the bundled kubectl

@@ -41,9 +41,10 @@ var clusterFiles = []string{
 }
 
 type upFlags struct {
-	dir, images string
-	nodes       int
-	detach      bool
+	dir, images   string
+	nodes         int
+	loadBalancers bool
+	detach        bool
 }
 
 // Up starts a cluster and blocks until it stops or, with --detach, until it is ready.
@@ -53,6 +54,7 @@ func Up(args []string) int {
 	flags.StringVar(&f.dir, "dir", "", "cluster directory (required)")
 	flags.StringVar(&f.images, "images", "", "JSON file that maps image names to programs")
 	flags.IntVar(&f.nodes, "nodes", 1, "number of nodes")
+	flags.BoolVar(&f.loadBalancers, "load-balancers", false, "give LoadBalancer Services an address from "+network.LoadBalancerRange)
 	flags.BoolVar(&f.detach, "detach", false, "leave the cluster running once it is ready")
 	if err := flags.Parse(args); err != nil {
 		return exitCannotRun
@@ -100,7 +102,7 @@ func (f upFlags) config() (supervisor.Config, error) {
 	}
 	cfg = supervisor.Config{
 		Dir: dir, Nodes: f.nodes, Program: program, Pod: filepath.Join(filepath.Dir(program), "haptic-pod"),
-		Assets: os.Getenv("KUBEBUILDER_ASSETS"),
+		Assets: os.Getenv("KUBEBUILDER_ASSETS"), LoadBalancers: f.loadBalancers,
 	}
 	if socket := control.Socket(dir); len(socket) > maxSocketPath {
 		return cfg, fmt.Errorf("socket path %s exceeds the limit of %d characters: choose a shorter --dir", socket, maxSocketPath)

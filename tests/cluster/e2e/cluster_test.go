@@ -89,7 +89,7 @@ func start(program, dir string) (*cluster, error) {
 	if err := os.WriteFile(images, []byte(table), 0o644); err != nil {
 		return nil, err
 	}
-	c := &cluster{dir: dir, program: program, command: exec.Command(program, "up", "--dir", dir, "--images", images, "--nodes", "2")}
+	c := &cluster{dir: dir, program: program, command: exec.Command(program, "up", "--dir", dir, "--images", images, "--nodes", "2", "--load-balancers")}
 	c.command.Stderr = os.Stderr
 	output, err := c.command.StdoutPipe()
 	if err != nil {

@@ -7,7 +7,6 @@ package network
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 
@@ -79,14 +78,8 @@ func SetUp(nodes int) error {
 	if err := up(bridge); err != nil {
 		return err
 	}
-	_, services, err := net.ParseCIDR(ServiceRange)
-	if err != nil {
-		return fmt.Errorf("parse the Service CIDR: %w", err)
-	}
-	// Packets only reach kube-proxy's rules if they have a route.
-	route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: services, Src: net.ParseIP(Gateway)}
-	if err := netlink.RouteAdd(route); err != nil {
-		return fmt.Errorf("add a route to %s: %w", ServiceRange, err)
+	if err := routeToProxy(link, ServiceRange); err != nil {
+		return err
 	}
 	if err := setUpHairpins(); err != nil {
 		return err

@@ -48,6 +48,8 @@ type podContainer struct {
 	launched container.Spec
 	id       string
 	runs     int
+	// times and previousTimes belong to the logs of the latest run and the one before it.
+	times, previousTimes *logTimes
 }
 
 func kindOfInit(spec *v1.Container) containerKind {
@@ -161,6 +163,9 @@ func (c *podContainer) supervise(alive context.Context, process *container.Proce
 		markExited()
 		exited <- exit{code, signal}
 	}()
+	if log, err := os.Open(c.logPath(-1)); err == nil {
+		go c.times.record(running, log)
+	}
 	unhealthy := make(chan string, 1)
 	// Wait for the probes before the final state change, so that they cannot overwrite it.
 	var probes sync.WaitGroup
@@ -281,7 +286,10 @@ func (c *podContainer) openLog() (*os.File, error) {
 	if err != nil {
 		return nil, &startError{reason: "CreateContainerError", event: "Failed", err: err}
 	}
-	c.change(func() { c.runs++ })
+	c.change(func() {
+		c.runs++
+		c.times, c.previousTimes = &logTimes{}, c.times
+	})
 	return file, nil
 }
 

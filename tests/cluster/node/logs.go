@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -22,27 +23,27 @@ func (a *Agent) containerLogs(ctx context.Context, namespace, pod, name string, 
 		return nil, err
 	}
 	ctr.worker.mutex.Lock()
-	runs := ctr.runs
+	runs, times, previousTimes := ctr.runs, ctr.times, ctr.previousTimes
 	ctr.worker.mutex.Unlock()
 	path := ctr.logPath(-1)
 	if opts.Previous {
 		if runs < 2 {
 			return nil, errdefs.NotFoundf("previous terminated container %q in pod %q not found", name, pod)
 		}
-		path = ctr.logPath(runs - 2)
+		path, times = ctr.logPath(runs-2), previousTimes
 	}
 	file, err := os.Open(path)
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) || times == nil {
+		_ = file.Close()
 		return nil, errdefs.NotFoundf("container %q in pod %q is waiting to start", name, pod)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if opts.Tail > 0 {
-		if err := seekToTail(file, opts.Tail); err != nil {
-			_ = file.Close()
-			return nil, err
-		}
+	start, err := seekToStart(file, times, opts)
+	if err != nil {
+		_ = file.Close()
+		return nil, err
 	}
 	var reader io.Reader = file
 	if opts.Follow && !opts.Previous {
@@ -52,6 +53,9 @@ func (a *Agent) containerLogs(ctx context.Context, namespace, pod, name string, 
 			return ctr.process == nil || ctr.runs != runs
 		}}
 	}
+	if opts.Timestamps {
+		reader = &stamper{lines: bufio.NewReader(reader), file: file, times: times, offset: start}
+	}
 	if opts.LimitBytes > 0 {
 		reader = io.LimitReader(reader, int64(opts.LimitBytes))
 	}
@@ -59,6 +63,25 @@ func (a *Agent) containerLogs(ctx context.Context, namespace, pod, name string, 
 		io.Reader
 		io.Closer
 	}{reader, file}, nil
+}
+
+// seekToStart seeks to the first line that the options select, and returns its offset.
+func seekToStart(file *os.File, times *logTimes, opts api.ContainerLogOpts) (int64, error) {
+	if opts.Tail > 0 {
+		if err := seekToTail(file, opts.Tail); err != nil {
+			return 0, err
+		}
+	}
+	tail, err := file.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return 0, err
+	}
+	since := opts.SinceTime
+	if opts.SinceSeconds > 0 {
+		since = time.Now().Add(-time.Duration(opts.SinceSeconds) * time.Second)
+	}
+	times.observe(file)
+	return file.Seek(max(tail, times.offsetAt(since)), io.SeekStart)
 }
 
 // follower tails a file until its writer has exited.

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -26,6 +27,7 @@ import (
 	"haptic.rs/cluster/container"
 	"haptic.rs/cluster/control"
 	"haptic.rs/cluster/image"
+	"haptic.rs/cluster/loadbalancer"
 	"haptic.rs/cluster/network"
 	"haptic.rs/cluster/node"
 	"haptic.rs/cluster/proxy"
@@ -40,6 +42,8 @@ type Config struct {
 	Program string `json:"program"`
 	Pod     string `json:"pod"`
 	Assets  string `json:"assets"`
+	// LoadBalancers enables the address allocator for LoadBalancer Services.
+	LoadBalancers bool `json:"loadBalancers"`
 }
 
 // Ready is the JSON line that describes how to reach the cluster.
@@ -150,6 +154,12 @@ func (c *cluster) start(ctx context.Context, stop func()) error {
 	}
 	if err := createDNSService(startCtx, client); err != nil {
 		return err
+	}
+	if c.cfg.LoadBalancers {
+		if err := network.SetUpLoadBalancers(); err != nil {
+			return err
+		}
+		go loadbalancer.Run(ctx, client, netip.MustParsePrefix(network.LoadBalancerRange))
 	}
 	cfg := node.Config{
 		Client: client, Nodes: nodes, Images: images, Launcher: container.Launcher{Binary: c.cfg.Pod},
