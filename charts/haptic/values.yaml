@@ -32,6 +32,22 @@ ingressClass:
 ingressStatus:
   fromService: true
 
+gateway:
+  enabled: false
+  createClass: true
+  className: haptic
+  controller: haptic.rs/gateway
+  service:
+    enabled: true
+    type: LoadBalancer
+    externalTrafficPolicy: ""
+    aliases: false
+    labels: {}
+    annotations: {}
+  ports:
+    first: 20000
+    count: 1000
+
 certificates:
   mode: controller
   lifetime: 2160h

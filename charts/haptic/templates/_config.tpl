@@ -3,6 +3,9 @@
 {{- /* The names of the enabled libraries. `tcp` and `metrics` follow the values that also open their ports. */ -}}
 {{- define "haptic.libraryNames" -}}
 {{- $names := without .Values.libraries "metrics" -}}
+{{- range include "haptic.gatewayLibraries" . | fromYamlArray -}}
+{{- $names = append (without $names .) . -}}
+{{- end -}}
 {{- if .Values.haproxy.tcpServices -}}
 {{- if not (has "ingress" $names) -}}
 {{- fail "haproxy.tcpServices: TCP services need the library `ingress`; add it to libraries" -}}
@@ -112,6 +115,7 @@ resource. No namespaces means all namespaces.
       "service_port" $backend.port "send_proxy" ($service.sendProxy | default false)) -}}
 {{- end -}}
 {{- with $services -}}{{- $_ := set $own "tcp_services" . -}}{{- end -}}
+{{- range $key, $value := include "haptic.gatewayContext" . | fromYaml -}}{{- $_ := set $own $key $value -}}{{- end -}}
 {{- merge (deepCopy $given) $own | toYaml -}}
 {{- end -}}
 
@@ -147,6 +151,7 @@ resource. No namespaces means all namespaces.
 {{- $_ := set $controller "ingressStatus" (merge $status (dict "publishService" (dict "name" (printf "%s-haproxy" $fullname)))) -}}
 {{- end -}}
 {{- $_ := set $spec "controller" $controller -}}
+{{- include "haptic.addGatewayAliases" (list . $spec) -}}
 {{- include "haptic.addSpoe" (list . $spec) -}}
 {{- toYaml $spec -}}
 {{- end -}}

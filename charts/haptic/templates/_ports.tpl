@@ -80,6 +80,7 @@ paths:
 {{- fail (printf "%s: with haproxy.hostNetwork, HAProxy binds the node's ports itself; set %s instead" $port.paths.hostPort $port.paths.port) -}}
 {{- end -}}
 {{- end -}}
+{{- include "haptic.checkGatewayPorts" (list (first .) $numbers) -}}
 {{- end -}}
 
 {{- /* The HTTPS port that clients connect to, for redirects and Alt-Svc. */ -}}

@@ -47,3 +47,13 @@ metadata:
 spec:
   controller: {{ .Values.ingressClass.controller }}
 {{- end }}
+{{- if and (include "haptic.servesGatewayClasses" .) .Values.gateway.createClass }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: {{ .Values.gateway.className }}
+  {{- include "haptic.metadata" (list . "controller") | nindent 2 }}
+spec:
+  controllerName: {{ .Values.gateway.controller }}
+{{- end }}

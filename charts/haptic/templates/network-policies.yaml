@@ -75,6 +75,9 @@ spec:
         {{- range include "haptic.trafficPorts" . | fromYamlArray }}
         - {port: {{ .port }}, protocol: {{ .protocol }}}
         {{- end }}
+        {{- with include "haptic.gatewayPorts" . | fromYaml }}
+        - {port: {{ .first }}, endPort: {{ .last }}, protocol: TCP}
+        {{- end }}
       {{- with $policies.haproxy.from }}
       from:
         {{- toYaml . | nindent 8 }}

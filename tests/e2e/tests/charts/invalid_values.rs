@@ -38,6 +38,12 @@ const INVALID_VALUES: &[(&str, &[&str])] = &[
     ("haproxy.ports.http=5555", &["haproxy.ports.http:", "the agent"]),
     ("haproxy.hostPorts.http=80,haproxy.hostPorts.https=80", &["haproxy.hostPorts.https:", "haproxy.hostPorts.http;"]),
     ("haproxy.hostNetwork=true,haproxy.hostPorts.http=80", &["haproxy.hostPorts.http:", "haproxy.ports.http"]),
+    ("gateway.enabled=true,libraries={base,ingress}", &["gateway.enabled:", "`ssl`"]),
+    ("libraries={base,ssl,ingress,gateway}", &["libraries:", "gateway.enabled"]),
+    ("gateway.enabled=true,gateway.ports.first=8400", &["gateway.ports:", "metrics.haproxy.port"]),
+    ("gateway.enabled=true,gateway.ports.first=65000", &["gateway.ports:", "65535"]),
+    ("gateway.enabled=true,gateway.service.enabled=false,gateway.service.aliases=true", &["gateway.service.aliases:"]),
+    ("gateway.enabled=true,config.extraContext.gateway_ports.first=1", &["gateway_ports:", "gateway.ports"]),
 ];
 
 /// A valid TCP service.

@@ -1,0 +1,82 @@
+{{- /* Gateway API. Each definition renders nothing unless gateway.enabled is set. */ -}}
+
+{{- /* The libraries that implement Gateway API, in load order. */ -}}
+{{- define "haptic.gatewayLibraries" -}}
+{{- if (.Values.gateway).enabled -}}
+{{- range list "base" "ssl" "ingress" -}}
+{{- if not (has . $.Values.libraries) -}}
+{{- fail (printf "gateway.enabled: Gateway API needs the library `%s`; add it to libraries" .) -}}
+{{- end -}}
+{{- end -}}
+{{- list "routing" "gateway" "gateway-listeners" "gateway-routes" | toYaml -}}
+{{- else if has "gateway" .Values.libraries -}}
+{{- fail "libraries: set gateway.enabled instead of listing `gateway`, which needs other libraries and settings" -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The settings of those libraries. */ -}}
+{{- define "haptic.gatewayContext" -}}
+{{- if (.Values.gateway).enabled -}}
+{{- $service := .Values.gateway.service -}}
+{{- $given := .Values.config.extraContext | default dict -}}
+{{- range $key, $value := dict "gateway_controller" "gateway.controller" "gateway_services" "gateway.service" "gateway_ports" "gateway.ports" -}}
+{{- if hasKey $given $key -}}
+{{- fail (printf "config.extraContext.%s: set %s instead, which also configures other objects of the chart" $key $value) -}}
+{{- end -}}
+{{- end -}}
+{{- if and $service.aliases (not $service.enabled) -}}
+{{- fail "gateway.service.aliases: an alias points to a Gateway's Service; set gateway.service.enabled, or disable the aliases" -}}
+{{- end -}}
+gateway_controller: {{ .Values.gateway.controller | quote }}
+gateway_services:
+  enabled: {{ $service.enabled }}
+  type: {{ $service.type }}
+  selector: {{ include "haptic.selector" (list . "haproxy") | fromYaml | toJson }}
+  annotations: {{ $service.annotations | default dict | toJson }}
+  labels: {{ $service.labels | default dict | toJson }}
+  external_traffic_policy: {{ $service.externalTrafficPolicy | default "" | quote }}
+  aliases: {{ $service.aliases }}
+gateway_ports: {{ toJson .Values.gateway.ports }}
+{{- end -}}
+{{- end -}}
+
+{{- /* (list . SPEC): allows Services outside the release's namespace if the Gateways get aliases. */ -}}
+{{- define "haptic.addGatewayAliases" -}}
+{{- $gateway := (first .).Values.gateway -}}
+{{- $spec := last . -}}
+{{- if and ($gateway).enabled ($gateway).service.aliases -}}
+{{- $services := dict "apiVersion" "v1" "resources" "services" "scope" "Cluster" -}}
+{{- $_ := set $spec "ownedResources" (merge ($spec.ownedResources | default dict) (dict "services" $services)) -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The `first` and `last` pod port behind the Gateways' Services. Without Services, listeners bind their own ports. */ -}}
+{{- define "haptic.gatewayPorts" -}}
+{{- if and (.Values.gateway).enabled (.Values.gateway).service.enabled -}}
+{{- $ports := .Values.gateway.ports -}}
+{{- $last := sub (add $ports.first $ports.count) 1 -}}
+{{- if gt $last 65535 -}}
+{{- fail (printf "gateway.ports: the range ends at %d, above 65535; lower `first` or `count`" $last) -}}
+{{- end -}}
+first: {{ int $ports.first }}
+last: {{ $last }}
+{{- end -}}
+{{- end -}}
+
+{{- /* (list . USED): fails if the range contains a pod port of USED, which maps "port NUMBER/PROTOCOL" to its user. */ -}}
+{{- define "haptic.checkGatewayPorts" -}}
+{{- $used := last . -}}
+{{- with $range := include "haptic.gatewayPorts" (first .) | fromYaml -}}
+{{- range $port, $user := $used -}}
+{{- $number := regexFind "[0-9]+" $port | int -}}
+{{- if and (regexMatch "^port .*/TCP$" $port) (ge $number (int $range.first)) (le $number (int $range.last)) -}}
+{{- fail (printf "gateway.ports: %s is already used by %s; choose another range" $port $user) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* Renders "true" if the cluster serves GatewayClasses. */ -}}
+{{- define "haptic.servesGatewayClasses" -}}
+{{- if and (.Values.gateway).enabled (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass") -}}true{{- end -}}
+{{- end -}}
