@@ -129,6 +129,10 @@ browser: ## Install Chromium and its driver for the status page tests
 helm-tools: ## Build Helm 3 and Helm 4 from their Go modules for the chart tests
 	tests/tools/install-helm.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
+.PHONY: conformance-tools
+conformance-tools: ## Build the Gateway API conformance suite from its Go module
+	tests/tools/install-conformance.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
+
 .PHONY: cluster
 cluster: haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
 	@tests/tools/cluster.sh up $(HAPTIC_CLUSTER) $(DEBUG)
@@ -150,7 +154,7 @@ build-debug: plugins guests
 	$(CARGO) build --workspace --all-targets
 
 .PHONY: test-tools
-test-tools: test-prerequisites toolchain haproxies browser registry-tools cluster-tools helm-tools
+test-tools: test-prerequisites toolchain haproxies browser registry-tools cluster-tools helm-tools conformance-tools
 
 .PHONY: check
 check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, Node.js or browser
@@ -176,6 +180,11 @@ test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-rel
 .PHONY: test-images
 test-images: test-prerequisites image-haproxies haproxies registry-tools cluster-tools helm-tools build-debug ## Push the images and charts to a local registry and install from it (needs root)
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter published:: e2e/charts
+
+HAPROXY_VERSION ?= 3.4
+.PHONY: conformance
+conformance: test-prerequisites haproxies cluster-tools helm-tools conformance-tools build-debug ## Run the Gateway API conformance suite (needs root); TESTS and HAPROXY_VERSION select
+	HAPTIC_BIN=$(DEBUG) HAPROXY_VERSION=$(HAPROXY_VERSION) tests/tools/conformance.sh run $(TESTS)
 
 .PHONY: test-install
 test-install: check-prerequisites haproxies build-debug ## Try `cargo install --git` on the last commit, and check that the plugins are reproducible

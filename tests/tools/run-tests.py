@@ -29,6 +29,14 @@ LONGEST_FIRST = ["tools", "standalone", "charts", "go", "api", "cluster_status",
 # The cluster tests spend part of their time waiting, so three of them keep two cores busy.
 CLUSTER_THREADS = max(3, os.cpu_count() or 1)
 PROGRESS_SECONDS = 60
+# One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
+GATEWAY_TESTS = [
+    "GatewayStaticAddresses",
+    "GRPCExactMethodMatching",
+    "HTTPRouteSimpleSameNamespace",
+    "TCPRouteReferenceGrant",
+    "TLSRouteSimpleSameNamespace",
+]
 
 
 @dataclass(frozen=True)
@@ -81,6 +89,7 @@ def build_suites() -> list[Suite]:
         sys.exit("error: cargo reported no test binaries")
     go_root = Path(os.environ["HAPTIC_REGISTRY_TOOLS_DIR"]).parent
     suites.append(Suite("cluster", "go", ["tests/tools/install-cluster.sh", str(go_root), "test"], external=True))
+    suites.append(Suite("gateway", "conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS], external=True))
     suites.append(Suite("workspace", "doc", [CARGO, "test", "--workspace", "--doc"]))
     rank = {target: index for index, target in enumerate(LONGEST_FIRST)}
     return sorted(suites, key=lambda suite: (rank.get(suite.target, len(rank)), suite.name))
