@@ -25,8 +25,8 @@ pub use list_diff::common_prefix_suffix;
 pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
 pub use plan::{
-    BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry, PLAN_SCHEMA_VERSION,
-    Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
+    BackendNames, BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry,
+    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
 };
-pub use rendered::{Origin, OutputOwners, Rendered, ServerLines, SourceMap, SourceSpans};
+pub use rendered::{EntryPart, Origin, OutputOwners, Rendered, ServerLines, SourceMap, SourceSpans};
 pub use version::MinorVersion;

@@ -149,7 +149,13 @@ pub enum Entries {
 pub struct MapEntry {
     pub key: Arc<str>,
     pub value: Arc<str>,
+    /// The backends that the worker must have before the entry becomes active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backends: Option<BackendNames>,
 }
+
+/// A sorted list of backend names.
+pub type BackendNames = Arc<Vec<Arc<str>>>;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CrtListEntry {

@@ -33,6 +33,16 @@ pub trait OutputOwners: Debug + Send + Sync {
 
     /// Returns whether a file that the templates declared outside of any unit can be omitted.
     fn is_optional(&self, file: &str) -> bool;
+
+    /// Returns the parts of a joined map entry in line order. The list is empty for any other entry.
+    fn entry_parts(&self, map: &str, key: &str) -> Vec<EntryPart>;
+}
+
+/// One claim within a joined map entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EntryPart {
+    pub value: Arc<str>,
+    pub origin: Arc<Origin>,
 }
 
 /// The treatment of `server` lines in the digest of a unit. They change with every endpoint change, which should not

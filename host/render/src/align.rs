@@ -5,6 +5,11 @@ use std::collections::HashSet;
 use haptic_model::common_prefix_suffix;
 use imbl::Vector;
 
+/// The number of values after a difference among which the old key is searched first.
+const WINDOW: usize = 16;
+/// With more differences than this, hashing all keys is faster than searching the window.
+const MAX_NEARBY_STEPS: usize = 128;
+
 /// One difference between the old and the new list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum UnitChange {
@@ -69,33 +74,81 @@ pub(crate) fn align<'a, T: Clone>(
         }
     }
 
-    let (old_end, new_end) = (old.len() - back, new.len() - back);
-    let old_keys: HashSet<&str> = middle(old, front, back).map(&key).collect();
-    let new_keys: HashSet<&str> = middle(new, front, back).map(&key).collect();
-    let (mut old_index, mut new_index) = (front, front);
-    while old_index < old_end || new_index < new_end {
-        let before = (old_index < old_end).then(|| &old[old_index]);
-        let now = (new_index < new_end).then(|| &new[new_index]);
-        match (before.map(&key), now.map(&key)) {
-            (Some(old_key), Some(new_key)) if old_key == new_key => {
-                if !before.zip(now).is_some_and(|(before, now)| is_same(before, now)) {
-                    steps.push(UnitChange::Changed(old_index, new_index));
-                }
-                (old_index, new_index) = (old_index + 1, new_index + 1);
-            }
-            (Some(key), _) if !new_keys.contains(key) => {
-                steps.push(UnitChange::Removed(old_index));
-                old_index += 1;
-            }
-            (_, Some(key)) if !old_keys.contains(key) => {
-                steps.push(UnitChange::Added { index: new_index, after: old_index });
-                new_index += 1;
-            }
-            _ => return None,
-        }
-    }
+    let (old, new): (Vec<&T>, Vec<&T>) = (middle(old, front, back).collect(), middle(new, front, back).collect());
+    let middle = Middle { old: &old, new: &new, offset: front };
+    steps.extend(middle.align_nearby(&is_same, &key).or_else(|| middle.align_all(&is_same, &key))?);
     steps.extend(changed_back.into_iter().rev());
     Some(steps)
+}
+
+/// The parts of two lists between their first and last added or removed key.
+struct Middle<'a, 'm, T> {
+    old: &'m [&'a T],
+    new: &'m [&'a T],
+    /// The index of their first elements in the whole lists.
+    offset: usize,
+}
+
+// === impl Middle ===
+
+impl<'a, T> Middle<'a, '_, T> {
+    /// Aligns lists with few, scattered differences, without reading the keys of the unchanged values between them.
+    fn align_nearby(
+        &self,
+        is_same: impl Fn(&T, &T) -> bool,
+        key: impl Fn(&'a T) -> &'a str,
+    ) -> Option<Vec<UnitChange>> {
+        let is_removed = |old: &str, rest: &[&'a T]| !rest.iter().take(WINDOW).any(|new| key(new) == old);
+        let steps = self.walk(is_same, &key, is_removed, MAX_NEARBY_STEPS)?;
+        // A key that is both removed and added has moved, or was outside of the window.
+        let mut seen = HashSet::new();
+        let is_distinct = |step: &UnitChange| match *step {
+            UnitChange::Changed(..) => true,
+            UnitChange::Removed(index) => seen.insert(key(self.old[index - self.offset])),
+            UnitChange::Added { index, .. } => seen.insert(key(self.new[index - self.offset])),
+        };
+        steps.iter().all(is_distinct).then_some(steps)
+    }
+
+    fn align_all(&self, is_same: impl Fn(&T, &T) -> bool, key: impl Fn(&'a T) -> &'a str) -> Option<Vec<UnitChange>> {
+        let new_keys: HashSet<&str> = self.new.iter().map(|new| key(new)).collect();
+        let steps = self.walk(is_same, &key, |old, _| !new_keys.contains(old), usize::MAX)?;
+        // After a reordering, the walk runs out of new values before it has matched every common key.
+        let is_moved = |step: &UnitChange| matches!(step, UnitChange::Removed(index) if new_keys.contains(key(self.old[index - self.offset])));
+        (!steps.iter().any(is_moved)).then_some(steps)
+    }
+
+    /// Walks both lists. Where the keys differ, `is_removed` decides from the old key and the remaining new values
+    /// whether the old one was removed or the new one was added. Returns `None` after `limit` differences.
+    fn walk(
+        &self,
+        is_same: impl Fn(&T, &T) -> bool,
+        key: impl Fn(&'a T) -> &'a str,
+        is_removed: impl Fn(&str, &[&'a T]) -> bool,
+        limit: usize,
+    ) -> Option<Vec<UnitChange>> {
+        let mut steps = Vec::new();
+        let (mut old, mut new) = (0, 0);
+        while steps.len() < limit {
+            match (self.old.get(old), self.new.get(new)) {
+                (None, None) => return Some(steps),
+                (Some(before), Some(now)) if is_same(before, now) => (old, new) = (old + 1, new + 1),
+                (Some(before), Some(now)) if key(before) == key(now) => {
+                    steps.push(UnitChange::Changed(self.offset + old, self.offset + new));
+                    (old, new) = (old + 1, new + 1);
+                }
+                (Some(before), now) if now.is_none() || is_removed(key(before), &self.new[new..]) => {
+                    steps.push(UnitChange::Removed(self.offset + old));
+                    old += 1;
+                }
+                _ => {
+                    steps.push(UnitChange::Added { index: self.offset + new, after: self.offset + old });
+                    new += 1;
+                }
+            }
+        }
+        None
+    }
 }
 
 #[cfg(test)]
@@ -135,6 +188,14 @@ mod tests {
         );
         assert_eq!(steps(&[], &["a"]), Some(vec![new(0, 0)]));
         assert_eq!(steps(&["a"], &[]), Some(vec![Removed(0)]));
+    }
+
+    #[test]
+    fn finds_a_key_behind_more_additions_than_the_window() {
+        let added = "1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20".split(' ');
+        let now: Vec<_> = added.chain(["a", "y"]).collect();
+        let expected = (0..20).map(|index| new(index, 0)).chain([Removed(1), new(21, 2)]);
+        assert_eq!(steps(&["a", "x"], &now), Some(expected.collect()));
     }
 
     #[test]

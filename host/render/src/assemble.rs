@@ -14,7 +14,9 @@ use haptic_model::{
     PLAN_SCHEMA_VERSION, Plan, ProfileRecord, Rendered, SectionKind, SectionRecord, SourceMap,
 };
 
-use crate::{Memo, RenderError, compile::Compiled, records::UnitOutput, sensitive::SensitivePaths, session::Outcome};
+use crate::{
+    Memo, Quarantined, RenderError, compile::Compiled, records::UnitOutput, sensitive::SensitivePaths, session::Outcome,
+};
 
 use layout::{Backends, Layout, Profiles};
 
@@ -29,11 +31,14 @@ pub(crate) struct Assembled {
     plan: Arc<Plan>,
 }
 
-pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Memo) -> Result<Rendered, RenderError> {
+pub(crate) fn assemble(
+    compiled: &Compiled,
+    mut outcome: Outcome,
+    quarantined: &Quarantined,
+    memo: &mut Memo,
+) -> Result<Rendered, RenderError> {
     ports::exclude_conflicts(&mut outcome);
-    let owners =
-        owners::Owners { units: outcome.units.clone(), optional_files: outcome.records.optional_files.clone() };
-    let outside = merge::TopLevel::new(&outcome);
+    let outside = merge::TopLevel::new(&outcome, quarantined);
     let earlier = memo.assembled.take();
     let steps = earlier.as_ref().and_then(|earlier| earlier.layout.steps(&outcome.units));
     let patched = match (&earlier, &steps) {
@@ -52,6 +57,11 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
             memo.history.record_certificates(shared.files.values().map(|shared| &shared.file));
             shared
         }
+    };
+    let owners = owners::Owners {
+        units: outcome.units.clone(),
+        optional_files: outcome.records.optional_files.clone(),
+        resolved_keys: shared.resolved_keys.clone(),
     };
     let (layout, earlier) = match earlier {
         Some(Assembled { layout, config, config_record, plan, .. }) => {
@@ -73,6 +83,7 @@ pub(crate) fn assemble(compiled: &Compiled, mut outcome: Outcome, memo: &mut Mem
     let failed = layout.with_findings.iter().filter(|(_, unit)| unit.failed);
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
+    findings.extend(shared.rejected_claims().map(|(_, finding)| finding.clone()));
     sensitive.mask(&mut findings);
     findings.sort();
     findings.dedup();

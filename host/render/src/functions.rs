@@ -9,10 +9,11 @@ use minijinja::{
 use crate::{
     bind, blocks,
     failure::Cause,
+    map_entry::map_entry,
     part,
-    records::{MapClaim, MapDeclaration},
+    records::MapDeclaration,
     session::{safe, try_with, with},
-    sink, snippet, tls, unit, url_path,
+    snippet, tls, unit, url_path, values,
 };
 
 /// The maximum length of a template's message, in characters.
@@ -36,9 +37,15 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "certificate_error",
         "certificate_error(certificate, key): returns why `certificate` would reject the pair, or none",
     ),
+    ("collected", "collected(collection, key…): returns the emitted values whose key starts with these parts"),
+    (
+        "collected_keys",
+        "collected_keys(collection, key…): returns the distinct keys that start with these parts, sorted",
+    ),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
+    ("emit", "emit(collection, key=[], value=true): adds a value to a collection that later units can read"),
     ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
     ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
     (
@@ -46,7 +53,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
     ),
     ("hook", "hook(name): renders every snippet whose name starts with `name/`, sorted by name"),
-    ("map_entry", "map_entry(map, key, value): adds a line to a map; a key may be a list of parts"),
+    (
+        "map_entry",
+        "map_entry(map, key, value, join=none, order=[], backends=[]): adds a line to a map, or with `join` a part of a \
+         line; a key may be a list of parts",
+    ),
     ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
     ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
     (
@@ -71,6 +82,9 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("server", blocks::server);
     env.add_function("render_each", unit::render_each);
     env.add_function("hook", snippet::hook);
+    env.add_function("emit", values::emit);
+    env.add_function("collected", values::collected);
+    env.add_function("collected_keys", values::collected_keys);
     env.add_function("bind", bind::bind);
     env.add_function("map_file", map_file);
     env.add_function("map_entry", map_entry);
@@ -96,24 +110,6 @@ fn map_file(name: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let path = path("maps", name)?;
     with(|session| session.declare_map(MapDeclaration { path: path.clone(), ordered, sensitive }))?;
     Ok(safe(path.as_str()))
-}
-
-fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let key: Value = kwargs.get("key")?;
-    let value: Value = kwargs.get("value")?;
-    kwargs.assert_all_used()?;
-    let key = words(&key)?.concat();
-    let value = words(&value)?.concat();
-    sink::map_key(&key).map_err(Cause::unsafe_value)?;
-    sink::map_value(&value).map_err(Cause::unsafe_value)?;
-    sink::map_line(&key, &value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
-    let map = path("maps", map)?;
-    try_with(|session| {
-        session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
-        session.records().map_entries.push(MapClaim { map, key: key.into(), value: value.into() });
-        Ok(())
-    })?;
-    Ok(safe(""))
 }
 
 fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {

@@ -21,6 +21,7 @@ mod filters;
 mod functions;
 mod history;
 mod locate;
+mod map_entry;
 mod memo;
 mod part;
 mod quarantine;
@@ -35,6 +36,7 @@ mod tls;
 mod trace;
 mod unit;
 mod url_path;
+mod values;
 mod vocabulary;
 
 use std::{
@@ -168,7 +170,7 @@ impl Renderer {
     /// [`Rendered::findings`].
     pub fn render(&self, inputs: &Inputs, memo: &mut Memo) -> Result<Rendered, RenderError> {
         session::run(&self.compiled, inputs, memo)
-            .and_then(|outcome| assemble::assemble(&self.compiled, outcome, memo))
+            .and_then(|outcome| assemble::assemble(&self.compiled, outcome, &inputs.quarantined, memo))
             .map_err(|error| self.compiled.sensitive.mask_failure(error))
     }
 

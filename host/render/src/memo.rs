@@ -21,6 +21,7 @@ use crate::{
     records::UnitOutput,
     snippet::{PreviousResult, SnippetResult},
     unit::{Evaluation, UnitInput},
+    values::{Collections, Emission, UnitValues},
 };
 
 /// The reads that a unit made, each with the stamp of its result.
@@ -54,6 +55,7 @@ pub struct Memo {
     changes: Option<Changes>,
     pub(crate) assembled: Option<Assembled>,
     pub(crate) history: History,
+    pub(crate) values: Collections,
     hits: u64,
     misses: u64,
 }
@@ -68,6 +70,7 @@ struct CachedUnit {
     item: u64,
     depends_on_quarantine: bool,
     reads: UnitReads,
+    values: Option<UnitValues>,
     output: Arc<UnitOutput>,
 }
 
@@ -108,6 +111,12 @@ impl Memo {
         Self { history: self.history.certificates_only(), ..Self::default() }
     }
 
+    /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
+    pub(crate) fn without_caches(&self) -> Self {
+        let Self { renderer, haproxy, .. } = *self;
+        Self { renderer, haproxy, history: self.history.clone(), ..Self::default() }
+    }
+
     /// Returns the numbers of reused and rendered units in the last render.
     pub fn hits_and_misses(&self) -> (u64, u64) {
         (self.hits, self.misses)
@@ -132,6 +141,10 @@ impl Memo {
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
             *self = Self { renderer, haproxy: inputs.haproxy, ..self.for_successor() };
         }
+        if self.values.is_bloated() {
+            *self = self.without_caches();
+        }
+        self.values.begin();
         self.render += 1;
         self.replayed.clear();
         self.lost_units.clear();
@@ -222,7 +235,7 @@ impl Memo {
 
     /// Caches a new output. Parts that equal the previous output keep their pointers.
     pub(crate) fn remember(&mut self, unit: &Arc<str>, item: u64, evaluation: Evaluation) -> Arc<UnitOutput> {
-        let Evaluation { output, reads, depends_on_quarantine } = evaluation;
+        let Evaluation { output, reads, values, depends_on_quarantine } = evaluation;
         self.misses += 1;
         let output = match self.units.get(unit) {
             Some(earlier) => Arc::new(output.share_with(&earlier.output)),
@@ -230,7 +243,7 @@ impl Memo {
         };
         self.units.insert(
             Arc::clone(unit),
-            CachedUnit { item, depends_on_quarantine, reads: reads.into(), output: Arc::clone(&output) },
+            CachedUnit { item, depends_on_quarantine, reads: reads.into(), values, output: Arc::clone(&output) },
         );
         output
     }
@@ -256,6 +269,25 @@ impl Memo {
     /// Returns the reads of `unit`, which are empty if it is not cached.
     pub(crate) fn reads(&self, unit: &str) -> UnitReads {
         self.units.get(unit).map(|unit| Arc::clone(&unit.reads)).unwrap_or_default()
+    }
+
+    /// Returns the use of collections by `unit`, if it is cached and uses any.
+    pub(crate) fn unit_values(&self, unit: &str) -> Option<UnitValues> {
+        if self.values.is_unused() { None } else { self.units.get(unit)?.values.clone() }
+    }
+
+    /// Reduces a collection to what the registered units and `top_level` emit.
+    pub(crate) fn settle<'a>(&mut self, collection: usize, top_level: impl Iterator<Item = &'a Emission> + Clone) {
+        let Self { values, owners, replayed, render, .. } = self;
+        values.settle(collection, top_level, |handle| {
+            let owner = &owners.list[handle.slot as usize];
+            owner.render == *render || replayed.contains(&owner.snippet)
+        });
+    }
+
+    /// Returns a result from [`Self::replayable`] that could not be replayed after all.
+    pub(crate) fn put_back(&mut self, snippet: &Arc<str>, result: SnippetResult) {
+        self.snippet_results.insert(Arc::clone(snippet), result);
     }
 
     /// Takes a snippet's previous result if the snippet does not need to run again. Also returns the indexes of the

@@ -26,7 +26,13 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
         Ok(frame.records.checkpoint())
     })?;
     let body = caller.call(state, &[]);
-    with(|session| session.frame().open_parts -= 1)?;
+    with(|session| {
+        let frame = session.frame();
+        frame.open_parts -= 1;
+        if frame.open_parts == 0 && !frame.is_unit {
+            frame.values.confirm();
+        }
+    })?;
     match body {
         Ok(text) => Ok(safe(text.to_string())),
         Err(error) if session::fails_render(&error) || failure::is_out_of_fuel(&error) => Err(error),

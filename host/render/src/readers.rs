@@ -7,11 +7,16 @@ use std::{
 
 use haptic_store::{Changes, Read};
 
-use crate::memo::UnitReads;
+use crate::{
+    memo::UnitReads,
+    values::{UnitValues, ValueRead},
+};
 
 /// A unit whose reads can be indexed.
 pub(crate) trait Reader {
     fn reads(&self) -> &UnitReads;
+
+    fn values(&self) -> Option<&UnitValues>;
 }
 
 /// The `(old position, new position)` of each unchanged unit, in ascending order.
@@ -22,6 +27,7 @@ pub(crate) type Kept = Vec<(u32, u32)>;
 #[derive(Clone, Default)]
 pub(crate) struct Readers {
     resources: HashMap<Arc<str>, ResourceReaders>,
+    values: HashMap<ValueRead, Vec<u32>>,
     /// The slot of each unit, in unit order.
     slots: Vec<u32>,
     /// The unit position of each slot.
@@ -44,7 +50,7 @@ impl Readers {
         for unit in units {
             let slot = readers.take_slot();
             readers.slots.push(slot);
-            readers.add(slot, unit.reads());
+            readers.add(slot, unit);
         }
         readers.update_positions();
         readers
@@ -58,7 +64,7 @@ impl Readers {
         let before = std::mem::take(&mut self.slots);
         for (slot, unit) in before.iter().zip(removed) {
             if let Some(unit) = unit {
-                self.remove(*slot, unit.reads());
+                self.remove(*slot, unit);
                 self.free.push(*slot);
             }
         }
@@ -69,7 +75,7 @@ impl Readers {
                 Some((old, _)) => before[*old as usize],
                 None => {
                     let slot = self.take_slot();
-                    self.add(slot, unit.reads());
+                    self.add(slot, unit);
                     slot
                 }
             };
@@ -80,8 +86,17 @@ impl Readers {
     }
 
     /// Replaces the reads of the unit at `index`.
-    pub(crate) fn replace_reads(&mut self, index: usize, before: &UnitReads, now: &UnitReads) {
-        self.replace(self.slots[index], before, now);
+    pub(crate) fn replace_reads<R: Reader>(&mut self, index: usize, before: &R, now: &R) {
+        self.remove(self.slots[index], before);
+        self.add(self.slots[index], now);
+    }
+
+    /// Adds the units that made one of the `changed` reads to a sorted list of indexes.
+    pub(crate) fn add_value_readers(&self, changed: &[ValueRead], indexes: &mut Vec<usize>) {
+        let slots = changed.iter().filter_map(|read| self.values.get(read)).flatten();
+        indexes.extend(slots.map(|slot| self.positions[*slot as usize] as usize));
+        indexes.sort_unstable();
+        indexes.dedup();
     }
 
     /// Returns the sorted indexes of the units whose reads may have a different result.
@@ -120,15 +135,14 @@ impl Readers {
         }
     }
 
-    fn replace(&mut self, slot: u32, before: &UnitReads, now: &UnitReads) {
-        if !Arc::ptr_eq(before, now) {
-            self.remove(slot, before);
-            self.add(slot, now);
+    fn add(&mut self, slot: u32, unit: &impl Reader) {
+        for read in unit.values().into_iter().flat_map(UnitValues::reads) {
+            match self.values.get_mut(read) {
+                Some(slots) => slots.push(slot),
+                None => drop(self.values.insert(read.clone(), vec![slot])),
+            }
         }
-    }
-
-    fn add(&mut self, slot: u32, reads: &UnitReads) {
-        for (read, _) in reads.iter() {
+        for (read, _) in unit.reads().iter() {
             let readers = self.resources.entry(Arc::clone(read.resource())).or_default();
             match read {
                 Read::List { .. } => drop(readers.lists.insert(slot)),
@@ -140,8 +154,16 @@ impl Readers {
         }
     }
 
-    fn remove(&mut self, slot: u32, reads: &UnitReads) {
-        for (read, _) in reads.iter() {
+    fn remove(&mut self, slot: u32, unit: &impl Reader) {
+        for read in unit.values().into_iter().flat_map(UnitValues::reads) {
+            if let Some(slots) = self.values.get_mut(read) {
+                slots.retain(|other| *other != slot);
+                if slots.is_empty() {
+                    self.values.remove(read);
+                }
+            }
+        }
+        for (read, _) in unit.reads().iter() {
             let Some(readers) = self.resources.get_mut(read.resource()) else { continue };
             match read {
                 Read::List { .. } => drop(readers.lists.remove(&slot)),

@@ -7,7 +7,7 @@ use haptic_model::{
 };
 use minijinja::Value;
 
-use crate::{bind::BindLine, certificates::KeyAlgorithm, failure::Cause};
+use crate::{bind::BindLine, certificates::KeyAlgorithm, failure::Cause, map_entry::MapClaim, values::Emission};
 
 /// The order in which units win a contested key: the older object first, then the lower namespace and name. An object
 /// without a creation timestamp counts as the youngest.
@@ -33,10 +33,11 @@ pub(crate) struct Records {
     /// The subset of `files` that a `try_part` block declared outside of units.
     pub(crate) optional_files: Vec<FilePath>,
     pub(crate) findings: Vec<Finding>,
+    pub(crate) emissions: Vec<Emission>,
 }
 
 /// The lengths of the append-only lists in [`Records`].
-pub(crate) struct Checkpoint([usize; 9]);
+pub(crate) struct Checkpoint([usize; 10]);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProfileSection {
@@ -58,13 +59,6 @@ pub(crate) struct MapDeclaration {
     pub(crate) path: FilePath,
     pub(crate) ordered: bool,
     pub(crate) sensitive: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct MapClaim {
-    pub(crate) map: FilePath,
-    pub(crate) key: Arc<str>,
-    pub(crate) value: Arc<str>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +85,7 @@ pub(crate) struct UnitOutput {
     pub(crate) backends: Arc<Vec<Arc<BackendSection>>>,
     pub(crate) binds: Arc<Vec<BindLine>>,
     pub(crate) claims: Arc<Claims>,
+    pub(crate) emissions: Arc<[Emission]>,
     pub(crate) findings: Arc<Vec<Finding>>,
     /// Whether the unit failed, wholly or in part, because of its object. The findings give the reason.
     pub(crate) failed: bool,
@@ -121,6 +116,7 @@ impl Records {
             self.add_file(file)?;
         }
         self.binds.extend_from_slice(&other.binds);
+        self.emissions.extend_from_slice(&other.emissions);
         self.maps.extend(other.maps.iter().filter(|map| !self.maps.contains(map)).cloned().collect::<Vec<_>>());
         self.map_entries.extend_from_slice(&other.map_entries);
         let lists = other.crt_lists.iter().filter(|list| !self.crt_lists.contains(list));
@@ -133,6 +129,7 @@ impl Records {
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
         Checkpoint([
+            self.emissions.len(),
             self.profiles.len(),
             self.backends.len(),
             self.binds.len(),
@@ -147,7 +144,9 @@ impl Records {
 
     /// Discards the declarations made since the checkpoint. Findings are kept.
     pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
-        let [profiles, backends, binds, maps, map_entries, crt_lists, crt_list_entries, files, optional] = checkpoint.0;
+        let [emissions, rest @ ..] = checkpoint.0;
+        self.emissions.truncate(emissions);
+        let [profiles, backends, binds, maps, map_entries, crt_lists, crt_list_entries, files, optional] = rest;
         self.profiles.truncate(profiles);
         self.backends.truncate(backends);
         self.binds.truncate(binds);
@@ -242,6 +241,8 @@ impl UnitOutput {
             profiles: Arc::new(records.profiles),
             backends: Arc::new(records.backends),
             binds: Arc::new(records.binds),
+            // The default does not allocate.
+            emissions: if records.emissions.is_empty() { Arc::default() } else { records.emissions.into() },
             claims: Arc::new(Claims {
                 maps: records.maps,
                 map_entries: records.map_entries,
@@ -293,6 +294,7 @@ impl UnitOutput {
         keep(&mut self.text, &earlier.text);
         keep(&mut self.profiles, &earlier.profiles);
         keep(&mut self.binds, &earlier.binds);
+        keep(&mut self.emissions, &earlier.emissions);
         keep(&mut self.claims, &earlier.claims);
         if *self.backends == *earlier.backends {
             self.backends = Arc::clone(&earlier.backends);

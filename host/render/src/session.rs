@@ -7,7 +7,7 @@ use haptic_model::{
     FilePath, Finding, ObjectRef,
     ports::{FilterCall, FilterError, FilterSession},
 };
-use haptic_store::{Object, Read, Snapshot, Stamp};
+use haptic_store::{Read, Snapshot, Stamp};
 use imbl::Vector;
 use minijinja::{Error, Value};
 
@@ -20,6 +20,7 @@ use crate::{
     readers::number,
     records::{MapDeclaration, Records, UnitOutput},
     snippet::{PreviousResult, SnippetUnit},
+    values::ValueUse,
 };
 
 thread_local! {
@@ -40,7 +41,7 @@ pub(crate) struct Session {
     filters: Box<dyn FilterSession>,
     pub(crate) filter_cache: FilterCache,
     /// The frame stack. The bottom frame is for the templates outside of units, and the top one for the running unit.
-    frames: Vec<Frame>,
+    pub(crate) frames: Vec<Frame>,
 }
 
 /// The output being collected for a unit, a hook snippet or the top-level templates.
@@ -48,8 +49,9 @@ pub(crate) struct Session {
 pub(crate) struct Frame {
     pub(crate) records: Records,
     pub(crate) reads: Reads,
+    pub(crate) values: ValueUse,
     pub(crate) object: Option<ObjectRef>,
-    is_unit: bool,
+    pub(crate) is_unit: bool,
     /// The running hook snippet, if this is a snippet's frame.
     pub(crate) snippet: Option<Arc<str>>,
     /// The units that the snippet has emitted so far.
@@ -111,6 +113,9 @@ pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Resu
     *memo = session.memo;
     let (core, files) = rendered.inspect_err(|_| memo.invalidate())?;
     let bottom = session.frames.into_iter().next().expect("the bottom frame is never popped");
+    for id in memo.values.ids() {
+        memo.settle(id, bottom.records.emissions.iter());
+    }
     memo.end(inputs);
     Ok(Outcome { core, files, records: bottom.records, units: session.units })
 }
@@ -234,16 +239,6 @@ impl Frame {
 
     pub(crate) fn of_snippet(snippet: &Arc<str>, earlier: Option<PreviousResult>) -> Self {
         Self { snippet: Some(Arc::clone(snippet)), earlier, ..Self::default() }
-    }
-
-    /// Takes the previous render's unit for this object if it is still valid. Also returns its output if it prints
-    /// text.
-    pub(crate) fn earlier_unit(
-        &mut self,
-        snippet: &str,
-        object: &Arc<Object>,
-    ) -> Option<(SnippetUnit, Option<Arc<UnitOutput>>)> {
-        self.earlier.as_mut()?.take(snippet, object, self.emitted.len())
     }
 
     /// Adds a unit that was not reused.

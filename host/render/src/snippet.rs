@@ -13,6 +13,7 @@ use crate::{
     session::{self, Frame, safe, try_with, with},
     sink::MARK,
     unit::{self, UnitInput},
+    values::{Key, SnippetValues, UnitValues, ValueRead},
 };
 
 /// The cached result of a hook snippet, with its dependencies.
@@ -21,6 +22,7 @@ pub(crate) struct SnippetResult {
     /// The render in which the result was last used.
     pub(crate) render: u64,
     pub(crate) reads: Vec<(Read, Stamp)>,
+    values: SnippetValues,
     /// The records declared outside of the snippet's units.
     records: Records,
     /// The snippet's text, including the marked text of its units.
@@ -42,14 +44,29 @@ pub(crate) struct SnippetUnit {
     pub(crate) input: Arc<UnitInput>,
     /// The snippet that the unit renders.
     pub(crate) snippet: Arc<str>,
-    /// The unit's object, or `None` if the item is a plain value.
-    pub(crate) object: Option<Arc<Object>>,
+    /// `None` if the item is a plain value.
+    pub(crate) item: Option<SharedItem>,
     /// The reads that the output depends on.
     pub(crate) reads: UnitReads,
+    pub(crate) values: Option<UnitValues>,
     /// The unit's owner entry in the memo.
     pub(crate) owner_handle: OwnerHandle,
     /// Whether the unit's text contains more than whitespace.
     pub(crate) prints: bool,
+}
+
+/// An item that keeps its address between renders, so that its unit is found without reading it.
+#[derive(Clone)]
+pub(crate) enum SharedItem {
+    Object(Arc<Object>),
+    Key(Arc<Key>),
+}
+
+/// A borrowed [`SharedItem`].
+#[derive(Clone, Copy)]
+pub(crate) enum ItemRef<'a> {
+    Object(&'a Arc<Object>),
+    Key(&'a Arc<Key>),
 }
 
 /// A snippet's previous result, from which units are reused while the snippet runs again.
@@ -63,6 +80,13 @@ pub(crate) struct PreviousResult {
     touched: Option<Vec<usize>>,
     /// The index at which the next search starts.
     next: usize,
+}
+
+/// The new version of a unit of a cached snippet.
+struct ChangedUnit {
+    index: usize,
+    unit: SnippetUnit,
+    output: Arc<UnitOutput>,
 }
 
 /// With more edits than this, the list is rebuilt instead of patched.
@@ -103,7 +127,7 @@ fn render_cached(state: &mut State, snippet: &Arc<str>) -> Result<String, Error>
     let text = rendered?;
     try_with(|session| {
         session.records().append(&frame.records)?;
-        let Frame { records, reads, emitted: units, fresh, earlier, .. } = frame;
+        let Frame { records, reads, values, emitted: units, fresh, earlier, .. } = frame;
         let (outputs, readers) = match earlier {
             Some(earlier) => earlier.finish(fresh, &units),
             None => (fresh.into_iter().map(|(_, output)| output).collect(), Readers::new(&units)),
@@ -113,6 +137,7 @@ fn render_cached(state: &mut State, snippet: &Arc<str>) -> Result<String, Error>
         let cached = SnippetResult {
             render: 0,
             reads,
+            values: values.into_snippet(&session.memo.values),
             records,
             text: text.clone(),
             first,
@@ -134,24 +159,19 @@ fn replay(state: &mut State, snippet: &Arc<str>) -> Result<Option<String>, Error
         let snapshot = Arc::clone(&session.inputs.snapshot);
         session.memo.replayable(snippet, &snapshot)
     })?;
-    let Some((mut cached, touched)) = replayable else { return Ok(None) };
-    for index in &touched {
-        let unit = &mut cached.units[*index];
-        let output = unit::evaluate(state, &unit.input)?;
-        let earlier = &cached.outputs[*index];
-        if output.text != earlier.text {
-            // The snippet may have transformed the unit's text in any way, so it must run again.
-            return Ok(None);
-        }
-        if !Arc::ptr_eq(&output, earlier) {
-            let reads = with(|session| session.memo.reads(&unit.input.key))?;
-            cached.readers.replace_reads(*index, &unit.reads, &reads);
-            unit.reads = reads;
-            cached.outputs.set(*index, output);
-        }
-    }
+    let Some((mut cached, mut touched)) = replayable else { return Ok(None) };
+    let Some(changed) = reevaluate(state, &cached, &mut touched)? else {
+        with(|session| session.memo.put_back(snippet, cached))?;
+        return Ok(None);
+    };
     cached.reevaluated = touched.len() as u64;
     try_with(|session| {
+        for ChangedUnit { index, unit, output } in changed {
+            session.update_values(&output, unit.values.as_ref(), unit.owner_handle);
+            cached.readers.replace_reads(index, &cached.units[index], &unit);
+            cached.units[index] = unit;
+            cached.outputs.set(index, output);
+        }
         session.records().append(&cached.records)?;
         let first = session.unit_count;
         if first != cached.first {
@@ -161,9 +181,49 @@ fn replay(state: &mut State, snippet: &Arc<str>) -> Result<Option<String>, Error
         session.units.append(cached.outputs.clone());
         session.unit_count += cached.units.len();
         let text = cached.text.clone();
+        let values = cached.values.clone();
         session.memo.store_snippet(snippet, cached, true);
+        session.count_replayed_values(&values);
         Ok(Some(text))
     })
+}
+
+/// Evaluates the units of a cached snippet whose reads may have changed. Returns `None` if the snippet must run.
+fn reevaluate(
+    state: &mut State,
+    cached: &SnippetResult,
+    touched: &mut Vec<usize>,
+) -> Result<Option<Vec<ChangedUnit>>, Error> {
+    if !with(|session| session.begin_replay(&cached.values, &cached.records.emissions, &cached.readers, touched))? {
+        return Ok(None);
+    }
+    let changed = changed_units(state, cached, touched);
+    if with(session::Session::end_replay)? { changed } else { Ok(None) }
+}
+
+fn changed_units(
+    state: &mut State,
+    cached: &SnippetResult,
+    touched: &[usize],
+) -> Result<Option<Vec<ChangedUnit>>, Error> {
+    let mut changed = Vec::new();
+    for &index in touched {
+        let (before, earlier) = (&cached.units[index], &cached.outputs[index]);
+        let output = unit::evaluate(state, &before.input)?;
+        if Arc::ptr_eq(&output, earlier) {
+            continue;
+        }
+        let key = &before.input.key;
+        let (reads, values) = with(|session| (session.memo.reads(key), session.memo.unit_values(key)))?;
+        let unit = SnippetUnit { reads, values, ..before.clone() };
+        // The snippet may have transformed the unit's text in any way, and only a run checks the order in which units
+        // emit and read.
+        if output.text != earlier.text || unit.access() != before.access() {
+            return Ok(None);
+        }
+        changed.push(ChangedUnit { index, unit, output });
+    }
+    Ok(Some(changed))
 }
 
 /// Shifts the unit indexes in the markers, so that they start at `to` instead of `from`.
@@ -192,19 +252,26 @@ impl PreviousResult {
         Self { units, outputs, taken: Kept::new(), readers, touched, next: 0 }
     }
 
-    /// Takes the previous unit for `object` if its inputs are unchanged, and records `position` as its new position.
-    /// Also returns its output if it prints text. Calls must follow unit order.
-    pub(crate) fn take(
-        &mut self,
-        snippet: &str,
-        object: &Arc<Object>,
-        position: usize,
-    ) -> Option<(SnippetUnit, Option<Arc<UnitOutput>>)> {
-        let touched = self.touched.as_ref()?;
-        let is_match = |unit: &Option<SnippetUnit>| unit.as_ref().is_some_and(|unit| unit.is_of(snippet, object));
+    /// Returns the index of the previous unit for `item`, and its use of collections. Calls must follow unit order.
+    pub(crate) fn find(&mut self, snippet: &str, item: ItemRef<'_>) -> Option<(usize, Option<usize>)> {
+        self.touched.as_ref()?;
+        let is_match = |unit: &Option<SnippetUnit>| unit.as_ref().is_some_and(|unit| unit.is_of(snippet, item));
         let found = self.next + self.units[self.next..].iter().take(SEARCH_WINDOW).position(is_match)?;
         self.next = found + 1;
-        if touched.binary_search(&found).is_ok() {
+        Some((found, self.units[found].as_ref()?.access()))
+    }
+
+    /// Prevents the reuse of the units that made one of the `changed` reads.
+    pub(crate) fn touch_readers(&mut self, changed: &[ValueRead]) {
+        if let Some(touched) = &mut self.touched {
+            self.readers.add_value_readers(changed, touched);
+        }
+    }
+
+    /// Takes the unit at the index `found` if its inputs are unchanged, and records `position` as its new position. Also
+    /// returns its output if it prints text.
+    pub(crate) fn take(&mut self, found: usize, position: usize) -> Option<(SnippetUnit, Option<Arc<UnitOutput>>)> {
+        if self.touched.as_ref()?.binary_search(&found).is_ok() {
             return None;
         }
         self.taken.push((number(found), number(position)));
@@ -236,15 +303,42 @@ impl PreviousResult {
 // === impl SnippetUnit ===
 
 impl SnippetUnit {
-    /// Returns true if this unit renders `snippet` for this version of `object`.
-    fn is_of(&self, snippet: &str, object: &Arc<Object>) -> bool {
-        let same = |previous: &Arc<Object>| Arc::ptr_eq(previous, object) || previous == object;
-        self.object.as_ref().is_some_and(same) && *self.snippet == *snippet
+    /// Returns true if this unit renders `snippet` for this version of `item`.
+    fn is_of(&self, snippet: &str, item: ItemRef<'_>) -> bool {
+        let same = match (&self.item, item) {
+            (Some(SharedItem::Object(previous)), ItemRef::Object(now)) => Arc::ptr_eq(previous, now) || previous == now,
+            (Some(SharedItem::Key(previous)), ItemRef::Key(now)) => Arc::ptr_eq(previous, now) || previous == now,
+            _ => false,
+        };
+        same && *self.snippet == *snippet
+    }
+
+    fn access(&self) -> Option<usize> {
+        self.values.as_ref().map(UnitValues::access)
     }
 }
 
 impl Reader for SnippetUnit {
     fn reads(&self) -> &UnitReads {
         &self.reads
+    }
+
+    fn values(&self) -> Option<&UnitValues> {
+        self.values.as_ref()
+    }
+}
+
+// === impl SharedItem ===
+
+impl SharedItem {
+    pub(crate) fn of(item: &Value) -> Option<Self> {
+        Object::shared_from_value(item).map(Self::Object).or_else(|| item.downcast_object().map(Self::Key))
+    }
+
+    pub(crate) fn borrowed(&self) -> ItemRef<'_> {
+        match self {
+            Self::Object(object) => ItemRef::Object(object),
+            Self::Key(key) => ItemRef::Key(key),
+        }
     }
 }

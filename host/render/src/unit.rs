@@ -18,7 +18,8 @@ use crate::{
     resources::Selected,
     session::{self, Frame, safe, with},
     sink::{self, MARK},
-    snippet::SnippetUnit,
+    snippet::{ItemRef, SharedItem, SnippetUnit},
+    values::{CollectedKeys, Key, UnitValues, ValueUse},
 };
 
 /// The root context of a unit. It holds only `item`, because everything else is a global.
@@ -29,8 +30,8 @@ struct UnitRoot {
 
 /// The identity and input of a unit.
 pub(crate) struct UnitInput {
-    /// The identity of the unit across renders: the snippet name, followed by `Ingress/shop/web` or the digest of a
-    /// plain value.
+    /// The identity of the unit across renders: the snippet name, followed by `Ingress/shop/web`, a collection's key
+    /// or the digest of a plain value.
     pub(crate) key: Arc<str>,
     snippet: Arc<str>,
     item: Value,
@@ -43,6 +44,7 @@ pub(crate) struct UnitInput {
 pub(crate) struct Evaluation {
     pub(crate) output: UnitOutput,
     pub(crate) reads: Vec<(Read, Stamp)>,
+    pub(crate) values: Option<UnitValues>,
     pub(crate) depends_on_quarantine: bool,
 }
 
@@ -50,6 +52,7 @@ pub(crate) struct Evaluation {
 /// item.
 struct Attempts<'a> {
     input: &'a UnitInput,
+    values: ValueUse,
     reads: Vec<(Read, Stamp)>,
     depends_on_quarantine: bool,
 }
@@ -63,15 +66,22 @@ pub(crate) fn render_each(state: &mut State, snippet: &str, items: &Value) -> Re
     let mut text = String::new();
     if let Some(Selected(selection)) = items.downcast_object_ref() {
         for object in selection.objects() {
-            if !reuse(&snippet, object, &mut text)? {
+            if !reuse(&snippet, ItemRef::Object(object), &mut text)? {
                 emit_unit(state, &snippet, object.as_value(), &mut text)?;
             }
         }
         return Ok(safe(text));
     }
+    if let Some(collected) = items.downcast_object_ref::<CollectedKeys>() {
+        for key in collected.keys() {
+            if !reuse(&snippet, ItemRef::Key(key), &mut text)? {
+                emit_unit(state, &snippet, Value::from_dyn_object(Arc::clone(key)), &mut text)?;
+            }
+        }
+        return Ok(safe(text));
+    }
     for item in items.try_iter()? {
-        let object = Object::shared_from_value(&item);
-        let reused = object.map_or(Ok(false), |object| reuse(&snippet, &object, &mut text))?;
+        let reused = SharedItem::of(&item).map_or(Ok(false), |item| reuse(&snippet, item.borrowed(), &mut text))?;
         if !reused {
             emit_unit(state, &snippet, item, &mut text)?;
         }
@@ -79,16 +89,26 @@ pub(crate) fn render_each(state: &mut State, snippet: &str, items: &Value) -> Re
     Ok(safe(text))
 }
 
-/// Emits the previous render's unit for this object if it is still valid. Returns false otherwise.
-fn reuse(snippet: &Arc<str>, object: &Arc<Object>, text: &mut String) -> Result<bool, Error> {
+/// Emits the previous render's unit for this item if it is still valid. Returns false otherwise.
+fn reuse(snippet: &Arc<str>, item: ItemRef<'_>, text: &mut String) -> Result<bool, Error> {
     session::try_with(|session| {
-        let Some((mut unit, printed)) = session.frame().earlier_unit(snippet, object) else { return Ok(false) };
+        let found = session.frame().earlier.as_mut().and_then(|earlier| earlier.find(snippet, item));
+        let Some((found, access)) = found else { return Ok(false) };
+        if access.is_some_and(|access| !session.values_allow_reuse(access)) {
+            return Ok(false);
+        }
+        let Frame { earlier, emitted, .. } = session.frame();
+        let taken = earlier.as_mut().and_then(|earlier| earlier.take(found, emitted.len()));
+        let Some((mut unit, printed)) = taken else { return Ok(false) };
         let outer = session.frame().snippet.clone().unwrap_or_default();
         unit.owner_handle = session
             .memo
             .register_by_handle(unit.owner_handle, &unit.input, &outer)
             .ok_or_else(|| duplicate_unit(&unit.input))?;
         session.memo.count_hit();
+        if let Some(access) = access {
+            session.count_values(access);
+        }
         if let Some(output) = printed {
             text.push_str(&marked(session.unit_count, &output.text));
         }
@@ -100,24 +120,28 @@ fn reuse(snippet: &Arc<str>, object: &Arc<Object>, text: &mut String) -> Result<
 
 /// Emits the unit for an item, from the memo or by rendering it.
 fn emit_unit(state: &mut State, snippet: &Arc<str>, item: Value, text: &mut String) -> Result<(), Error> {
-    let object = Object::shared_from_value(&item);
+    let shared = SharedItem::of(&item);
     let input = Arc::new(UnitInput::new(snippet, item)?);
-    let owner_handle = session::try_with(|session| {
-        let outer = session.frame().snippet.clone().unwrap_or_default();
-        session.memo.register(&input.key, &outer).ok_or_else(|| duplicate_unit(&input))
-    })?;
+    // The unit is registered afterwards, so that it cannot read what its previous version emitted.
     let output = evaluate(state, &input)?;
-    with(|session| {
+    session::try_with(|session| {
+        let outer = session.frame().snippet.clone().unwrap_or_default();
+        let owner_handle = session.memo.register(&input.key, &outer).ok_or_else(|| duplicate_unit(&input))?;
+        let values = session.memo.unit_values(&input.key);
+        session.add_values(&output, values.as_ref(), owner_handle)?;
         let prints = !output.text.trim().is_empty();
         if prints {
             text.push_str(&marked(session.unit_count, &output.text));
         }
         session.unit_count += 1;
         if session.frame().snippet.is_none() {
-            return session.units.push_back(output);
+            session.units.push_back(output);
+            return Ok(());
         }
         let (reads, snippet) = (session.memo.reads(&input.key), Arc::clone(snippet));
-        session.frame().push_unit(SnippetUnit { input, snippet, object, reads, owner_handle, prints }, output);
+        let unit = SnippetUnit { input, snippet, item: shared, reads, values, owner_handle, prints };
+        session.frame().push_unit(unit, output);
+        Ok(())
     })
 }
 
@@ -134,20 +158,25 @@ fn duplicate_unit(input: &UnitInput) -> Cause {
 pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<UnitOutput>, Error> {
     let (recalled, on_failure) = with(|session| {
         let snapshot = Arc::clone(&session.inputs.snapshot);
-        (session.memo.recall(&input.key, input.fingerprint, &snapshot), session.unit_failure)
+        let allowed = session.values_allow_recall(&input.key);
+        let recalled = allowed.then(|| session.memo.recall(&input.key, input.fingerprint, &snapshot));
+        (recalled.flatten(), session.unit_failure)
     })?;
     if let Some(output) = recalled {
         return Ok(output);
     }
-    let mut attempts = Attempts { input, reads: Vec::new(), depends_on_quarantine: false };
+    let mut attempts = Attempts { input, values: ValueUse::default(), reads: Vec::new(), depends_on_quarantine: false };
     let output = match attempts.render(state, &input.item, input.fingerprint)? {
         Ok(output) => output,
         Err(excluded) if on_failure == UnitFailure::KeepLast => attempts.keep_last(state, *excluded)?,
         Err(excluded) => *excluded,
     };
-    let Attempts { reads, depends_on_quarantine, .. } = attempts;
-    let evaluation = Evaluation { output, reads, depends_on_quarantine };
-    with(|session| session.memo.remember(&input.key, input.fingerprint, evaluation))
+    let Attempts { reads, values, depends_on_quarantine, .. } = attempts;
+    with(|session| {
+        let values = values.into_unit(&output, &mut session.memo.values);
+        let evaluation = Evaluation { output, reads, values, depends_on_quarantine };
+        session.memo.remember(&input.key, input.fingerprint, evaluation)
+    })
 }
 
 // === impl Attempts ===
@@ -176,6 +205,7 @@ impl Attempts<'_> {
             let new: Vec<_> = frame.reads.list.into_iter().filter(|read| !self.reads.contains(read)).collect();
             self.reads.extend(new);
         }
+        self.values.merge(frame.values);
         self.depends_on_quarantine |= frame.depends_on_quarantine;
         let output = match rendered {
             Ok(text) => UnitOutput {
@@ -266,7 +296,8 @@ impl UnitInput {
         let digest = Digest::of(json.as_bytes());
         let mut first = [0; 8];
         first.copy_from_slice(&digest.as_bytes()[..8]);
-        let key = format!("{snippet}/{}", digest.short()).into();
+        let name = if item.downcast_object_ref::<Key>().is_some() { json } else { digest.short() };
+        let key = format!("{snippet}/{name}").into();
         Ok(Self { key, snippet, item, object: None, fingerprint: u64::from_be_bytes(first) })
     }
 

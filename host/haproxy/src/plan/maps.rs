@@ -176,6 +176,7 @@ impl Steps<'_> {
     }
 
     fn push(self, map: &FilePath, script: &mut Script) {
+        script.map_backends.extend(self.sets.iter().chain(&self.adds).filter_map(|entry| entry.backends.clone()));
         script.map_upserts.extend(self.sets.iter().map(|entry| Op::MapSet {
             map: map.clone(),
             key: entry.key.clone(),

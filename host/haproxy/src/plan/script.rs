@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{FilePath, FileSet, Op, Reason, ReasonCode, Verdict};
+use haptic_model::{BackendNames, FilePath, FileSet, Op, Reason, ReasonCode, Verdict};
 
 use crate::{
     plan::{Diff, DiffInput, MAX_OPERATIONS, MAX_PENDING_BACKENDS, MAX_PENDING_SERVERS, MAX_REASONS},
@@ -34,6 +34,8 @@ pub(super) struct Script {
 
     /// Removed servers, which can be put into maintenance before the reload that deletes them.
     pub(super) retirable: Vec<(Arc<str>, Arc<str>)>,
+    /// The backends that added and changed map entries declare.
+    pub(super) map_backends: Vec<BackendNames>,
     /// Whether a section other than a backend changed, in which case the reload may change the meaning of the maps.
     pub(super) core_changed: bool,
     /// Operations of the phases that exceed a limit of the runtime API.
@@ -190,12 +192,19 @@ impl Script {
     fn maps_need_reload(&self, input: DiffInput<'_>) -> bool {
         let only_after_reload =
             |value: &str| input.next.backends.contains_key(value) && !input.old.backends.contains_key(value);
+        // A backend without a record can be among the changed sections.
+        let is_missing = |name: &Arc<str>| {
+            !input.old.backends.contains_key(name) && (self.core_changed || input.next.backends.contains_key(name))
+        };
+        let any_missing = |names: &BackendNames| names.iter().any(is_missing);
         let upsert_waits = |op: &Op| match op {
             Op::MapAdd { value, .. } | Op::MapSet { value, .. } => only_after_reload(value),
             Op::MapReplace { map } => {
                 // A replacement can also delete entries; see below.
                 self.core_changed
-                    || crate::plan::maps::entries(input.next, map).any(|entry| only_after_reload(&entry.value))
+                    || crate::plan::maps::entries(input.next, map).any(|entry| {
+                        only_after_reload(&entry.value) || entry.backends.as_ref().is_some_and(any_missing)
+                    })
             }
             Op::PatternReplace { .. } => self.core_changed,
             _ => false,
@@ -203,6 +212,7 @@ impl Script {
         // A deny entry must stay until the configuration that replaces it is loaded.
         (self.core_changed && !self.map_deletes.is_empty())
             || self.map_upserts.iter().any(upsert_waits)
+            || self.map_backends.iter().any(any_missing)
             || self.has_oversized(&self.map_upserts)
             || self.has_oversized(&self.map_deletes)
     }

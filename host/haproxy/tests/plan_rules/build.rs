@@ -141,8 +141,10 @@ impl Build {
         add_file(CONFIG_PATH, FileKind::Config, &config, Entries::Opaque);
         for (name, ordered, entries) in &self.maps {
             let text: String = entries.iter().map(|(key, value)| format!("{key} {value}\n")).collect();
-            let entries =
-                entries.iter().map(|&(key, value)| MapEntry { key: key.into(), value: value.into() }).collect();
+            let entries = entries
+                .iter()
+                .map(|&(key, value)| MapEntry { key: key.into(), value: value.into(), backends: None })
+                .collect();
             add_file(name, FileKind::Map, &text, Entries::Map { ordered: *ordered, entries });
         }
         for (name, content) in &self.files {

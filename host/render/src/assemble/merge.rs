@@ -1,26 +1,31 @@
 //! Merges the files that several units contribute to: maps and crt-lists by entry, and other files by path.
 
 mod crt_lists;
+mod keys;
 mod patch;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
 use haptic_model::{
-    Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode, MapEntry, Origin, SourceSpans,
+    BackendNames, Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode, MapEntry, Origin, SourceSpans,
 };
-use imbl::Vector;
+use imbl::{OrdMap, Vector};
 
-use super::{conflict, describe, record};
+pub(super) use keys::ResolvedKeys;
+
+use super::{conflict, record};
 use crate::{
-    RenderError,
+    Quarantined, RenderError,
     compile::FileSource,
-    records::{CrtListClaim, MapClaim, MapDeclaration, UnitOutput},
+    map_entry::MapClaim,
+    records::{CrtListClaim, MapDeclaration, UnitOutput},
     session::Outcome,
     sink,
 };
+use keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines};
 
 /// The merged files, with the inputs that did not come from units.
 #[derive(Clone)]
@@ -29,8 +34,11 @@ pub(super) struct SharedFiles {
     pub(super) files: BTreeMap<FilePath, SharedFile>,
     pub(super) sources: BTreeMap<FilePath, Arc<SourceSpans>>,
     pub(super) findings: Vec<Finding>,
-    /// Map keys that are claimed more than once or whose entry is too long.
-    contested: BTreeSet<(FilePath, Arc<str>)>,
+    /// The maps that exist even without claims, and whether each is ordered.
+    declared_maps: BTreeMap<FilePath, bool>,
+    pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
+    /// The subset of `resolved_keys` with rejected claims.
+    keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
 #[derive(Clone)]
@@ -50,21 +58,22 @@ pub(super) struct TopLevel {
     crt_list_entries: Vec<CrtListClaim>,
     files: Vec<File>,
     map_line_limit: usize,
+    /// The quarantined content of files. A joined line is checked against it, because no single claim matches.
+    quarantined: Quarantined,
 }
 
 /// The unit that makes a claim. `None` stands for the templates outside of units, which win over every unit.
 type Claimant<'a> = Option<&'a Arc<UnitOutput>>;
 
-struct MergedMap<'a> {
-    ordered: bool,
-    entries: Vec<(&'a MapClaim, Claimant<'a>)>,
-}
+/// A claim of a map key, with its claimant and its index among the claimant's claims.
+type Claimed<'a> = (&'a MapClaim, Claimant<'a>, usize);
 
 /// A map line and its origin.
 #[derive(Clone, Copy)]
 pub(super) struct Line<'a> {
     pub(super) key: &'a Arc<str>,
     pub(super) value: &'a Arc<str>,
+    pub(super) backends: Option<&'a BackendNames>,
     pub(super) origin: &'a Arc<Origin>,
 }
 
@@ -78,80 +87,68 @@ pub(super) fn shared_files(
         files: BTreeMap::new(),
         sources: BTreeMap::new(),
         findings: Vec::new(),
-        contested: BTreeSet::new(),
+        declared_maps: BTreeMap::new(),
+        resolved_keys: BTreeMap::new(),
+        keys_with_findings: OrdMap::new(),
     };
-    let literal = literal_map_lines(&top_level)?;
-    for (path, map) in merge_maps(&top_level, &literal, units, &mut merged.findings, &mut merged.contested) {
-        let top_level = Arc::new(Origin { template: path.as_str().into(), unit: None, object: None });
-        let lines = map.entries.iter().map(|(claim, claimant)| Line {
-            key: &claim.key,
-            value: &claim.value,
-            origin: claimant.map_or(&top_level, |unit| &unit.origin),
-        });
-        merged.add_map(path, map.ordered, lines, earlier);
-    }
+    merge_maps(&top_level, units, &mut merged, earlier)?;
     crt_lists::merge(&top_level, units, &mut merged);
     merge_files(&top_level, units, &mut merged);
     Ok(merged)
 }
 
-fn merge_maps<'a>(
-    top_level: &'a TopLevel,
-    literal: &'a [MapClaim],
-    units: &'a Vector<Arc<UnitOutput>>,
-    findings: &mut Vec<Finding>,
-    contested: &mut BTreeSet<(FilePath, Arc<str>)>,
-) -> BTreeMap<&'a FilePath, MergedMap<'a>> {
-    let mut maps: BTreeMap<&FilePath, MergedMap<'a>> = BTreeMap::new();
-    let mut declare = |declaration: &'a MapDeclaration| {
-        let map = maps.entry(&declaration.path).or_insert(MergedMap { ordered: false, entries: Vec::new() });
-        map.ordered |= declaration.ordered;
-    };
-    top_level.maps.iter().for_each(&mut declare);
-    units.iter().flat_map(|unit| &unit.claims.maps).for_each(&mut declare);
-    let top_level_claims = literal.iter().chain(&top_level.map_entries).map(|claim| (claim, None));
-    let unit_claims =
-        units.iter().flat_map(|unit| unit.claims.map_entries.iter().map(move |claim| (claim, Some(unit))));
-    let mut winners: HashMap<(&FilePath, &str), (usize, Claimant<'a>)> = HashMap::new();
-    for (claim, claimant) in top_level_claims.chain(unit_claims) {
-        let map = maps.entry(&claim.map).or_insert(MergedMap { ordered: false, entries: Vec::new() });
-        if let Err(message) = sink::map_line(&claim.key, &claim.value, top_level.map_line_limit) {
-            let finding = Finding::error(FindingCode::UnsafeValue, format!("{message}; it is skipped"));
-            let object = claimant.and_then(|unit| unit.origin.object.clone());
-            findings.push(finding.about(object).at(claim.map.as_str(), 0, 0).hint("shorten it"));
-            contested.insert((claim.map.clone(), Arc::clone(&claim.key)));
-            continue;
-        }
-        match winners.get(&(&claim.map, claim.key.as_ref())) {
-            None => {
-                winners.insert((&claim.map, &claim.key), (map.entries.len(), claimant));
-                map.entries.push((claim, claimant));
-            }
-            Some((index, holder)) => {
-                let index = *index;
-                contested.insert((claim.map.clone(), Arc::clone(&claim.key)));
-                if map.entries[index].0.value == claim.value {
-                    continue;
-                }
-                let newcomer_wins = wins(claimant, *holder);
-                let (winner, loser) = if newcomer_wins { (claimant, *holder) } else { (*holder, claimant) };
-                findings.push(conflict(loser, key_taken(claim, winner)));
-                if newcomer_wins {
-                    winners.insert((&claim.map, &claim.key), (index, claimant));
-                    map.entries[index] = (claim, claimant);
-                }
-            }
+fn merge_maps(
+    top_level: &TopLevel,
+    units: &Vector<Arc<UnitOutput>>,
+    merged: &mut SharedFiles,
+    earlier: Option<&SharedFiles>,
+) -> Result<(), RenderError> {
+    let literal = literal_map_lines(top_level)?;
+    let mut maps: BTreeMap<&FilePath, Vec<Claimed<'_>>> = BTreeMap::new();
+    for declaration in top_level.maps.iter().chain(units.iter().flat_map(|unit| &unit.claims.maps)) {
+        *merged.declared_maps.entry(declaration.path.clone()).or_default() |= declaration.ordered;
+        maps.entry(&declaration.path).or_default();
+    }
+    for (index, claim) in literal.iter().chain(&top_level.map_entries).enumerate() {
+        maps.entry(&claim.map).or_default().push((claim, None, index));
+    }
+    for unit in units {
+        for (index, claim) in unit.claims.map_entries.iter().enumerate() {
+            maps.entry(&claim.map).or_default().push((claim, Some(unit), index));
         }
     }
-    for map in maps.values_mut() {
-        if map.ordered {
-            // The sort is stable, so each claimant's entries keep their declared order.
-            map.entries.sort_by(|a, b| a.1.map(|unit| &unit.precedence).cmp(&b.1.map(|unit| &unit.precedence)));
-        } else {
-            map.entries.sort_by(|a, b| a.0.key.cmp(&b.0.key));
+    let unit_order = UnitOrder::new(units);
+    for (path, mut claims) in maps {
+        let ordered = merged.declared_maps.get(path) == Some(&true);
+        // The sorts are stable, so claims of equal precedence stay in the order of their declaration.
+        claims.sort_by(|a, b| a.0.key.cmp(&b.0.key));
+        let by_key = claims.chunk_by(|a, b| a.0.key == b.0.key);
+        let needs_resolving =
+            |claims: &[Claimed<'_>]| ordered || claims.len() > 1 || !is_simple(claims[0].0, top_level);
+        for claims in by_key.clone().filter(|claims| needs_resolving(claims)) {
+            let own = |&(claim, unit, index): &Claimed<'_>| KeyClaim::new(claim.clone(), unit.map(Arc::as_ref), index);
+            let mut by_age: Vec<_> = claims.iter().map(own).map(Arc::new).collect();
+            by_age.sort_by(|a, b| a.precedence.cmp(&b.precedence));
+            merged.set_key(path, &claims[0].0.key, Some(&Arc::new(ResolvedKey::new(by_age, top_level))));
         }
+        let (keys, outside) = (merged.resolved_keys.get(path).cloned().unwrap_or_default(), top_level_origin(path));
+        let mut resolved = keys.values();
+        let lines = by_key.filter_map(|claims| {
+            if needs_resolving(claims) {
+                return resolved.next()?.line();
+            }
+            let (MapClaim { key, value, backends, .. }, unit, _) = claims[0];
+            Some(Line { key, value, backends: backends.as_ref(), origin: unit.map_or(&outside, |unit| &unit.origin) })
+        });
+        let lines = if ordered { ordered_lines(&keys, &unit_order) } else { lines.collect() };
+        merged.add_map(path, ordered, &lines, earlier);
     }
-    maps
+    Ok(())
+}
+
+/// Returns the origin of a map's lines that were declared outside of units.
+fn top_level_origin(map: &FilePath) -> Arc<Origin> {
+    Arc::new(Origin { template: map.as_str().into(), unit: None, object: None })
 }
 
 /// Returns true if `newcomer` wins. Templates outside of units come first, then the older object.
@@ -160,10 +157,6 @@ fn wins(newcomer: Claimant<'_>, holder: Claimant<'_>) -> bool {
         (Some(newcomer), Some(holder)) => newcomer.precedence < holder.precedence,
         (newcomer, holder) => newcomer.is_none() && holder.is_some(),
     }
-}
-
-fn key_taken(claim: &MapClaim, winner: Claimant<'_>) -> String {
-    format!("{} of {} is already taken by {}", sink::quoted(&claim.key), claim.map, describe(winner))
 }
 
 /// Returns the maximum length of a map line. HAProxy reads each line into a buffer of `tune.bufsize` bytes.
@@ -197,7 +190,7 @@ fn literal_map_lines(top_level: &TopLevel) -> Result<Vec<MapClaim>, RenderError>
                 let line = u32::try_from(index + 1).unwrap_or(0);
                 return Err(RenderError { findings: vec![finding.at(path.as_str(), line, 0)] });
             };
-            claims.push(MapClaim { map: path.clone(), key: key.into(), value: value.trim().into() });
+            claims.push(MapClaim::plain(path.clone(), key.into(), value.trim().into()));
         }
     }
     Ok(claims)
@@ -245,17 +238,33 @@ impl SharedFiles {
         self.files.insert(file.path.clone(), SharedFile { file, record });
     }
 
+    /// Returns the map claims that are not in their line, each with the reason.
+    pub(super) fn rejected_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
+        self.keys_with_findings.values().flat_map(|key| &key.rejected)
+    }
+
+    /// Remembers the claims of a map key, or forgets them.
+    fn set_key(&mut self, map: &FilePath, key: &Arc<str>, resolved: Option<&Arc<ResolvedKey>>) {
+        let name = (map.clone(), Arc::clone(key));
+        match resolved.filter(|resolved| !resolved.rejected.is_empty()) {
+            Some(resolved) => self.keys_with_findings.insert(name, Arc::clone(resolved)),
+            None => self.keys_with_findings.remove(&name),
+        };
+        if let Some(resolved) = resolved {
+            self.resolved_keys.entry(map.clone()).or_default().insert(Arc::clone(key), Arc::clone(resolved));
+        } else if let Some(keys) = self.resolved_keys.get_mut(map) {
+            keys.remove(key);
+            if keys.is_empty() {
+                self.resolved_keys.remove(map);
+            }
+        }
+    }
+
     /// Adds a map with these lines. Reuses the file from `earlier` if it is unchanged.
-    fn add_map<'a>(
-        &mut self,
-        path: &FilePath,
-        ordered: bool,
-        lines: impl Iterator<Item = Line<'a>> + Clone,
-        earlier: Option<&Self>,
-    ) {
-        let mut text = String::with_capacity(lines.clone().map(|line| line.size()).sum());
+    fn add_map(&mut self, path: &FilePath, ordered: bool, lines: &[Line<'_>], earlier: Option<&Self>) {
+        let mut text = String::with_capacity(lines.iter().map(Line::size).sum());
         let mut spans = SourceSpans::default();
-        for (number, line) in (1..).zip(lines.clone()) {
+        for (number, line) in (1..).zip(lines) {
             line.write(&mut text);
             spans.push(number, Arc::clone(line.origin));
         }
@@ -263,13 +272,14 @@ impl SharedFiles {
         let file = File::new(path.clone(), FileKind::Map, text);
         let reused = earlier.and_then(|earlier| earlier.files.get(path)).filter(|reused| {
             reused.file.digest == file.digest
-                && matches!(&reused.record.entries, Entries::Map { ordered: was, .. } if *was == ordered)
+                && matches!(&reused.record.entries, Entries::Map { ordered: was, entries }
+                    if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.backends == b.backends.as_ref()))
         });
         if let Some(reused) = reused {
             self.files.insert(path.clone(), reused.clone());
             return;
         }
-        let entries = lines.map(Line::entry).collect();
+        let entries = lines.iter().copied().map(Line::entry).collect();
         self.add(file, Entries::Map { ordered, entries });
     }
 }
@@ -289,7 +299,11 @@ impl Line<'_> {
     }
 
     fn entry(self) -> MapEntry {
-        MapEntry { key: Arc::clone(self.key), value: Arc::clone(self.value) }
+        MapEntry { key: Arc::clone(self.key), value: Arc::clone(self.value), backends: self.backends.cloned() }
+    }
+
+    fn is(&self, entry: &MapEntry) -> bool {
+        *self.key == entry.key && *self.value == entry.value && self.backends == entry.backends.as_ref()
     }
 }
 
@@ -301,7 +315,7 @@ fn line_size(key: &str, value: &str) -> usize {
 // === impl TopLevel ===
 
 impl TopLevel {
-    pub(super) fn new(outcome: &Outcome) -> Self {
+    pub(super) fn new(outcome: &Outcome, quarantined: &Quarantined) -> Self {
         let records = &outcome.records;
         let mut maps = records.maps.clone();
         for (source, _) in &outcome.files {
@@ -319,6 +333,7 @@ impl TopLevel {
             crt_list_entries: records.crt_list_entries.clone(),
             files: records.files.clone(),
             map_line_limit: map_line_limit(&outcome.core),
+            quarantined: Quarantined { files: Arc::clone(&quarantined.files), ..Quarantined::default() },
         }
     }
 }

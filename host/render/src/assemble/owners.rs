@@ -1,10 +1,11 @@
 //! Finds the unit that produced a part of a render that HAProxy, a validator or a pod rejected.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use haptic_model::{BindRecord, Digest, FilePath, Origin, OutputOwners, ServerLines};
+use haptic_model::{BindRecord, Digest, EntryPart, FilePath, Origin, OutputOwners, ServerLines};
 use imbl::Vector;
 
+use super::merge::ResolvedKeys;
 use crate::records::UnitOutput;
 
 #[derive(Debug)]
@@ -12,6 +13,7 @@ pub(super) struct Owners {
     pub(super) units: Vector<Arc<UnitOutput>>,
     /// Files that a `try_part` block declared outside of units.
     pub(super) optional_files: Vec<FilePath>,
+    pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
 }
 
 impl OutputOwners for Owners {
@@ -31,5 +33,13 @@ impl OutputOwners for Owners {
 
     fn is_optional(&self, file: &str) -> bool {
         self.optional_files.iter().any(|path| path.as_str() == file)
+    }
+
+    fn entry_parts(&self, map: &str, key: &str) -> Vec<EntryPart> {
+        let claims = self.resolved_keys.get(map).and_then(|keys| keys.get(key)).into_iter().flat_map(|it| &it.accepted);
+        claims
+            .filter(|it| it.claim.join.is_some())
+            .map(|it| EntryPart { value: Arc::clone(&it.claim.value), origin: Arc::clone(&it.origin) })
+            .collect()
     }
 }

@@ -1,27 +1,39 @@
-//! Patches the merged files after some units changed. This works only if the changes are limited to uncontested entries
-//! of maps that are sorted by key.
+//! Patches the merged files after some units changed. This works only if the changes are limited to map entries.
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use haptic_model::{Entries, File, FileKind, FilePath, MapEntry, Origin};
-use imbl::Vector;
-
-use super::{Line, SharedFiles, TopLevel, line_size};
-use crate::{
-    align::UnitChange,
-    records::{Claims, MapClaim, UnitOutput},
-    sink,
+use std::{
+    collections::{BTreeMap, BTreeSet, HashSet},
+    sync::Arc,
 };
 
-/// The changes to one map, by key.
-type Changes<'a> = BTreeMap<&'a Arc<str>, Change<'a>>;
+use haptic_model::{Entries, File, FileKind, FilePath, MapEntry, SourceSpans};
+use imbl::Vector;
 
-#[derive(Clone, Copy, Default)]
-struct Change<'a> {
-    /// Whether a changed unit claimed the key before.
+use super::{
+    Line, SharedFiles, TopLevel,
+    keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines},
+    line_size,
+};
+use crate::{
+    align::UnitChange,
+    map_entry::MapClaim,
+    records::{Claims, UnitOutput},
+};
+
+/// The changes to one map.
+#[derive(Default)]
+struct Changes<'a> {
+    /// The units whose earlier claims no longer apply.
+    withdrawn: HashSet<&'a str>,
+    /// The affected keys, each with its new claims.
+    keys: BTreeMap<&'a Arc<str>, Vec<Arc<KeyClaim>>>,
+}
+
+/// An edit to one map entry.
+struct Edit<'a> {
+    /// The index of the entry, or the insertion point for a new one.
+    position: usize,
     existed: bool,
-    /// The new value and its origin.
-    now: Option<(&'a Arc<str>, &'a Arc<Origin>)>,
+    now: Option<Line<'a>>,
 }
 
 // === impl SharedFiles ===
@@ -38,26 +50,83 @@ impl SharedFiles {
         if self.top_level != *top_level {
             return None;
         }
-        let mut changes: BTreeMap<&FilePath, Changes<'_>> = BTreeMap::new();
+        let mut changes = BTreeMap::new();
         for step in steps {
             let (before, now) = step.indexes();
-            self.collect(before.map(|index| &old[index]), now.map(|index| &new[index]), &mut changes)?;
+            collect(before.map(|index| &*old[index]), now.map(|index| &*new[index]), &mut changes)?;
         }
         let mut patched = self.clone();
+        let units = UnitOrder::new(new);
         for (path, changes) in changes {
-            patched.edit_map(path, &changes)?;
+            patched.edit_map(path, changes, &units, self)?;
         }
         Some(patched)
     }
 
-    /// Applies changes to one map. Returns `None` if another unit holds a claimed key or the map would become empty.
-    fn edit_map(&mut self, path: &FilePath, changes: &Changes<'_>) -> Option<()> {
-        let shared = self.files.get(path)?;
-        let Entries::Map { ordered: false, entries } = &shared.record.entries else { return None };
-        let edits = edits(entries, changes)?;
-        let text = edited(&shared.file.content, entries, &edits);
-        let mut entries = entries.clone();
-        let mut spans = (**self.sources.get(path)?).clone();
+    fn edit_map(&mut self, path: &FilePath, changes: Changes<'_>, units: &UnitOrder<'_>, earlier: &Self) -> Option<()> {
+        let declared = self.declared_maps.get(path).copied();
+        let ordered = declared == Some(true);
+        let mut entries = match self.files.get(path).map(|shared| &shared.record.entries) {
+            Some(Entries::Map { entries, .. }) => entries.clone(),
+            Some(_) => return None,
+            None => Vector::new(),
+        };
+        let mut resolved = Vec::new();
+        for (key, added) in changes.keys {
+            let position = if ordered { Err(0) } else { entries.binary_search_by(|entry| entry.key.cmp(key)) };
+            let remains = |unit: &Option<Arc<str>>| unit.as_deref().is_none_or(|it| !changes.withdrawn.contains(it));
+            let mut claims = Vec::new();
+            if let Some(known) = self.resolved_keys.get(path).and_then(|keys| keys.get(key)) {
+                claims.extend(known.claims.iter().filter(|it| remains(&it.origin.unit)).cloned());
+            } else if let Ok(position) = position {
+                // The only claim of a simple key is not stored, because its line has all of it.
+                let origin = self.sources.get(path)?.origins.get(position)?;
+                if remains(&origin.unit) {
+                    let MapEntry { key, value, backends } = entries[position].clone();
+                    let claim = MapClaim { backends, ..MapClaim::plain(path.clone(), key, value) };
+                    claims.push(Arc::new(KeyClaim::new(claim, units.unit(origin), 0)));
+                }
+            }
+            for claim in added {
+                claims.insert(claims.partition_point(|other| units.compare(other, &claim).is_lt()), claim);
+            }
+            let remember = match claims.as_slice() {
+                [] => false,
+                [only] => ordered || !is_simple(&only.claim, &self.top_level),
+                _ => true,
+            };
+            let now = Arc::new(ResolvedKey::new(claims, &self.top_level));
+            self.set_key(path, key, remember.then_some(&now));
+            resolved.push((position, now));
+        }
+        if ordered {
+            let keys = self.resolved_keys.get(path).cloned().unwrap_or_default();
+            self.add_map(path, true, &ordered_lines(&keys, units), Some(earlier));
+            return Some(());
+        }
+        let edits = resolved.iter().map(|(position, key)| {
+            let (Ok(index) | Err(index)) = *position;
+            Edit { position: index, existed: position.is_ok(), now: key.line() }
+        });
+        let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
+        self.apply(path, &mut entries, &edits)?;
+        if entries.is_empty() && declared.is_none() && !self.resolved_keys.contains_key(path) {
+            self.files.remove(path);
+            self.sources.remove(path);
+        }
+        Some(())
+    }
+
+    /// Applies edits, which are in map order, to an unordered map.
+    fn apply(&mut self, path: &FilePath, entries: &mut Vector<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
+        let file = self.files.get(path).map(|shared| &shared.file);
+        let is_unchanged = |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|it| it.is(&entries[edit.position]));
+        let text = if file.is_some() && edits.iter().all(is_unchanged) {
+            None
+        } else {
+            Some(edited(std::str::from_utf8(file.map_or(&[], |file| &file.content)).ok()?, entries, edits))
+        };
+        let mut spans = self.sources.get(path).map_or_else(SourceSpans::default, |spans| (**spans).clone());
         // Iterate in reverse, so that earlier indexes stay valid.
         for edit in edits.iter().rev() {
             match (edit.now, edit.existed) {
@@ -75,88 +144,56 @@ impl SharedFiles {
                 }
             }
         }
-        if entries.is_empty() {
-            return None;
-        }
         // Each line is its own span.
         spans.first_lines = (1..).take(entries.len()).collect();
         self.sources.insert(path.clone(), Arc::new(spans));
         if let Some(text) = text {
-            self.add(File::new(path.clone(), FileKind::Map, text), Entries::Map { ordered: false, entries });
+            let entries = Entries::Map { ordered: false, entries: entries.clone() };
+            self.add(File::new(path.clone(), FileKind::Map, text), entries);
         }
         Some(())
     }
+}
 
-    fn collect<'a>(
-        &self,
-        old: Option<&'a Arc<UnitOutput>>,
-        new: Option<&'a Arc<UnitOutput>>,
-        changes: &mut BTreeMap<&'a FilePath, Changes<'a>>,
-    ) -> Option<()> {
-        if let (Some(old), Some(new)) = (old, new) {
-            if Arc::ptr_eq(old, new) {
-                return Some(());
-            }
-            if old.precedence != new.precedence {
-                return None;
-            }
-            if Arc::ptr_eq(&old.claims, &new.claims) {
-                return Some(());
-            }
-        }
-        let nothing = Claims::default();
-        let claims = |unit: Option<&'a Arc<UnitOutput>>| unit.map(|unit| &*unit.claims);
-        let (before, now) = (claims(old).unwrap_or(&nothing), claims(new).unwrap_or(&nothing));
-        if !before.only_map_entries_differ(now) {
+/// Adds the differences between two versions of a unit to `changes`. Returns `None` if more than map entries differ.
+fn collect<'a>(
+    old: Option<&'a UnitOutput>,
+    new: Option<&'a UnitOutput>,
+    changes: &mut BTreeMap<&'a FilePath, Changes<'a>>,
+) -> Option<()> {
+    if let (Some(old), Some(new)) = (old, new) {
+        if old.precedence != new.precedence {
             return None;
         }
-        for claim in claims(old).iter().flat_map(|claims| &claims.map_entries) {
-            self.uncontested(claim)?;
-            changes.entry(&claim.map).or_default().entry(&claim.key).or_default().existed = true;
+        if Arc::ptr_eq(&old.claims, &new.claims) {
+            return Some(());
         }
-        for claim in claims(new).iter().flat_map(|claims| &claims.map_entries) {
-            self.uncontested(claim)?;
-            sink::map_line(&claim.key, &claim.value, self.top_level.map_line_limit).ok()?;
-            let origin = &new.expect("a claim implies a new unit").origin;
-            let change = changes.entry(&claim.map).or_default().entry(&claim.key).or_default();
-            if change.now.is_some() {
-                return None;
-            }
-            change.now = Some((&claim.value, origin));
-        }
-        Some(())
     }
-
-    fn uncontested(&self, claim: &MapClaim) -> Option<()> {
-        let contested =
-            !self.contested.is_empty() && self.contested.contains(&(claim.map.clone(), Arc::clone(&claim.key)));
-        (!contested).then_some(())
+    let nothing = Claims::default();
+    if !old.map_or(&nothing, |unit| &unit.claims).only_map_entries_differ(new.map_or(&nothing, |unit| &unit.claims)) {
+        return None;
     }
-}
-
-/// An edit to one map entry.
-struct Edit<'a> {
-    /// The index of the entry, or the insertion point for a new one.
-    position: usize,
-    existed: bool,
-    now: Option<Line<'a>>,
-}
-
-/// Returns the edits in map order, or `None` if another unit holds a claimed key.
-fn edits<'a>(entries: &Vector<MapEntry>, changes: &Changes<'a>) -> Option<Vec<Edit<'a>>> {
-    let edit = |(key, change): (&&'a Arc<str>, &Change<'a>)| {
-        let now = change.now.map(|(value, origin)| Line { key, value, origin });
-        match entries.binary_search_by(|entry| entry.key.cmp(key)) {
-            Ok(position) => change.existed.then_some(Edit { position, existed: true, now }),
-            Err(position) => (!change.existed && now.is_some()).then_some(Edit { position, existed: false, now }),
+    let [before, now] = [old, new].map(|unit| unit.map(|unit| unit.claims.map_entries.as_slice()).unwrap_or_default());
+    for path in before.iter().chain(now).map(|claim| &claim.map).collect::<BTreeSet<_>>() {
+        let before = before.iter().filter(|claim| claim.map == *path);
+        let now = now.iter().filter(|claim| claim.map == *path);
+        if before.clone().eq(now.clone()) {
+            continue;
         }
-    };
-    changes.iter().map(edit).collect()
+        let changes = changes.entry(path).or_default();
+        changes.withdrawn.extend(old.and_then(|unit| unit.origin.unit.as_deref()));
+        for claim in before {
+            changes.keys.entry(&claim.key).or_default();
+        }
+        for (index, claim) in now.enumerate() {
+            changes.keys.entry(&claim.key).or_default().push(Arc::new(KeyClaim::new(claim.clone(), new, index)));
+        }
+    }
+    Some(())
 }
 
-/// Applies the edits to the map's text, which has one line per entry. Returns `None` if the text is unchanged.
-fn edited(text: &[u8], entries: &Vector<MapEntry>, edits: &[Edit<'_>]) -> Option<String> {
-    let text = std::str::from_utf8(text).ok()?;
+/// Applies the edits to the map's text, which has one line per entry.
+fn edited(text: &str, entries: &Vector<MapEntry>, edits: &[Edit<'_>]) -> String {
     let grown: usize = edits.iter().filter_map(|edit| edit.now).map(|line| line.size()).sum();
     let mut new = String::with_capacity(text.len() + grown);
     let mut sizes = entries.iter().map(|entry| line_size(&entry.key, &entry.value));
@@ -175,5 +212,5 @@ fn edited(text: &[u8], entries: &Vector<MapEntry>, edits: &[Edit<'_>]) -> Option
         }
     }
     new.push_str(&text[copied..]);
-    (new != text).then_some(new)
+    new
 }

@@ -1,0 +1,204 @@
+//! Resolves the claims of one map key into its line: the oldest claim wins, or the claims are joined.
+
+use std::{cell::OnceCell, cmp::Ordering, collections::HashMap, sync::Arc};
+
+use haptic_model::{BackendNames, Finding, FindingCode, Origin};
+use imbl::{OrdMap, Vector};
+
+use super::{Line, TopLevel};
+use crate::{
+    map_entry::{MapClaim, backend_names},
+    records::{Precedence, UnitOutput},
+    sink,
+};
+
+/// The maximum length of a joined line. It leaves room for the rest of a runtime command.
+const MAX_JOINED_LINE: usize = 15_000;
+
+/// The keys of one map whose claims must be remembered to patch it. These are all keys of an ordered map, and otherwise
+/// those for which [`is_simple`] is false.
+pub(in crate::assemble) type ResolvedKeys = OrdMap<Arc<str>, Arc<ResolvedKey>>;
+
+/// A claim and its claimant.
+#[derive(Debug)]
+pub(in crate::assemble) struct KeyClaim {
+    pub(in crate::assemble) claim: MapClaim,
+    pub(in crate::assemble) origin: Arc<Origin>,
+    /// `None` for the templates outside of units, which come first.
+    pub(super) precedence: Option<Precedence>,
+    /// A number that orders one claimant's claims in the same map.
+    pub(super) index: usize,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::assemble) struct ResolvedKey {
+    /// All claims, oldest first.
+    pub(super) claims: Vec<Arc<KeyClaim>>,
+    /// The claims that make up the line, in line order.
+    pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
+    /// The claims that lost, each with the reason.
+    pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
+    value: Arc<str>,
+    backends: Option<BackendNames>,
+}
+
+/// The order of a render's units, which decides between claims of equal precedence.
+pub(super) struct UnitOrder<'a> {
+    units: &'a Vector<Arc<UnitOutput>>,
+    /// Built on demand, because it touches every unit.
+    positions: OnceCell<HashMap<&'a str, usize>>,
+}
+
+/// Returns true if the only claim of a key becomes its line unchanged.
+pub(super) fn is_simple(claim: &MapClaim, top_level: &TopLevel) -> bool {
+    claim.join.is_none() && sink::map_line(&claim.key, &claim.value, top_level.map_line_limit).is_ok()
+}
+
+/// Returns the lines of an ordered map.
+pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -> Vec<Line<'a>> {
+    let mut lines: Vec<_> = keys.values().filter_map(|key| key.accepted.first().zip(key.line())).collect();
+    lines.sort_by(|(a, _), (b, _)| a.claim.order.cmp(&b.claim.order).then_with(|| units.compare(a, b)));
+    lines.into_iter().map(|(_, line)| line).collect()
+}
+
+// === impl ResolvedKey ===
+
+impl ResolvedKey {
+    /// Resolves claims that are sorted by [`UnitOrder::compare`].
+    pub(super) fn new(claims: Vec<Arc<KeyClaim>>, top_level: &TopLevel) -> Self {
+        let mut key = Self::default();
+        let mut length = claims.first().map_or(0, |first| first.claim.key.len());
+        for next in &claims {
+            let MapClaim { value, join, .. } = &next.claim;
+            let joined_length =
+                length + value.len() + join.filter(|_| !key.accepted.is_empty()).map_or(1, char::len_utf8);
+            match next.rejection(key.accepted.first().map(Arc::as_ref), joined_length, top_level) {
+                Some(finding) => key.reject(next, finding),
+                None => {
+                    key.accepted.push(Arc::clone(next));
+                    length = if join.is_some() { joined_length } else { length };
+                }
+            }
+        }
+        key.claims = claims;
+        key.build_line(top_level);
+        key
+    }
+
+    fn reject(&mut self, claim: &Arc<KeyClaim>, finding: Finding) {
+        self.rejected.push((Arc::clone(claim), finding.about(claim.origin.object.clone())));
+    }
+
+    /// Builds the line from the accepted claims, which are still sorted by age.
+    fn build_line(&mut self, top_level: &TopLevel) {
+        let Some(oldest) = self.accepted.first().cloned() else { return };
+        let MapClaim { map, key, value, join, .. } = &oldest.claim;
+        self.value = Arc::clone(value);
+        // Nothing identifies the claim that caused a joined line to be quarantined, so the youngest one goes first.
+        while let Some(separator) = join {
+            let mut sorted = self.accepted.clone();
+            sorted.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
+            let values: Vec<&str> = sorted.iter().map(|it| &*it.claim.value).collect();
+            self.value = values.join(&separator.to_string()).into();
+            let Some(finding) = top_level.quarantined.entry(map, key, &self.value) else {
+                self.accepted = sorted;
+                break;
+            };
+            let Some(youngest) = self.accepted.pop() else { break };
+            let message = format!("its part of {} is skipped: {}", oldest.entry_name(), finding.message);
+            let hint = Some("fix the values that share this key".to_owned());
+            self.reject(&youngest, Finding { message, hint, ..finding.clone() });
+        }
+        let backends = self.accepted.iter().flat_map(|it| it.claim.backends.iter().flat_map(|names| names.iter()));
+        self.backends = backend_names(backends.cloned());
+        if join.is_none() {
+            self.accepted.truncate(1);
+        }
+    }
+
+    /// Returns the line, unless every claim was rejected. A joined line belongs to the first unit in it.
+    pub(super) fn line(&self) -> Option<Line<'_>> {
+        let first = self.accepted.first()?;
+        let owner = self.accepted.iter().find(|it| first.claim.join.is_some() && it.origin.unit.is_some());
+        let origin = &owner.unwrap_or(first).origin;
+        Some(Line { key: &first.claim.key, value: &self.value, backends: self.backends.as_ref(), origin })
+    }
+}
+
+// === impl KeyClaim ===
+
+impl KeyClaim {
+    pub(super) fn new(claim: MapClaim, claimant: Option<&UnitOutput>, index: usize) -> Self {
+        let origin = claimant.map_or_else(|| super::top_level_origin(&claim.map), |unit| Arc::clone(&unit.origin));
+        Self { claim, origin, precedence: claimant.map(|unit| unit.precedence.clone()), index }
+    }
+
+    /// Returns the reason to reject this claim. `holder` is the oldest accepted claim, and `joined_length` the length
+    /// that a joined line would have with this one.
+    fn rejection(&self, holder: Option<&Self>, joined_length: usize, top_level: &TopLevel) -> Option<Finding> {
+        let MapClaim { map, key, value, join, .. } = &self.claim;
+        let too_long = |message| Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
+        if let Err(message) = sink::map_line(key, value, top_level.map_line_limit) {
+            return Some(too_long(format!("{message}; it is skipped")).hint("shorten it"));
+        }
+        let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
+        match holder {
+            Some(holder) if holder.claim.join != *join => {
+                let message =
+                    format!("{} is already claimed by {} with a different join", self.entry_name(), holder.claimant());
+                Some(
+                    Finding::error(FindingCode::RouteConflict, message)
+                        .hint("use the same `join` in all claims of a key"),
+                )
+            }
+            Some(holder) if join.is_none() && holder.claim.value != *value => {
+                let message = format!("{} is already taken by {}", self.entry_name(), holder.claimant());
+                Some(crate::assemble::conflict(None, message))
+            }
+            _ if join.is_some() && joined_length > limit => {
+                let message =
+                    format!("its part of {} is skipped: the line would exceed {limit} bytes", self.entry_name());
+                Some(too_long(message).hint("shorten the value, or reduce the number of objects that share this key"))
+            }
+            _ => None,
+        }
+    }
+
+    fn entry_name(&self) -> String {
+        format!("{} of {}", sink::quoted(&self.claim.key), self.claim.map)
+    }
+
+    fn claimant(&self) -> String {
+        self.origin.object.as_ref().map_or_else(|| crate::assemble::describe(None), ToString::to_string)
+    }
+}
+
+// === impl UnitOrder ===
+
+impl<'a> UnitOrder<'a> {
+    pub(super) fn new(units: &'a Vector<Arc<UnitOutput>>) -> Self {
+        Self { units, positions: OnceCell::new() }
+    }
+
+    /// Orders claims by precedence, and then as they were declared.
+    pub(super) fn compare(&self, a: &KeyClaim, b: &KeyClaim) -> Ordering {
+        a.precedence.cmp(&b.precedence).then_with(|| {
+            if a.origin.unit == b.origin.unit {
+                a.index.cmp(&b.index)
+            } else {
+                self.position(&a.origin).cmp(&self.position(&b.origin))
+            }
+        })
+    }
+
+    /// Returns the unit of an origin, or `None` for the templates outside of units.
+    pub(super) fn unit(&self, origin: &Origin) -> Option<&'a UnitOutput> {
+        origin.unit.as_ref()?;
+        self.units.iter().map(Arc::as_ref).find(|unit| unit.origin.unit == origin.unit)
+    }
+
+    fn position(&self, origin: &Origin) -> Option<usize> {
+        let keys = || self.units.iter().map(|unit| unit.origin.unit.as_deref().unwrap_or_default());
+        self.positions.get_or_init(|| keys().zip(0..).collect()).get(origin.unit.as_deref()?).copied()
+    }
+}

@@ -1,0 +1,78 @@
+//! `map_entry`, which claims a key of a map or a part of its value.
+
+use std::sync::Arc;
+
+use haptic_model::{BackendNames, FilePath};
+use minijinja::{Error, Value, value::Kwargs};
+
+use crate::{
+    failure::Cause,
+    functions::{path, words},
+    session::{safe, try_with},
+    sink,
+    values::{Part, sort_key},
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct MapClaim {
+    pub(crate) map: FilePath,
+    pub(crate) key: Arc<str>,
+    pub(crate) value: Arc<str>,
+    /// The separator, if the claim shares the key with others.
+    pub(crate) join: Option<char>,
+    pub(crate) order: Box<[Part]>,
+    pub(crate) backends: Option<BackendNames>,
+}
+
+pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let key: Value = kwargs.get("key")?;
+    let value: Value = kwargs.get("value")?;
+    let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
+    let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
+    let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
+    kwargs.assert_all_used()?;
+    let key = words(&key)?.concat();
+    let value = words(&value)?.concat();
+    sink::map_key(&key).map_err(Cause::unsafe_value)?;
+    sink::map_value(&value).map_err(Cause::unsafe_value)?;
+    sink::map_line(&key, &value, sink::MAX_MAP_LINE).map_err(|error| Cause::unsafe_value(error).hint("shorten it"))?;
+    if let Some(separator) = join.filter(|separator| value.contains(*separator)) {
+        let message = format!("{} contains the separator {separator}", sink::quoted(&value));
+        return Err(Cause::unsafe_value(message).hint("encode the value, or join with another character").into());
+    }
+    let map = path("maps", map)?;
+    let backends = backend_names(backends.into_iter().map(Arc::from));
+    try_with(|session| {
+        session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
+        let claim = MapClaim { join, order, backends, ..MapClaim::plain(map, key.into(), value.into()) };
+        session.records().map_entries.push(claim);
+        Ok(())
+    })?;
+    Ok(safe(""))
+}
+
+/// Accepts a single character only, because a longer separator could arise where two values meet.
+fn separator(join: &str) -> Result<char, Cause> {
+    let mut characters = join.chars();
+    match (characters.next(), characters.next()) {
+        (Some(separator), None) if !separator.is_control() => Ok(separator),
+        _ => Err(Cause::usage(format!("`join` must be one printable character, not {}", sink::quoted(join)))
+            .hint("use a character that no value contains, such as `^`")),
+    }
+}
+
+/// Returns the distinct names in order, or `None` if there are none.
+pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<BackendNames> {
+    let mut names: Vec<_> = names.collect();
+    names.sort_unstable();
+    names.dedup();
+    (!names.is_empty()).then(|| Arc::new(names))
+}
+
+// === impl MapClaim ===
+
+impl MapClaim {
+    pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
+        Self { map, key, value, join: None, order: Box::default(), backends: None }
+    }
+}

@@ -1,0 +1,88 @@
+//! Values between units: `emit`, `collected` and `collected_keys`.
+//!
+//! Collections live in the memo and are edited when a unit's emissions change. The first read of a collection in a render
+//! *settles* it, which removes the values of units that the render has not produced, and *seals* it, which makes any
+//! later `emit` an error. Every reader therefore sees the final content, and there are no cycles.
+
+mod collection;
+mod collections;
+mod data;
+mod key;
+mod tracking;
+mod views;
+
+use std::sync::Arc;
+
+use minijinja::{
+    Error, Value,
+    value::{Kwargs, Rest},
+};
+
+pub(crate) use collections::{Collections, Emission};
+pub(crate) use key::{Key, Part, sort_key};
+pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};
+pub(crate) use views::CollectedKeys;
+
+use crate::{
+    failure::Cause,
+    session::{safe, try_with},
+};
+use data::Data;
+use tracking::View;
+use views::Collected;
+
+/// Adds a value to a collection.
+pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error> {
+    let key = if kwargs.has("key") { key::parts(&[kwargs.get("key")?])? } else { Box::default() };
+    let value = if kwargs.has("value") { kwargs.get("value")? } else { Value::from(true) };
+    kwargs.assert_all_used()?;
+    let data = Data::copy(&value)?;
+    try_with(|session| {
+        let id = session.memo.values.id(&collection);
+        let tentative = session.in_unit() || session.frame().open_parts > 0;
+        if session.memo.values.is_sealed(id) || session.frame().values.has_read(id) {
+            return Err(emitted_after_read(&collection));
+        }
+        let frame = session.frame();
+        frame.values.write(id, tentative);
+        frame.records.emissions.push(Emission { collection, key: Arc::new(Key(key)), data });
+        Ok(())
+    })?;
+    Ok(safe(""))
+}
+
+/// Returns the values whose key starts with `prefix`.
+pub(crate) fn collected(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
+    read(&collection, View::Values, &prefix)
+}
+
+/// Returns the distinct keys that start with `prefix`.
+pub(crate) fn collected_keys(collection: Arc<str>, prefix: Rest<Value>) -> Result<Value, Error> {
+    read(&collection, View::Keys, &prefix)
+}
+
+fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
+    let prefix = key::parts(prefix)?;
+    try_with(|session| {
+        let id = session.memo.values.id(name);
+        if session.frame().values.is_tentative(id) {
+            return Err(Cause::usage(format!("collection `{name}` is read by the unit or part that emits into it"))
+                .hint("read it in a later `render_each`, or after the `try_part`"));
+        }
+        session.open_for_reading(id)?;
+        let collection = session.memo.values.get(id);
+        let value = match view {
+            View::Values => Value::from_object(Collected::new(collection, &prefix)),
+            View::Keys => Value::from_object(CollectedKeys::new(collection, &prefix)),
+        };
+        let read = ValueRead { collection: id, view, prefix };
+        let version = collection.version(&read);
+        session.frame().values.read(read, version);
+        Ok(value)
+    })
+}
+
+fn emitted_after_read(collection: &str) -> Cause {
+    Cause::usage(format!("cannot emit into collection `{collection}`, because this render has already read it"))
+        .hint("render every unit and snippet that emits into it before the first one that reads it")
+}

@@ -1,0 +1,207 @@
+//! All collections of a memo, and the units that write to them.
+
+use std::{collections::HashMap, sync::Arc};
+
+use super::{
+    Key,
+    collection::{Collection, CollectionId, Emitter, Phase},
+    data::Data,
+};
+use crate::{memo::OwnerHandle, records::UnitOutput};
+
+/// The number of unused collections above which the memo starts over. Only names that are built from data add up.
+const MAX_UNUSED: usize = 1024;
+
+#[derive(Clone, Default)]
+pub(crate) struct Collections {
+    ids: HashMap<Arc<str>, CollectionId>,
+    list: Vec<Collection>,
+    access_ids: HashMap<Arc<Access>, AccessId>,
+    accesses: Vec<Arc<Access>>,
+    /// The units whose emissions are in the collections, by key.
+    writers: HashMap<Arc<str>, Writer>,
+    /// Set while units of a cached snippet are evaluated without running the snippet.
+    pub(super) replay: Option<Replay>,
+}
+
+/// One call of `emit`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Emission {
+    pub(super) collection: Arc<str>,
+    pub(super) key: Arc<Key>,
+    pub(super) data: Data,
+}
+
+/// The collections that a unit reads and writes. Thousands of units share one, so checking it touches little memory.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Access {
+    pub(super) reads: Vec<CollectionId>,
+    /// This includes emissions that were discarded, because they too are an error after a read.
+    pub(super) writes: Vec<CollectionId>,
+}
+
+/// The index of an [`Access`].
+pub(super) type AccessId = usize;
+
+#[derive(Clone)]
+pub(super) struct Replay {
+    /// The collections that the snippet writes. Their content depends on the position within the snippet.
+    pub(super) writes: Vec<CollectionId>,
+    /// Whether a unit tried to read one of them.
+    pub(super) interrupted: bool,
+}
+
+#[derive(Clone)]
+struct Writer {
+    emitter: Arc<Emitter>,
+    access: Arc<Access>,
+    emissions: Arc<[Emission]>,
+    owner: OwnerHandle,
+}
+
+// === impl Collections ===
+
+impl Collections {
+    /// Returns true if no template has used a collection.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// Returns true if the last render left so many collections unused that they should be discarded.
+    pub(crate) fn is_bloated(&self) -> bool {
+        let is_unused = |it: &&Collection| it.phase != Phase::Sealed && it.writers == 0 && it.values.is_empty();
+        self.list.iter().filter(is_unused).count() > MAX_UNUSED
+    }
+
+    /// Prepares for a render.
+    pub(crate) fn begin(&mut self) {
+        for collection in &mut self.list {
+            (collection.phase, collection.present, collection.changed) = (Phase::Open, 0, Vec::new());
+        }
+    }
+
+    pub(crate) fn ids(&self) -> std::ops::Range<CollectionId> {
+        0..self.list.len()
+    }
+
+    pub(super) fn id(&mut self, name: &Arc<str>) -> CollectionId {
+        *self.ids.entry(Arc::clone(name)).or_insert_with(|| {
+            self.list.push(Collection::new(Arc::clone(name)));
+            self.list.len() - 1
+        })
+    }
+
+    pub(super) fn get(&self, id: CollectionId) -> &Collection {
+        &self.list[id]
+    }
+
+    pub(super) fn get_mut(&mut self, id: CollectionId) -> &mut Collection {
+        &mut self.list[id]
+    }
+
+    pub(super) fn is_sealed(&self, id: CollectionId) -> bool {
+        self.list[id].phase == Phase::Sealed
+    }
+
+    pub(super) fn intern(&mut self, access: Access) -> AccessId {
+        *self.access_ids.entry(Arc::new(access)).or_insert_with_key(|access| {
+            self.accesses.push(Arc::clone(access));
+            self.accesses.len() - 1
+        })
+    }
+
+    pub(super) fn access(&self, id: AccessId) -> &Access {
+        &self.accesses[id]
+    }
+
+    /// Counts units whose emissions are in the collections as part of this render.
+    pub(super) fn count_present(&mut self, access: AccessId, units: usize) {
+        for id in &self.accesses[access].writes {
+            self.list[*id].present += units;
+        }
+    }
+
+    /// Replaces the emissions of a unit with those of `output`.
+    pub(super) fn update(&mut self, output: &UnitOutput, access: Option<AccessId>, owner: OwnerHandle) {
+        let Some(unit) = &output.origin.unit else { return };
+        let before = self.writers.remove(unit);
+        let access = access.map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
+        let now = access.map(|access| {
+            let emitter = before.as_ref().map(|it| &it.emitter).filter(|it| it.precedence == output.precedence);
+            let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
+            let (access, emissions) = (Arc::clone(access), Arc::clone(&output.emissions));
+            Writer { emitter: emitter.map_or_else(new, Arc::clone), access, emissions, owner }
+        });
+        if let Some(before) = &before {
+            before.withdraw(&mut self.list, now.as_ref());
+        }
+        if let Some(now) = now {
+            now.contribute(&mut self.list, before.as_ref());
+            self.writers.insert(Arc::clone(unit), now);
+        }
+    }
+
+    /// Reduces a collection to what this render has emitted so far. `top_level` are the emissions from outside of units.
+    pub(crate) fn settle<'a>(
+        &mut self,
+        id: CollectionId,
+        top_level: impl Iterator<Item = &'a Emission> + Clone,
+        is_present: impl Fn(OwnerHandle) -> bool,
+    ) {
+        let Self { list, writers, .. } = self;
+        if list[id].phase == Phase::Sealed {
+            return;
+        }
+        if list[id].present != list[id].writers {
+            writers.retain(|_, writer| {
+                let stays = !writer.access.writes.contains(&id) || is_present(writer.owner);
+                if !stays {
+                    writer.withdraw(list, None);
+                }
+                stays
+            });
+        }
+        let collection = &mut list[id];
+        debug_assert_eq!(collection.present, collection.writers, "every writer of `{}` is counted", collection.name);
+        let name = Arc::clone(&collection.name);
+        collection.set_top_level(top_level.filter(|emission| emission.collection == name));
+        collection.commit(id);
+        collection.phase = Phase::Settled;
+    }
+}
+
+// === impl Writer ===
+
+impl Writer {
+    /// Adds the emissions, except to collections in which the unit's previous version left the same.
+    fn contribute(&self, list: &mut [Collection], previous: Option<&Self>) {
+        for id in &self.access.writes {
+            let name = Arc::clone(&list[*id].name);
+            if !previous.is_some_and(|previous| self.writes_like(previous, *id, &name)) {
+                list[*id].writers += 1;
+                list[*id].insert(Some(&self.emitter), self.emissions_of(&name));
+            }
+        }
+    }
+
+    /// Removes the emissions, except from collections to which the unit's next version adds the same.
+    fn withdraw(&self, list: &mut [Collection], next: Option<&Self>) {
+        for id in &self.access.writes {
+            let name = Arc::clone(&list[*id].name);
+            if !next.is_some_and(|next| self.writes_like(next, *id, &name)) {
+                list[*id].writers -= 1;
+                list[*id].remove(Some(&self.emitter), self.emissions_of(&name));
+            }
+        }
+    }
+
+    fn writes_like(&self, other: &Self, id: CollectionId, name: &str) -> bool {
+        other.emitter == self.emitter
+            && other.access.writes.contains(&id)
+            && other.emissions_of(name).eq(self.emissions_of(name))
+    }
+
+    fn emissions_of(&self, collection: &str) -> impl Iterator<Item = &Emission> {
+        self.emissions.iter().filter(move |emission| *emission.collection == *collection)
+    }
+}

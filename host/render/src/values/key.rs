@@ -1,0 +1,89 @@
+//! Keys of collections, and the sort keys of map entries.
+
+use std::sync::Arc;
+
+use haptic_model::FindingCode;
+use minijinja::{
+    Error, Value,
+    value::{Enumerator, Object, ObjectRepr, ValueKind},
+};
+
+use crate::failure::Cause;
+
+/// The key of an emitted value. Templates see it as a list.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key(pub(super) Box<[Part]>);
+
+/// One part of a key. Numbers sort before strings.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Part {
+    Number(i64),
+    Text(Arc<str>),
+}
+
+/// Converts arguments into the parts of a key. A list contributes each of its elements.
+pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
+    convert(arguments, |value| {
+        Part::of(value).ok_or_else(|| invalid("a part of a key must be a string or an integer", value))
+    })
+}
+
+/// Converts the `order` of a map entry. `false` counts as 0 and `true` as 1.
+pub(crate) fn sort_key(order: Value) -> Result<Box<[Part]>, Error> {
+    convert(&[order], |value| match value.kind() {
+        ValueKind::Bool => Ok(Part::Number(value.is_true().into())),
+        _ => Part::of(value).ok_or_else(|| invalid("`order` must consist of integers, Booleans and strings", value)),
+    })
+}
+
+fn convert(arguments: &[Value], part: impl Fn(&Value) -> Result<Part, Error>) -> Result<Box<[Part]>, Error> {
+    let mut parts = Vec::new();
+    for argument in arguments {
+        if matches!(argument.kind(), ValueKind::Seq | ValueKind::Iterable) {
+            for element in argument.try_iter()? {
+                parts.push(part(&element)?);
+            }
+        } else {
+            parts.push(part(argument)?);
+        }
+    }
+    Ok(parts.into())
+}
+
+fn invalid(rule: &str, value: &Value) -> Error {
+    let found = if value.kind() == ValueKind::Number { value.to_string() } else { value.kind().to_string() };
+    Cause::data(FindingCode::InvalidValue, format!("{rule}, not {found}"))
+        .hint("convert the value, or give a default with `| default(…, true)`")
+        .into()
+}
+
+// === impl Part ===
+
+impl Part {
+    fn of(value: &Value) -> Option<Self> {
+        match value.kind() {
+            ValueKind::String => value.to_str().map(Self::Text),
+            ValueKind::Number => value.as_i64().map(Self::Number),
+            _ => None,
+        }
+    }
+}
+
+// === impl Key ===
+
+impl Object for Key {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        ObjectRepr::Seq
+    }
+
+    fn get_value(self: &Arc<Self>, index: &Value) -> Option<Value> {
+        Some(match self.0.get(index.as_usize()?)? {
+            Part::Number(number) => Value::from(*number),
+            Part::Text(text) => Value::from(Arc::clone(text)),
+        })
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Seq(self.0.len())
+    }
+}

@@ -1,0 +1,288 @@
+//! Tracks how units and snippets use collections, and decides whether their cached output is still valid.
+//!
+//! Reusing an output has the same effects as rendering it: its emissions count, and its reads seal. Checking an output
+//! only settles, because the unit may no longer make those reads. An output that would emit into a sealed collection is
+//! never reused, so that `emit` reports the error with its template line.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{
+    Collections, Emission, Part,
+    collection::{CollectionId, Phase},
+    collections::{Access, AccessId, Replay},
+    emitted_after_read,
+};
+use crate::{failure::Cause, memo::OwnerHandle, readers::Readers, records::UnitOutput, session::Session};
+
+/// A call of `collected` or `collected_keys`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct ValueRead {
+    pub(super) collection: CollectionId,
+    pub(super) view: View,
+    pub(super) prefix: Box<[Part]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum View {
+    Values,
+    Keys,
+}
+
+/// The use of collections by a running unit or snippet.
+#[derive(Default)]
+pub(crate) struct ValueUse {
+    /// The reads, each with the version of its result.
+    reads: BTreeMap<ValueRead, u64>,
+    writes: BTreeSet<CollectionId>,
+    /// The collections with emissions that a failure of the unit or of an open `try_part` would discard.
+    tentative: BTreeSet<CollectionId>,
+    /// The number of the snippet's units with each access.
+    units: BTreeMap<AccessId, usize>,
+    /// The number of each collection's changes that were applied to the snippet's previous units.
+    applied_changes: BTreeMap<CollectionId, usize>,
+}
+
+/// The use of collections by a cached unit.
+#[derive(Clone)]
+pub(crate) struct UnitValues {
+    access: AccessId,
+    reads: Arc<Vec<(ValueRead, u64)>>,
+}
+
+/// The use of collections by a cached snippet and its units.
+#[derive(Clone)]
+pub(crate) struct SnippetValues {
+    /// The reads outside of units.
+    own_reads: BTreeMap<ValueRead, u64>,
+    reads: BTreeSet<CollectionId>,
+    writes: BTreeSet<CollectionId>,
+    units: BTreeMap<AccessId, usize>,
+}
+
+// === impl ValueUse ===
+
+impl ValueUse {
+    pub(super) fn read(&mut self, read: ValueRead, version: u64) {
+        self.reads.insert(read, version);
+    }
+
+    pub(super) fn write(&mut self, id: CollectionId, tentative: bool) {
+        self.writes.insert(id);
+        if tentative {
+            self.tentative.insert(id);
+        }
+    }
+
+    pub(super) fn has_read(&self, id: CollectionId) -> bool {
+        let first = ValueRead { collection: id, view: View::Values, prefix: Box::default() };
+        self.reads.range(first..).next().is_some_and(|(read, _)| read.collection == id)
+    }
+
+    pub(super) fn is_tentative(&self, id: CollectionId) -> bool {
+        self.tentative.contains(&id)
+    }
+
+    /// Marks the emissions so far as final, when the outermost `try_part` outside of units ends.
+    pub(crate) fn confirm(&mut self) {
+        self.tentative.clear();
+    }
+
+    /// Adds the use by another attempt to render the same unit.
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        self.reads.append(&mut other.reads);
+        self.writes.append(&mut other.writes);
+    }
+
+    /// Summarizes the use by a unit. With `KeepLast`, `output` may have emissions from an earlier render.
+    pub(crate) fn into_unit(mut self, output: &UnitOutput, collections: &mut Collections) -> Option<UnitValues> {
+        self.writes.extend(output.emissions.iter().map(|emission| collections.id(&emission.collection)));
+        if self.reads.is_empty() && self.writes.is_empty() {
+            return None;
+        }
+        let mut reads: Vec<_> = self.reads.keys().map(|read| read.collection).collect();
+        reads.dedup();
+        let access = collections.intern(Access { reads, writes: self.writes.into_iter().collect() });
+        Some(UnitValues { access, reads: Arc::new(self.reads.into_iter().collect()) })
+    }
+
+    pub(crate) fn into_snippet(self, collections: &Collections) -> SnippetValues {
+        let Self { reads: own_reads, mut writes, units, .. } = self;
+        let mut reads: BTreeSet<_> = own_reads.keys().map(|read| read.collection).collect();
+        for access in units.keys().map(|id| collections.access(*id)) {
+            reads.extend(&access.reads);
+            writes.extend(&access.writes);
+        }
+        SnippetValues { own_reads, reads, writes, units }
+    }
+}
+
+// === impl UnitValues ===
+
+impl UnitValues {
+    pub(crate) fn reads(&self) -> impl Iterator<Item = &ValueRead> {
+        self.reads.iter().map(|(read, _)| read)
+    }
+
+    /// Returns an identifier of the set of collections that the unit reads and writes.
+    pub(crate) fn access(&self) -> AccessId {
+        self.access
+    }
+}
+
+// === impl Session ===
+
+impl Session {
+    fn settle(&mut self, id: CollectionId) {
+        let top_level = self.frames.iter().filter(|frame| !frame.is_unit).flat_map(|frame| &frame.records.emissions);
+        self.memo.settle(id, top_level);
+    }
+
+    fn seal(&mut self, id: CollectionId) {
+        if !self.memo.values.is_sealed(id) {
+            self.settle(id);
+            self.memo.values.get_mut(id).phase = Phase::Sealed;
+        }
+    }
+
+    /// Makes a collection ready for a template's read. During a replay, sealing waits until the replay succeeds.
+    pub(super) fn open_for_reading(&mut self, id: CollectionId) -> Result<(), Cause> {
+        match &mut self.memo.values.replay {
+            None => self.seal(id),
+            Some(replay) if replay.writes.contains(&id) => {
+                replay.interrupted = true;
+                return Err(Cause::usage("the snippet must run before this collection can be read"));
+            }
+            Some(_) => self.settle(id),
+        }
+        Ok(())
+    }
+
+    fn has_version(&mut self, read: &ValueRead, version: u64) -> bool {
+        self.settle(read.collection);
+        self.memo.values.get(read.collection).version(read) == version
+    }
+
+    /// Returns true if the collections do not prevent the reuse of a unit's cached output.
+    pub(crate) fn values_allow_recall(&mut self, unit: &str) -> bool {
+        let Some(UnitValues { access, reads }) = self.memo.unit_values(unit) else { return true };
+        let values = &self.memo.values;
+        !values.access(access).writes.iter().any(|id| values.is_sealed(*id))
+            && reads.iter().all(|(read, version)| self.has_version(read, *version))
+    }
+
+    /// Returns true if a unit with this access can be taken from the running snippet's previous result. Also marks the
+    /// previous units whose reads of those collections have changed.
+    pub(crate) fn values_allow_reuse(&mut self, access: AccessId) -> bool {
+        let values = &self.memo.values;
+        if values.access(access).writes.iter().any(|id| values.get(*id).phase != Phase::Open) {
+            return false;
+        }
+        for index in 0..values.access(access).reads.len() {
+            let id = self.memo.values.access(access).reads[index];
+            if !self.memo.values.is_sealed(id) {
+                self.settle(id);
+            }
+            let changed = &self.memo.values.get(id).changed;
+            let Some(frame) = self.frames.last_mut().filter(|_| !changed.is_empty()) else { continue };
+            let applied = frame.values.applied_changes.entry(id).or_default();
+            if let Some(earlier) = frame.earlier.as_mut().filter(|_| *applied < changed.len()) {
+                earlier.touch_readers(&changed[*applied..]);
+                *applied = changed.len();
+            }
+        }
+        true
+    }
+
+    /// Applies the effects of a unit whose emissions are already in the collections.
+    pub(crate) fn count_values(&mut self, access: AccessId) {
+        self.memo.values.count_present(access, 1);
+        *self.frame().values.units.entry(access).or_default() += 1;
+        for index in 0..self.memo.values.access(access).reads.len() {
+            self.seal(self.memo.values.access(access).reads[index]);
+        }
+    }
+
+    /// Applies the effects of a unit that was rendered or recalled.
+    pub(crate) fn add_values(
+        &mut self,
+        output: &UnitOutput,
+        values: Option<&UnitValues>,
+        owner: OwnerHandle,
+    ) -> Result<(), Cause> {
+        let collections = &self.memo.values;
+        if let Some(access) = values.map(|values| collections.access(values.access))
+            && let Some(id) = access.writes.iter().find(|id| collections.is_sealed(**id) || access.reads.contains(id))
+        {
+            return Err(emitted_after_read(&collections.get(*id).name));
+        }
+        self.update_values(output, values, owner);
+        if let Some(values) = values {
+            self.count_values(values.access);
+        }
+        Ok(())
+    }
+
+    /// Replaces a unit's emissions in the collections.
+    pub(crate) fn update_values(&mut self, output: &UnitOutput, values: Option<&UnitValues>, owner: OwnerHandle) {
+        if !self.memo.values.is_unused() {
+            self.memo.values.update(output, values.map(UnitValues::access), owner);
+        }
+    }
+
+    /// Starts the replay of a snippet, or returns false if the snippet must run. `emissions` are those outside of its
+    /// units. Adds the units whose reads have changed to `touched`.
+    pub(crate) fn begin_replay(
+        &mut self,
+        snippet: &SnippetValues,
+        emissions: &[Emission],
+        readers: &Readers,
+        touched: &mut Vec<usize>,
+    ) -> bool {
+        if snippet.writes.iter().any(|id| self.memo.values.get(*id).phase != Phase::Open) {
+            return false;
+        }
+        let mut external = snippet.own_reads.iter().filter(|(read, _)| !snippet.writes.contains(&read.collection));
+        if !external.all(|(read, version)| self.has_version(read, *version)) {
+            return false;
+        }
+        for id in snippet.reads.difference(&snippet.writes) {
+            self.settle(*id);
+            readers.add_value_readers(&self.memo.values.get(*id).changed, touched);
+        }
+        // A snippet that reads what it emits is replayed only if none of that can have changed.
+        let mut internal = snippet.reads.intersection(&snippet.writes);
+        if !internal.all(|id| touched.is_empty() && self.stays_unchanged(*id, snippet, emissions)) {
+            return false;
+        }
+        self.memo.values.replay = Some(Replay { writes: snippet.writes.iter().copied().collect(), interrupted: false });
+        true
+    }
+
+    /// Returns true if a collection has the content of the last render once the snippet has repeated its emissions.
+    fn stays_unchanged(&self, id: CollectionId, snippet: &SnippetValues, emissions: &[Emission]) -> bool {
+        let values = &self.memo.values;
+        let writers = snippet.units.iter().filter(|(access, _)| values.access(**access).writes.contains(&id));
+        let top_level = self.frames.iter().flat_map(|frame| &frame.records.emissions).chain(emissions);
+        let collection = values.get(id);
+        collection.present + writers.map(|(_, count)| count).sum::<usize>() == collection.writers
+            && collection.is_unedited(top_level.filter(|emission| emission.collection == collection.name))
+    }
+
+    /// Ends the evaluation of units for a replay. Returns false if a unit read what the snippet emits.
+    pub(crate) fn end_replay(&mut self) -> bool {
+        self.memo.values.replay.take().is_some_and(|replay| !replay.interrupted)
+    }
+
+    /// Applies the effects of a replayed snippet, after its records and units have become part of the render.
+    pub(crate) fn count_replayed_values(&mut self, snippet: &SnippetValues) {
+        for (access, units) in &snippet.units {
+            self.memo.values.count_present(*access, *units);
+        }
+        for id in &snippet.reads {
+            self.seal(*id);
+        }
+    }
+}
