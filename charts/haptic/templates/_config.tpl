@@ -121,6 +121,7 @@ resource. No namespaces means all namespaces.
 
 {{- define "haptic.spec" -}}
 {{- $fullname := include "haptic.fullname" . -}}
+{{- include "haptic.addGatewayAliases" . -}}
 {{- $spec := deepCopy .Values.config -}}
 {{- $_ := set $spec "podSelector" (dict "matchLabels" (include "haptic.selector" (list . "haproxy") | fromYaml)) -}}
 {{- $_ := set $spec "credentialsSecretRef" (dict "name" (include "haptic.secrets" . | fromYaml).controller) -}}
@@ -151,7 +152,6 @@ resource. No namespaces means all namespaces.
 {{- $_ := set $controller "ingressStatus" (merge $status (dict "publishService" (dict "name" (printf "%s-haproxy" $fullname)))) -}}
 {{- end -}}
 {{- $_ := set $spec "controller" $controller -}}
-{{- include "haptic.addGatewayAliases" (list . $spec) -}}
 {{- include "haptic.addSpoe" (list . $spec) -}}
 {{- toYaml $spec -}}
 {{- end -}}

@@ -40,13 +40,16 @@ gateway_ports: {{ toJson .Values.gateway.ports }}
 {{- end -}}
 {{- end -}}
 
-{{- /* (list . SPEC): allows Services outside the release's namespace if the Gateways get aliases. */ -}}
+{{- /*
+Allows Services outside the release's namespace if the Gateways get aliases. It changes the value `config`, from which
+both the configuration and the RBAC rules are derived.
+*/ -}}
 {{- define "haptic.addGatewayAliases" -}}
-{{- $gateway := (first .).Values.gateway -}}
-{{- $spec := last . -}}
+{{- $gateway := .Values.gateway -}}
+{{- $config := .Values.config -}}
 {{- if and ($gateway).enabled ($gateway).service.aliases -}}
 {{- $services := dict "apiVersion" "v1" "resources" "services" "scope" "Cluster" -}}
-{{- $_ := set $spec "ownedResources" (merge ($spec.ownedResources | default dict) (dict "services" $services)) -}}
+{{- $_ := set $config "ownedResources" (merge ($config.ownedResources | default dict) (dict "services" $services)) -}}
 {{- end -}}
 {{- end -}}
 
