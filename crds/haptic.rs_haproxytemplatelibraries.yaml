@@ -143,10 +143,87 @@ spec:
                       items:
                         description: An assertion about the rendered output.
                         properties:
+                          backendResponse:
+                            description: 'The response of the mock servers to a `request` assertion. Default: status 200 without a body.'
+                            nullable: true
+                            properties:
+                              body:
+                                description: 'The body. Default: none.'
+                                type: string
+                              headers:
+                                additionalProperties:
+                                  type: string
+                                description: The headers.
+                                type: object
+                              status:
+                                description: 'The status code. Default: 200.'
+                                format: uint16
+                                maximum: 65535.0
+                                minimum: 0.0
+                                nullable: true
+                                type: integer
+                            type: object
                           description:
                             description: A human-readable description of the assertion.
                             nullable: true
                             type: string
+                          expect:
+                            description: The expected outcome of a `request` assertion. At least one field must be set.
+                            nullable: true
+                            properties:
+                              absentHeaders:
+                                description: The headers that the response must not have.
+                                items:
+                                  type: string
+                                type: array
+                              backend:
+                                description: The name of a backend that must have handled the request.
+                                nullable: true
+                                type: string
+                              backendRequest:
+                                description: A request that a mock server must have received.
+                                nullable: true
+                                properties:
+                                  absentHeaders:
+                                    description: The headers that the request must not have.
+                                    items:
+                                      type: string
+                                    type: array
+                                  headers:
+                                    additionalProperties:
+                                      type: string
+                                    description: The exact values of request headers. The values of a repeated header are joined with a comma and a space.
+                                    type: object
+                                  method:
+                                    description: The method.
+                                    nullable: true
+                                    type: string
+                                  path:
+                                    description: The exact path and query.
+                                    nullable: true
+                                    type: string
+                                  server:
+                                    description: The address and port of the server, such as `10.0.0.1:8080`.
+                                    nullable: true
+                                    type: string
+                                type: object
+                              body:
+                                description: A regular expression that must match the response body.
+                                nullable: true
+                                type: string
+                              headers:
+                                additionalProperties:
+                                  type: string
+                                description: The exact values of response headers. The values of a repeated header are joined with a comma and a space.
+                                type: object
+                              status:
+                                description: The status code of the response.
+                                format: uint16
+                                maximum: 65535.0
+                                minimum: 0.0
+                                nullable: true
+                                type: integer
+                            type: object
                           expected:
                             description: The expected string for `equals` and `jsonpath`, or the expected number for `match_count`.
                             x-kubernetes-preserve-unknown-fields: true
@@ -163,6 +240,55 @@ spec:
                             items:
                               type: string
                             type: array
+                          request:
+                            description: 'The request that a `request` assertion sends. Default: `GET /` to the frontend `http`.'
+                            nullable: true
+                            properties:
+                              body:
+                                description: 'The body. Default: none.'
+                                type: string
+                              frontend:
+                                description: |-
+                                  The frontend to connect to, at the first TCP port that `bind` declares for it. Default without `port`: `http`,
+                                  or `https` with TLS.
+                                nullable: true
+                                type: string
+                              headers:
+                                additionalProperties:
+                                  type: string
+                                description: Additional headers.
+                                type: object
+                              host:
+                                description: 'The `Host` header. Default: localhost.'
+                                nullable: true
+                                type: string
+                              method:
+                                description: 'The method. Default: GET.'
+                                nullable: true
+                                type: string
+                              path:
+                                description: 'The path and query, which are sent without normalization. Default: `/`.'
+                                nullable: true
+                                type: string
+                              port:
+                                description: The port to connect to.
+                                format: uint16
+                                maximum: 65535.0
+                                minimum: 0.0
+                                nullable: true
+                                type: integer
+                              sni:
+                                description: 'The TLS server name. An empty string sends none. Default: `host` without its port.'
+                                nullable: true
+                                type: string
+                              source:
+                                description: 'The client''s IP address. Default: 192.0.2.1, or 2001:db8::1 for a listener on an IPv6 address.'
+                                nullable: true
+                                type: string
+                              tls:
+                                description: 'Whether to use TLS. The server''s certificate is not verified. Default: false.'
+                                type: boolean
+                            type: object
                           target:
                             description: |-
                               The output to check: `haproxy.cfg`, `map:NAME`, `file:NAME`, `cert:NAME`, `crt-list:NAME` or `rendering_error`.
@@ -180,6 +306,7 @@ spec:
                             - match_order
                             - jsonpath
                             - deterministic
+                            - request
                             type: string
                         required:
                         - type
@@ -207,9 +334,11 @@ spec:
                       description: The objects to render with, keyed by watched resource name. A missing `apiVersion` or `kind` is filled in.
                       type: object
                     httpResources:
-                      description: 'Not supported: no template function fetches URLs, and a test that sets this field fails.'
+                      description: |-
+                        The content that `http.fetch` returns, regardless of `httpSources`. Tests never use the network, so reading any
+                        other URL fails the render.
                       items:
-                        description: A mock HTTP response.
+                        description: The content of a URL in a test.
                         properties:
                           content:
                             description: The response body.

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Bytes, Condition, Duration, FileTemplate, MapTemplate, TemplateText, ValidationTest, WatchedResource, schema,
+    Bytes, Condition, Duration, FileTemplate, HttpSource, MapTemplate, TemplateText, ValidationTest, WatchedResource,
+    schema,
     status::conditions,
     templates::{Named, is_false},
 };
@@ -76,6 +77,10 @@ pub struct HAProxyTemplateConfigSpec {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::free_object")]
     pub extra_context: Map<String, Value>,
+    /// The URLs that templates may read with `http.fetch`. The longest matching entry sets the limits. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub http_sources: Vec<HttpSource>,
     /// The `HAProxyPlugin` objects to load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]

@@ -17,9 +17,11 @@ mod conditions;
 mod config;
 mod crds;
 mod decode;
+mod http_source;
 mod library;
 mod plugin;
 mod published;
+mod request_test;
 mod rules;
 mod schema;
 mod status;
@@ -35,6 +37,7 @@ pub use config::{
 };
 pub use crds::{crds, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode};
+pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus};
 pub use plugin::{
     BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec, HAProxyPluginStatus,
@@ -45,6 +48,7 @@ pub use published::{
     HAProxyCfgStatus, HAProxyGeneralFile, HAProxyGeneralFileSpec, HAProxyGeneralFileStatus, HAProxyMapFile,
     HAProxyMapFileSpec, HAProxyMapFileStatus, PodDeploymentStatus, PublishedObject, WithheldFile, WithheldReason,
 };
+pub use request_test::{BackendResponse, ExpectedBackendRequest, ExpectedOutcome, TestRequest};
 pub use status::{Condition, ConditionStatus, condition};
 pub use templates::{FileTemplate, MapTemplate, StorePolicy, TemplateText, WatchedResource};
 pub use units::{Bytes, Duration, InvalidBytes, InvalidDuration};

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{schema, templates::is_false};
+use crate::{BackendResponse, ExpectedOutcome, TestRequest, schema, templates::is_false};
 
 /// A template test. The name `_global` is reserved: that entry is not run, and its fixtures, assertions and settings are
 /// added to every other test.
@@ -24,7 +24,8 @@ pub struct ValidationTest {
     /// namespace, so that a library's tests pass whichever namespaces a configuration watches. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub use_deployment_watch_scopes: bool,
-    /// Not supported: no template function fetches URLs, and a test that sets this field fails.
+    /// The content that `http.fetch` returns, regardless of `httpSources`. Tests never use the network, so reading any
+    /// other URL fails the render.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub http_resources: Vec<HttpResource>,
     /// Not supported: no template function reads the deployed configuration, and a test that sets this field fails.
@@ -39,7 +40,7 @@ pub struct ValidationTest {
     pub assertions: Vec<Assertion>,
 }
 
-/// A mock HTTP response.
+/// The content of a URL in a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HttpResource {
@@ -76,6 +77,15 @@ pub struct Assertion {
     /// The regular expressions for `match_order`, which must match in this order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub patterns: Vec<String>,
+    /// The request that a `request` assertion sends. Default: `GET /` to the frontend `http`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<TestRequest>,
+    /// The response of the mock servers to a `request` assertion. Default: status 200 without a body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backend_response: Option<BackendResponse>,
+    /// The expected outcome of a `request` assertion. At least one field must be set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expect: Option<ExpectedOutcome>,
 }
 
 /// The type of an assertion.
@@ -98,4 +108,6 @@ pub enum AssertionType {
     Jsonpath,
     /// Two renders of the same input produce identical output.
     Deterministic,
+    /// A request through a real HAProxy has the outcome in `expect`. Only `haptic validate` sends it.
+    Request,
 }

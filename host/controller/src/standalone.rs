@@ -33,6 +33,7 @@ use haptic_stages::{
     bus::{BusTotals, EventBus},
     config_loader::spawn_validators,
     events::{Correlation, Event},
+    http_fetcher::{HttpFetcher, HttpFetcherInputs},
     pod::{Endpoint, Pod},
     reconciler::Reconciler,
     supervisor::{IterationError, Supervisor},
@@ -197,11 +198,20 @@ pub async fn run_standalone(
     let feed = Feed::new(&bus, start, compiled.clone(), quarantine.clone(), gate.clone(), findings, stop.clone());
     supervisor.spawn_fallible("ResourceWatcher", feed.run());
     supervisor.spawn("Reconciler", Reconciler::new(&bus).run());
+    let haproxy = gate.haproxy;
+    let fetcher = HttpFetcherInputs {
+        compiled: compiled.clone(),
+        check: gate.check.clone(),
+        clock: clock.clone(),
+        haproxy: Box::new(move || haproxy),
+        metrics: metrics.http.clone(),
+    };
+    supervisor.spawn_fallible("HTTPFetcher", HttpFetcher::new(&bus, fetcher).run());
     let stages = LeaderStages {
         compiled: compiled.clone(),
         quarantine,
         check: gate.check,
-        haproxy: gate.haproxy,
+        haproxy,
         connect,
         clock: clock.clone(),
         stop: stop.clone(),

@@ -12,6 +12,7 @@ mod loader;
 mod output;
 mod progress;
 mod resolvers;
+mod sandbox;
 mod starter;
 mod tree;
 mod watch;
@@ -31,6 +32,7 @@ pub use crate::check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
     output::{CheckMessage, CheckSeverity, NamedFile},
+    sandbox::{Sandbox, SandboxSpec},
     starter::{Starter, start_for_parent},
 };
 use crate::{

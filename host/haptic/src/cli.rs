@@ -8,8 +8,9 @@ use clap_complete::Shell;
 use crate::{
     agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, doctor::DoctorOptions,
     echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand, plugin::PluginCommand,
-    preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions, run::RunOptions,
-    validate::ValidateOptions, webhook_configuration::WebhookConfigurationOptions,
+    preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
+    request_test::SandboxCommand, run::RunOptions, validate::ValidateOptions,
+    webhook_configuration::WebhookConfigurationOptions,
 };
 
 /// Renders HAProxy configuration from Kubernetes resources, validates it, and deploys it without a reload whenever
@@ -89,6 +90,9 @@ pub(crate) enum Command {
         /// The check request, as serialized by the parent process
         order: String,
     },
+    /// Run a process of the sandbox for request assertions
+    #[command(hide = true, subcommand)]
+    TestSandbox(SandboxCommand),
     /// Print the version
     Version,
 }

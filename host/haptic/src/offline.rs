@@ -19,9 +19,10 @@ use haptic_haproxy::{
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, ports::Now};
 use haptic_modules::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_pipeline::{
-    check::{CheckBudget, Checkers},
+    check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
     config::{self, Candidate, ConfigObjects},
     execute::Pipeline,
+    http::{ContentReview, HttpSources},
     plugin_loader::PluginLoader,
     quarantine::Exclusions,
 };
@@ -61,6 +62,7 @@ pub(crate) struct Prepared {
     pub(crate) resources: Vec<WatchedResource>,
     pub(crate) store: Store,
     check: CheckBudget,
+    http_sources: Arc<HttpSources>,
 }
 
 // === impl Manifests ===
@@ -119,8 +121,8 @@ impl Loaded {
         let resources = candidate.resources().map_err(located)?;
         let mut store = Store::new(resources.clone());
         store.sync(&self.objects);
-        let check = candidate.settings.check;
-        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, check })
+        let (check, http_sources) = (candidate.settings.check, candidate.http_sources.clone());
+        Ok(Prepared { renderer: Arc::new(renderer), plugins, resources, store, check, http_sources })
     }
 
     /// Adds the findings of the files and the store to those of a render, and points all of them at manifests.
@@ -134,10 +136,10 @@ impl Loaded {
     pub(crate) fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<(Rendered, Prepared), Vec<Finding>>> {
         let loader = plugin_loader()?;
         let prepared = self.prepare(&loader).map_err(|errors| merged(self.findings.clone(), errors));
-        Ok(prepared.and_then(|prepared| {
+        Ok(prepared.and_then(|mut prepared| {
             let _progress = output::progress("rendering");
+            let mut memo = prepared.fetch_urls(haproxy, None);
             let snapshot = prepared.store.snapshot();
-            let mut memo = Memo::default();
             let output = prepared.pipeline().execute(&snapshot, haproxy, Exclusions::default(), &mut memo, now());
             let output = output.map_err(|error| self.complete_findings(&prepared, error.findings))?;
             let rendered = Rendered { findings: self.complete_findings(&prepared, output.findings), ..output.rendered };
@@ -151,6 +153,14 @@ impl Loaded {
 impl Prepared {
     pub(crate) fn pipeline(&self) -> Pipeline {
         Pipeline { renderer: Arc::clone(&self.renderer), validators: self.plugins.clone(), check: self.check }
+    }
+
+    /// Fetches and validates the URLs that the templates read. Returns the memo for the render that follows.
+    pub(crate) fn fetch_urls(&mut self, haproxy: MinorVersion, check: Option<&dyn ConfigCheck>) -> Memo {
+        let (pipeline, cancelled, mut memo) = (&self.pipeline(), &Cancellation::default(), Memo::default());
+        let review = ContentReview { pipeline, sources: &self.http_sources, haproxy, check, now: now(), cancelled };
+        review.load(&mut self.store, None, &mut memo);
+        memo
     }
 }
 

@@ -8,7 +8,6 @@ use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use haptic_model::{CONFIG_PATH, Finding};
 use haptic_pipeline::{check::Cancellation, execute::Output};
-use haptic_render::Memo;
 use haptic_store::{DirectorySource, Scan};
 
 use crate::{
@@ -88,14 +87,15 @@ impl PreflightOptions {
         if !missing.is_empty() {
             return Ok(rejected(&missing));
         }
-        let located = |findings| loaded.complete_findings(&prepared, findings);
         let progress = output::progress("rendering and checking the configuration");
+        let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
+        let located = |findings| loaded.complete_findings(&prepared, findings);
         let strict = prepared.pipeline().execute_strict(
             &prepared.store.snapshot(),
             haproxy,
             &checkers,
             offline::now(),
-            &mut Memo::default(),
+            &mut memo,
             &Cancellation::default(),
         );
         drop(progress);

@@ -6,17 +6,17 @@ mod report;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use haptic_model::Finding;
+use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{
     check::Cancellation,
-    validation_tests::{TestResults, TestRun, TestSelection},
+    validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
-use haptic_render::Memo;
 
 use crate::{
     exit,
     offline::{self, HaproxyChoice, Loaded, Manifests},
     output,
+    request_test::SandboxRunner,
     validate::{profile::ProfileOptions, report::Report},
 };
 
@@ -29,6 +29,9 @@ pub(crate) struct ValidateOptions {
     /// Run only this validation test; can be repeated
     #[arg(long = "test", value_name = "NAME")]
     tests: Vec<String>,
+    /// Whether to run request assertions, which need user and network namespaces
+    #[arg(long, value_enum, default_value_t, value_name = "WHEN")]
+    requests: RequestMode,
     /// Output format
     #[arg(long, short, value_enum, default_value_t)]
     output: Output,
@@ -46,6 +49,17 @@ enum Output {
     Json,
     Yaml,
     Junit,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum RequestMode {
+    /// Run them if this machine allows it, and otherwise skip them with a warning
+    #[default]
+    Auto,
+    /// Run them, and fail them if this machine does not allow it
+    Always,
+    /// Skip them
+    Never,
 }
 
 // === impl ValidateOptions ===
@@ -75,7 +89,7 @@ impl ValidateOptions {
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
         let loader = offline::plugin_loader()?;
-        let prepared = match loaded.prepare(&loader) {
+        let mut prepared = match loaded.prepare(&loader) {
             Ok(prepared) => prepared,
             Err(findings) => return Ok((report::none(), offline::merged(loaded.findings.clone(), findings))),
         };
@@ -84,29 +98,31 @@ impl ValidateOptions {
             [] => TestSelection::All,
             names => TestSelection::Named(names.to_vec()),
         };
+        let progress = output::progress("fetching the URLs that the templates read");
+        let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
+        let runner = SandboxRunner(offline::checker(&binary.path)?);
         let run = TestRun {
             candidate: &loaded.candidate,
             renderer: prepared.renderer.clone(),
             resources: &prepared.resources,
             plugins: prepared.plugins.clone(),
             check: &checkers,
+            requests: match self.requests {
+                RequestMode::Auto => Requests::IfPossible(&runner),
+                RequestMode::Always => Requests::Required(&runner),
+                RequestMode::Never => Requests::Skip("--requests is never"),
+            },
             haproxy,
             now: offline::now(),
             cancelled: &cancelled,
         };
-        let progress = output::progress("running the validation tests");
+        progress.set_message("running the validation tests");
         let results = run.run(&selection);
         progress.set_message("rendering and checking the configuration");
         let snapshot = prepared.store.snapshot();
-        let strict = prepared.pipeline().execute_strict(
-            &snapshot,
-            haproxy,
-            &checkers,
-            offline::now(),
-            &mut Memo::default(),
-            &cancelled,
-        );
-        let findings = match strict {
+        let strict =
+            prepared.pipeline().execute_strict(&snapshot, haproxy, &checkers, offline::now(), &mut memo, &cancelled);
+        let mut findings = match strict {
             Ok(output) => {
                 let mut findings = output.findings;
                 findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
@@ -116,6 +132,13 @@ impl ValidateOptions {
         };
         drop(progress);
         self.profile.print(&run, &self.tests, &prepared);
+        if self.requests == RequestMode::Auto
+            && let Some(reason) = results.tests.iter().find_map(|test| test.skip_reasons().next())
+        {
+            let message = format!("{} request assertions were skipped: {reason}", results.skipped_assertions);
+            let hint = "run the tests on a machine that allows unprivileged user namespaces, or pass --requests never";
+            findings.push(Finding::warning(FindingCode::ConfigInvalid, message).hint(hint));
+        }
         Ok((results, loaded.complete_findings(&prepared, findings)))
     }
 }

@@ -42,6 +42,10 @@ pub enum FindingCode {
     TemplateFailed,
     /// The API server did not return an object that a template reads. Neither the object nor the template is at fault.
     ReadFailed,
+    /// A URL that a template reads could not be fetched, or its content was rejected.
+    FetchFailed,
+    /// The first fetch of a URL that a template reads has not finished.
+    FetchPending,
     /// A value cannot be safely escaped for the position where the template prints it.
     UnsafeValue,
     /// Two objects claim the same key, and the older one wins.
@@ -69,9 +73,11 @@ pub enum FindingCode {
 // === impl FindingCode ===
 
 impl FindingCode {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::TemplateFailed,
         Self::ReadFailed,
+        Self::FetchFailed,
+        Self::FetchPending,
         Self::UnsafeValue,
         Self::RouteConflict,
         Self::RefusedByHAProxy,
@@ -85,11 +91,18 @@ impl FindingCode {
         Self::TemplateWarning,
     ];
 
+    /// Returns true if the finding is about the content of a URL, which may change without any change to an object.
+    pub fn is_fetch(self) -> bool {
+        matches!(self, Self::FetchFailed | Self::FetchPending)
+    }
+
     /// Returns the code as a metric label value, which is also its display form.
     pub fn label(self) -> &'static str {
         match self {
             Self::TemplateFailed => "TemplateFailed",
             Self::ReadFailed => "ReadFailed",
+            Self::FetchFailed => "FetchFailed",
+            Self::FetchPending => "FetchPending",
             Self::UnsafeValue => "UnsafeValue",
             Self::RouteConflict => "RouteConflict",
             Self::RefusedByHAProxy => "RefusedByHAProxy",

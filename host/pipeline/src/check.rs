@@ -110,7 +110,7 @@ impl ConfigCheck for Checkers {
 // === impl CheckBudget ===
 
 impl CheckBudget {
-    fn limits(self) -> CheckLimits {
+    pub fn limits(self) -> CheckLimits {
         CheckLimits { wall: self.time, cpu: self.time, memory_bytes: self.memory, ..CheckLimits::STANDARD }
     }
 }

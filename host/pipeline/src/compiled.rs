@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::{
     config::{Reporting, Settings, TemplateSources},
     execute::Pipeline,
+    http::{FirstFetches, HttpSources},
     quarantine::Fingerprint,
 };
 
@@ -23,6 +24,8 @@ pub struct CompiledConfig {
     /// The memo for this configuration's renders. The lock also serializes them.
     pub memo: Mutex<Memo>,
     pub store: Mutex<Store>,
+    pub http_sources: Arc<HttpSources>,
+    pub first_fetches: FirstFetches,
     pub settings: Settings,
     pub reporting: Arc<Reporting>,
     pub sources: TemplateSources,

@@ -25,6 +25,8 @@ pub use locate::TemplateSources;
 pub(crate) use merge::merge_values;
 pub use settings::{Pacing, Reporting, Settings};
 
+use crate::http::HttpSources;
+
 /// The test whose fixtures and assertions are added to every other test. Layers extend it instead of replacing it.
 pub(crate) const GLOBAL_TEST: &str = "_global";
 
@@ -48,6 +50,7 @@ pub struct Candidate {
     pub templates: TemplateSet,
     pub watched: BTreeMap<String, WatchedResource>,
     pub ignore_fields: Vec<String>,
+    pub http_sources: Arc<HttpSources>,
     pub tests: BTreeMap<String, ValidationTest>,
     /// In the order of the configuration's `plugins`.
     pub plugins: Vec<NamedPlugin>,

@@ -16,6 +16,7 @@ pub mod compiled;
 pub mod config;
 pub mod execute;
 pub mod explain;
+pub mod http;
 pub mod load_gate;
 pub mod plugin_loader;
 pub mod quarantine;

@@ -26,6 +26,7 @@ use crate::{
     compiled::{CompiledConfig, fingerprint},
     config::Candidate,
     execute::{Output, Pipeline},
+    http::{ContentReview, FirstFetches},
     quarantine::{Exclusions, Quarantine, RejectedUnit},
 };
 
@@ -89,16 +90,26 @@ impl ValidatedConfig {
     pub fn validate_with_objects(
         self,
         request: &ConfigValidationRequest,
-        store: Store,
+        mut store: Store,
         active: Option<&ActiveState>,
     ) -> Result<AcceptedConfig, Vec<Finding>> {
         let candidate = &request.candidate;
         let located = |findings| candidate.sources.all_in_manifests(findings);
         let check = candidate.settings.check;
         let pipeline = Pipeline { renderer: self.renderer, validators: self.plugins.clone(), check };
-        let snapshot = store.snapshot();
         // Keep the memo of this render, so that the first render after activation is warm.
         let mut memo = active.map_or_else(Memo::default, |active| active.compiled.memo.lock().for_successor());
+        let review = ContentReview {
+            pipeline: &pipeline,
+            sources: &candidate.http_sources,
+            haproxy: request.haproxy,
+            check: Some(&*request.check),
+            now: request.now,
+            cancelled: &request.cancelled,
+        };
+        let inherited = active.map(|active| active.compiled.store.lock().snapshot().http().clone());
+        review.load(&mut store, inherited.as_ref(), &mut memo);
+        let snapshot = store.snapshot();
         let strict_output = pipeline
             .execute_strict(&snapshot, request.haproxy, &*request.check, request.now, &mut memo, &request.cancelled)
             .map_err(|error| located(error.findings))?;
@@ -112,6 +123,8 @@ impl ValidatedConfig {
             plugins: self.plugins,
             memo: Mutex::new(memo),
             store: Mutex::new(store),
+            http_sources: candidate.http_sources.clone(),
+            first_fetches: FirstFetches::default(),
             settings: candidate.settings,
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),

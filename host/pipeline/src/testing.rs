@@ -24,6 +24,7 @@ use crate::{
     compiled::CompiledConfig,
     config::{Candidate, ConfigObjects},
     execute::Pipeline,
+    http::FirstFetches,
     load_gate::LoadContext,
     plugin_loader::PluginLoader,
 };
@@ -47,6 +48,8 @@ pub fn compile_candidate(candidate: &Candidate) -> CompiledConfig {
         plugins,
         memo: Mutex::new(Memo::default()),
         store: Mutex::new(Store::new(candidate.resources().unwrap())),
+        http_sources: candidate.http_sources.clone(),
+        first_fetches: FirstFetches::default(),
         settings: candidate.settings,
         reporting: candidate.reporting.clone(),
         sources: candidate.sources.clone(),

@@ -6,6 +6,7 @@
 
 mod assertion;
 mod fixtures;
+pub mod request;
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +19,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_api::{AssertionType, ValidationTest};
+use haptic_api::{Assertion, AssertionType, ValidationTest};
 use haptic_model::{Finding, FindingCode, MinorVersion, ports::Now};
 use haptic_plugins::PluginSet;
 use haptic_render::Renderer;
@@ -30,7 +31,7 @@ use tokio::time::Instant;
 use crate::{
     check::{Cancellation, ConfigCheck},
     config::{Candidate, GLOBAL_TEST},
-    validation_tests::{assertion::Subject, fixtures::merge_global},
+    validation_tests::{assertion::Subject, fixtures::merge_global, request::Requests},
 };
 
 /// Maximum number of tests that run in parallel.
@@ -43,6 +44,7 @@ pub struct TestRun<'a> {
     pub resources: &'a [WatchedResource],
     pub plugins: Arc<PluginSet>,
     pub check: &'a dyn ConfigCheck,
+    pub requests: Requests<'a>,
     pub haproxy: MinorVersion,
     pub now: Now,
     pub cancelled: &'a Cancellation,
@@ -60,6 +62,8 @@ pub struct TestResults {
     pub total_tests: usize,
     pub passed_tests: usize,
     pub failed_tests: usize,
+    /// The number of `request` assertions that did not run.
+    pub skipped_assertions: usize,
     #[serde(serialize_with = "seconds")]
     pub duration: Duration,
     /// Sorted by name.
@@ -94,6 +98,9 @@ pub struct AssertionResult {
     pub passed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The reason why the assertion did not run. It then does not fail its test.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// The size of the target in bytes, if it is rendered text.
@@ -125,6 +132,7 @@ impl TestRun<'_> {
             total_tests: tests.len(),
             passed_tests,
             failed_tests: tests.len() - passed_tests,
+            skipped_assertions: tests.iter().flat_map(TestResult::skip_reasons).count(),
             duration: started.elapsed(),
             tests,
         }
@@ -159,7 +167,9 @@ impl TestRun<'_> {
     fn run_one(&self, name: &str, test: &ValidationTest) -> TestResult {
         let started = Instant::now();
         let subject = Subject::render(self, test);
-        let assertions: Vec<_> = test.assertions.iter().map(|assertion| subject.evaluate(assertion)).collect();
+        let mut requests = request::evaluate(self, subject.rendered(), &test.assertions);
+        let evaluate = |(index, assertion)| requests.remove(&index).unwrap_or_else(|| subject.evaluate(assertion));
+        let assertions: Vec<_> = test.assertions.iter().enumerate().map(evaluate).collect();
         let render_error = subject.render_error();
         // A test that targets `rendering_error` expects the render to fail, and passes if all its assertions do.
         let expected = test.assertions.iter().any(|assertion| assertion.target.as_deref() == Some("rendering_error"));
@@ -202,6 +212,33 @@ impl TestSelection {
                 rendered: BTreeMap::new(),
             })
             .collect()
+    }
+}
+
+// === impl AssertionResult ===
+
+impl AssertionResult {
+    /// Creates the result of an assertion that has no target.
+    fn of(assertion: &Assertion, outcome: Result<(), String>) -> Self {
+        Self {
+            kind: assertion.kind,
+            description: assertion.description.clone(),
+            passed: outcome.is_ok(),
+            error: outcome.err(),
+            skipped: None,
+            target: None,
+            target_size: None,
+            target_preview: None,
+        }
+    }
+}
+
+// === impl TestResult ===
+
+impl TestResult {
+    /// Returns the reason for each assertion that did not run.
+    pub fn skip_reasons(&self) -> impl Iterator<Item = &str> {
+        self.assertions.iter().filter_map(|assertion| assertion.skipped.as_deref())
     }
 }
 

@@ -19,6 +19,7 @@ use crate::{
     RawText, Template, TemplateSet, UnitFailure, failure,
     failure::Cause,
     filters, functions,
+    http::{self, Http},
     resources::{Haproxy, Resources},
     sensitive::Declared,
     sink,
@@ -122,6 +123,7 @@ fn environment() -> Environment<'static> {
     filters::register(&mut env);
     env.add_global("resources", Value::from_object(Resources));
     env.add_global("haproxy", Value::from_object(Haproxy));
+    env.add_global(http::GLOBAL, Value::from_object(Http));
     env
 }
 
@@ -168,7 +170,8 @@ fn add_context(env: &mut Environment<'static>, extra: &serde_json::Value, findin
     let taken: Vec<String> = env.globals().map(|(name, _)| name.to_owned()).collect();
     if let serde_json::Value::Object(entries) = extra {
         for (name, value) in entries {
-            if taken.contains(name) {
+            // `http` is a likely name for a setting, which then hides `http.fetch`.
+            if taken.contains(name) && name != http::GLOBAL {
                 findings.push(
                     Finding::error(
                         FindingCode::ConfigInvalid,

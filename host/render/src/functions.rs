@@ -54,6 +54,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     ("hook", "hook(name): renders every snippet whose name starts with `name/`, sorted by name"),
     (
+        "http.fetch",
+        "http.fetch(url, critical=true, token=, username=, password=, headers=): returns the last valid content of a \
+         URL that `httpSources` allows",
+    ),
+    (
         "map_entry",
         "map_entry(map, key, value, join=none, order=[], backends=[]): adds a line to a map, or with `join` a part of a \
          line; a key may be a list of parts",

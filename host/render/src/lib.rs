@@ -20,6 +20,7 @@ mod filter_cache;
 mod filters;
 mod functions;
 mod history;
+mod http;
 mod locate;
 mod map_entry;
 mod memo;

@@ -10,13 +10,14 @@ use std::{
 };
 
 use haptic_model::{MinorVersion, ObjectRef};
-use haptic_store::{Changes, Read, ReadError, Selection, Snapshot, Stamp};
+use haptic_store::{Changes, HttpContents, HttpRequest, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
 
 use crate::{
     Inputs, Quarantined,
     assemble::Assembled,
     history::History,
+    http::HttpCalls,
     readers::number,
     records::UnitOutput,
     snippet::{PreviousResult, SnippetResult},
@@ -56,6 +57,7 @@ pub struct Memo {
     pub(crate) assembled: Option<Assembled>,
     pub(crate) history: History,
     pub(crate) values: Collections,
+    pub(crate) http: HttpCalls,
     hits: u64,
     misses: u64,
 }
@@ -137,6 +139,23 @@ impl Memo {
         reads
     }
 
+    /// Takes the requests of `http.fetch` for which renders found no entry since the last call.
+    pub fn take_missing_http(&mut self) -> Vec<Arc<HttpRequest>> {
+        std::mem::take(&mut self.http.missing).into_values().collect()
+    }
+
+    /// Returns the fetched content of the last render and the keys that it did not read, or `None` if it failed. This
+    /// visits every unit.
+    pub fn unread_http(&self) -> Option<(&HttpContents, Vec<Arc<str>>)> {
+        let contents = self.snapshot.as_ref()?.http();
+        let of_units = self.units.values().flat_map(|unit| unit.reads.iter());
+        let of_snippets = self.snippet_results.values().flat_map(|snippet| &snippet.reads);
+        let tracked = of_units.chain(of_snippets).filter_map(|(read, _)| read.http_key());
+        let read: HashSet<_> = tracked.chain(&self.http.keys).collect();
+        let keys = contents.entries().map(|entry| entry.request.key());
+        Some((contents, keys.filter(|key| !read.contains(key)).cloned().collect()))
+    }
+
     pub(crate) fn begin(&mut self, renderer: u64, inputs: &Inputs) {
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
             *self = Self { renderer, haproxy: inputs.haproxy, ..self.for_successor() };
@@ -146,6 +165,7 @@ impl Memo {
         }
         self.values.begin();
         self.render += 1;
+        self.http.keys.clear();
         self.replayed.clear();
         self.lost_units.clear();
         self.same_quarantine = self.quarantined == inputs.quarantined;

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod fixture;
+mod http;
 mod isolation;
 mod libraries;
 mod parts;

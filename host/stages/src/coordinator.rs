@@ -155,18 +155,26 @@ pub fn render_once(
         // The span attaches the correlation ID to the logs of templates and plugins.
         let _span = tracing::info_span!("render", %correlation).entered();
         let started = Instant::now();
-        let (snapshot, store_findings) = {
-            let store = compiled.store.lock();
-            (store.snapshot(), store.findings())
+        let mut first_wait = None;
+        let (snapshot, result) = loop {
+            let (snapshot, store_findings) = {
+                let store = compiled.store.lock();
+                (store.snapshot(), store.findings())
+            };
+            let mut excluded = quarantine.exclusions(|object| fingerprint(&snapshot, object));
+            excluded.findings.extend(store_findings);
+            let mut memo = compiled.memo.lock();
+            let result = compiled.pipeline.execute(&snapshot, haproxy, excluded, &mut memo, clock.now());
+            let new_urls = compiled.first_fetches.request(&compiled.store, &mut memo);
+            // The fetcher copies the memo to validate the content.
+            drop(memo);
+            let mut since = || *first_wait.get_or_insert_with(std::time::Instant::now);
+            if new_urls.is_empty() || !compiled.first_fetches.wait(&compiled.store, &new_urls, since()) {
+                break (snapshot, result);
+            }
         };
-        let mut excluded = quarantine.exclusions(|object| fingerprint(&snapshot, object));
-        excluded.findings.extend(store_findings);
-        let mut memo = compiled.memo.lock();
         let located = |findings| compiled.sources.all_in_manifests(findings);
-        let mut output = compiled
-            .pipeline
-            .execute(&snapshot, haproxy, excluded, &mut memo, clock.now())
-            .map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
+        let mut output = result.map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
         output.findings = compiled.store.lock().locate(located(output.findings));
         Ok(Render { seq, correlation, trigger, output, started, snapshot, pacing: compiled.settings.pacing })
     }

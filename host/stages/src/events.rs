@@ -96,6 +96,8 @@ events! {
     /// A candidate was rejected. The active configuration is unchanged.
     ConfigInvalid { name: Arc<str>, findings: Arc<[Finding]> },
     ResourceIndexUpdated { change: ResourceChange },
+    /// The content or the error of a URL that templates read has changed, or an unread URL was dropped.
+    HTTPResourceUpdated {},
     /// Every watched resource has completed its initial list.
     IndexSynchronized {},
     BecameLeader { epoch: u64 },
@@ -158,6 +160,7 @@ pub struct Trigger {
 #[derive(Clone, Debug)]
 pub enum Cause {
     Resource(ResourceChange),
+    HttpContent,
     Synchronized,
     Leadership {
         epoch: u64,
@@ -327,6 +330,7 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Resource(change) => write!(f, "{change}"),
+            Self::HttpContent => f.write_str("fetched content changed"),
             Self::Synchronized => f.write_str("initial sync completed"),
             Self::Leadership { epoch } => write!(f, "became leader with epoch {epoch}"),
             Self::BindRetry => f.write_str("retry of busy ports"),

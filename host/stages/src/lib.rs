@@ -15,6 +15,7 @@ pub mod coordinator;
 pub mod deployer;
 pub mod drift;
 pub mod events;
+pub mod http_fetcher;
 pub mod latch;
 pub mod pod;
 pub mod reconciler;

@@ -28,6 +28,7 @@ impl Reconciler {
             "Reconciler",
             &[
                 EventKind::ResourceIndexUpdated,
+                EventKind::HTTPResourceUpdated,
                 EventKind::IndexSynchronized,
                 EventKind::BecameLeader,
                 EventKind::DriftPreventionTriggered,
@@ -82,6 +83,7 @@ fn trigger_for(event: &Event) -> Option<Trigger> {
     let trigger = match event {
         Event::ResourceIndexUpdated { change, .. } if change.initial_sync => return None,
         Event::ResourceIndexUpdated { change, .. } => Trigger::new(Cause::Resource(change.clone()), change.since),
+        Event::HTTPResourceUpdated { .. } => Trigger::new(Cause::HttpContent, now),
         Event::IndexSynchronized { .. } => Trigger::new(Cause::Synchronized, now),
         Event::BecameLeader { epoch, .. } => Trigger::new(Cause::Leadership { epoch: *epoch }, now),
         Event::DriftPreventionTriggered { .. } => Trigger::new(Cause::Drift, now),

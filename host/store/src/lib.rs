@@ -11,6 +11,7 @@
 mod bodies;
 mod directory;
 mod field_lines;
+mod http;
 mod jsonpath;
 mod object;
 mod raw;
@@ -27,6 +28,7 @@ pub use directory::{
     parse_manifest,
 };
 pub(crate) use field_lines::FieldLines;
+pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};
 pub use jsonpath::{InvalidJsonPath, JsonPath};
 pub use object::Object;
 pub use raw::{Extent, RawChange, RawKey, RawObject, Transcript};

@@ -9,7 +9,7 @@ use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 use thiserror::Error;
 
-use crate::{Object, bodies::BodyCache};
+use crate::{HttpContents, Object, bodies::BodyCache, http};
 
 /// An immutable state of all watched resources. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +17,7 @@ pub struct Snapshot {
     pub(crate) resources: BTreeMap<Arc<str>, Arc<ResourceState>>,
     /// The source of complete objects for on-demand resources.
     pub(crate) bodies: Option<Arc<BodyCache>>,
+    pub(crate) http: HttpContents,
 }
 
 /// A read that rendered output depends on. `get_single` is tracked as a `Fetch`.
@@ -49,7 +50,7 @@ pub struct Selection {
 }
 
 /// With more changed keys than this, the whole resource counts as changed.
-const MAX_CHANGED_KEYS: usize = 64;
+pub(crate) const MAX_CHANGED_KEYS: usize = 64;
 
 /// A failed read, which is never treated as an empty result.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -193,6 +194,9 @@ impl Snapshot {
             };
             resources.insert(Arc::clone(name), keys);
         }
+        if !self.http.is_same(&earlier.http) {
+            resources.insert(http::RESOURCE.into(), self.http.keys_changed_since(&earlier.http));
+        }
         Changes { resources }
     }
 
@@ -306,6 +310,9 @@ impl Snapshot {
 
     /// Returns the stamp of a read's result. A `Fetch` costs one lookup, and a `List` is free.
     pub fn stamp(&self, read: &Read) -> Stamp {
+        if let Some(key) = read.http_key() {
+            return Stamp(StampKind::Serials(self.http.serial(key).into_iter().collect()));
+        }
         let (Read::List { resource } | Read::Fetch { resource, .. }) = read;
         let Some(state) = self.resources.get(resource) else { return Stamp(StampKind::Unknown) };
         Stamp(match read {

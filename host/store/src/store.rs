@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use crate::{
-    BodyReader, Extent, FieldLines, Object, RawChange, RawKey, RawObject, Snapshot, WatchedResource,
+    BodyReader, Extent, FieldLines, HttpContents, Object, RawChange, RawKey, RawObject, Snapshot, WatchedResource,
     bodies::BodyCache,
     shape::{Interner, Shaped},
     snapshot::{Key, ResourceState},
@@ -163,6 +163,11 @@ impl Store {
     /// Returns the current snapshot.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         Arc::clone(&self.snapshot)
+    }
+
+    /// Replaces the content that templates read with `http.fetch`.
+    pub fn set_http(&mut self, contents: HttpContents) {
+        Arc::make_mut(&mut self.snapshot).http = contents;
     }
 
     pub fn resources(&self) -> impl Iterator<Item = &WatchedResource> {
@@ -551,7 +556,7 @@ impl NamespacedName {
 
 /// Returns a new serial or revision. They are unique across the process, so that a memo from one store never matches
 /// another.
-fn next() -> u64 {
+pub(crate) fn next() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }

@@ -21,6 +21,7 @@ use haptic_stages::{
     bus::EventBus,
     config_loader::{GateError, LoadedConfig, check_against_objects, spawn_validators},
     events::Event,
+    http_fetcher::{HttpFetcher, HttpFetcherInputs},
     reconciler::Reconciler,
     supervisor::{IterationError, Supervisor},
     wiring::spawn_observers,
@@ -270,6 +271,15 @@ impl Iteration {
             Discovery::new(&self.bus, self.shared.api.clone(), discovery, connect.clone(), self.stop.clone());
         self.supervisor.spawn_fallible("Discovery", discovery.run());
         self.supervisor.spawn("Reconciler", Reconciler::new(&self.bus).run());
+        let (pods, assumed) = (fleet.clone(), loader.gate.haproxy);
+        let fetcher = HttpFetcherInputs {
+            compiled: compiled.clone(),
+            check: loader.gate.check.clone(),
+            clock: self.shared.clock.clone(),
+            haproxy: Box::new(move || lowest_version(&pods).unwrap_or(assumed)),
+            metrics: self.shared.observers.metrics.http.clone(),
+        };
+        self.supervisor.spawn_fallible("HTTPFetcher", HttpFetcher::new(&self.bus, fetcher).run());
         let (is_leader, is_leader_rx) = watch::channel(false);
         let (warmer, warm) = FollowerWarmer::new(
             &self.bus,

@@ -1,7 +1,8 @@
 //! The feed: the task that owns the source in standalone mode. Objects of watched resources go to the active
 //! configuration's store and through the ResourceWatcher. Objects of haptic's API group form a candidate, which goes
 //! through the load gate in the background and replaces the active configuration if it passes. A candidate that was
-//! validated while a plugin module was unavailable is validated again when the module arrives.
+//! validated while a plugin module was unavailable is validated again when the module arrives. One that was rejected
+//! because of a URL is validated again with backoff.
 
 mod validation;
 
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     standalone::{
-        feed::validation::{ConfigLoader, LoadResult, ValidationTask, wait_for_result},
+        feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
         source::{Directories, ObjectCache, SourceError, SourceUpdate},
     },
     status::manifests::{ManifestFindings, SourceFindings},
@@ -49,6 +50,7 @@ pub(super) struct Feed {
     awaits_modules: bool,
     modules: watch::Receiver<u64>,
     validation: Option<ValidationTask>,
+    retry: FetchRetry,
 }
 
 #[derive(Debug, Error)]
@@ -87,6 +89,7 @@ impl FirstLoad {
     ) -> Result<Result<Self, Vec<Finding>>, FeedError> {
         let mut cache = ObjectCache::default();
         let mut modules = gate.loader.modules().changed();
+        let mut retry = FetchRetry::default();
         let update = source.first().await?;
         apply_update(&mut cache, &update, findings);
         loop {
@@ -106,8 +109,10 @@ impl FirstLoad {
             if rejected(&errors) == OnInvalidConfig::GiveUp {
                 return Ok(Err(errors));
             }
+            retry.schedule(&errors);
             loop {
                 tokio::select! {
+                    () = sleep_until_due(retry.due) => break,
                     update = source.next() => {
                         apply_update(&mut cache, &update?, findings);
                         break;
@@ -158,6 +163,7 @@ impl Feed {
             awaits_modules: start.awaits_modules,
             modules,
             validation: None,
+            retry: FetchRetry::default(),
         };
         feed.configure_debounce();
         feed
@@ -174,6 +180,7 @@ impl Feed {
                 () = sleep_until_due(due) => self.watcher.publish_due(&self.bus),
                 result = wait_for_result(&mut self.validation) => self.finish_validation(result.map_err(FeedError::Gate)?),
                 Ok(()) = self.modules.changed() => self.refresh_modules(),
+                () = sleep_until_due(self.retry.due) => self.start_validation(self.last_validated.clone()),
             }
         }
         if let Some(validation) = self.validation {
@@ -225,6 +232,7 @@ impl Feed {
     }
 
     fn start_validation(&mut self, objects: ConfigObjects) {
+        self.retry.due = None;
         if let Some(validation) = &mut self.validation {
             validation.outdated = true;
             validation.cancel();
@@ -265,6 +273,7 @@ impl Feed {
         }
         let correlation = self.bus.correlate();
         let name = result.name;
+        self.retry.schedule(result.outcome.as_ref().err().map_or(&[], Vec::as_slice));
         match result.outcome {
             Ok(mut accepted) => {
                 accepted.compiled.store.lock().sync(&validation.pending_changes);

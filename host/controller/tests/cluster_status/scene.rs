@@ -388,6 +388,8 @@ fn compiled(object: &Value) -> Result<CompiledConfig> {
         plugins,
         memo: Memo::default().into(),
         store: Store::new(resources).into(),
+        http_sources: candidate.http_sources,
+        first_fetches: haptic_pipeline::http::FirstFetches::default(),
         settings: candidate.settings,
         reporting: candidate.reporting,
         sources: candidate.sources,

@@ -133,7 +133,7 @@ fn confined_spawn(
         Ok(_) => Enforcement::Enforced,
         Err(error) => Enforcement::Unavailable(error.to_string()),
     };
-    let seccomp = Enforcement::from_result(confine_calls(parent));
+    let seccomp = Enforcement::from_result(deny_calls(denied_calls(parent)));
     Ok((command.spawn()?, [namespaces, landlock, seccomp]))
 }
 
@@ -228,8 +228,11 @@ fn set_limits(child: &Child, limits: &CheckLimits) -> io::Result<()> {
     Ok(())
 }
 
-fn confine_calls(parent: Parent) -> io::Result<()> {
-    let denied = filter(denied_calls(parent), libc::EPERM)?;
+pub(super) fn deny_calls(rules: Rules) -> io::Result<()> {
+    // Deny the same calls under their x32 ABI numbers.
+    #[cfg(target_arch = "x86_64")]
+    let rules = rules.into_iter().flat_map(|(call, rule)| [(call | 0x4000_0000, rule.clone()), (call, rule)]).collect();
+    let denied = filter(rules, libc::EPERM)?;
     // On `ENOSYS`, the C library falls back to `clone`, whose flags a filter can inspect.
     let unknown = filter(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)?;
     for program in [&unknown, &denied] {
@@ -238,7 +241,7 @@ fn confine_calls(parent: Parent) -> io::Result<()> {
     Ok(())
 }
 
-type Rules = BTreeMap<i64, Vec<SeccompRule>>;
+pub(super) type Rules = BTreeMap<i64, Vec<SeccompRule>>;
 
 fn filter(rules: Rules, errno: i32) -> io::Result<BpfProgram> {
     let arch = std::env::consts::ARCH.try_into().map_err(io::Error::other)?;
@@ -249,7 +252,7 @@ fn filter(rules: Rules, errno: i32) -> io::Result<BpfProgram> {
 
 /// Lists the system calls to deny, none of which `haproxy -c` needs. An allow list would differ between C libraries, so
 /// a library upgrade could cause valid configurations to be rejected.
-fn denied_calls(parent: Parent) -> Rules {
+pub(super) fn denied_calls(parent: Parent) -> Rules {
     const CALLS: &[i64] = &[
         // Networking, including Unix sockets. Creating a socket is allowed because HAProxy probes for features, but
         // using it is not.
@@ -312,9 +315,6 @@ fn denied_calls(parent: Parent) -> Rules {
     // Deny `sendto` with a destination address. Without one, the kernel rejects it on an unconnected socket.
     let condition = SeccompCondition::new(4, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0).expect("argument 4 exists");
     rules.insert(libc::SYS_sendto, vec![SeccompRule::new(vec![condition]).expect("the rule has a condition")]);
-    // Deny the same calls under their x32 ABI numbers.
-    #[cfg(target_arch = "x86_64")]
-    rules.extend(rules.clone().into_iter().map(|(call, rule)| (call | 0x4000_0000, rule)).collect::<Vec<_>>());
     rules
 }
 

@@ -35,7 +35,7 @@ impl Tree {
         }
     }
 
-    fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
+    pub(super) fn write_in(scratch: &Path, files: &FileSet) -> Result<Self, CheckError> {
         let failed = |path: &Path, source: io::Error| CheckError::Tree { path: path.to_owned(), source };
         let directory = tempfile::Builder::new()
             .prefix("haptic-check-")

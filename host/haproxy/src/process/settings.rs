@@ -54,7 +54,7 @@ pub struct Settings {
 
 impl Settings {
     /// Returns the content of `agent.cfg` for use with `config`, the content of `haproxy.cfg`.
-    pub(super) fn render(&self, socket: &Path, config: &str) -> String {
+    pub(crate) fn render(&self, socket: &Path, config: &str) -> String {
         let mut lines = vec![
             format!("stats socket {} mode 600 level admin", socket.display()),
             "stats maxconn 50".to_owned(),

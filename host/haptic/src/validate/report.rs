@@ -18,7 +18,14 @@ pub(super) struct Report<'a> {
 }
 
 pub(super) fn none() -> TestResults {
-    TestResults { total_tests: 0, passed_tests: 0, failed_tests: 0, duration: Duration::ZERO, tests: Vec::new() }
+    TestResults {
+        total_tests: 0,
+        passed_tests: 0,
+        failed_tests: 0,
+        skipped_assertions: 0,
+        duration: Duration::ZERO,
+        tests: Vec::new(),
+    }
 }
 
 // === impl Report ===
@@ -36,6 +43,9 @@ impl<'a> Report<'a> {
         let mut text = String::new();
         for test in &results.tests {
             let _ = writeln!(text, "{} {} ({} ms)", mark(test.passed), test.test_name, test.duration.as_millis());
+            if let Some(note) = skip_note(test) {
+                let _ = writeln!(text, "    {note}");
+            }
             if test.passed {
                 continue;
             }
@@ -87,11 +97,11 @@ impl<'a> Report<'a> {
         for test in &results.tests {
             let (name, seconds) = (escaped(&test.test_name), test.duration.as_secs_f64());
             let _ = write!(xml, "  <testcase name=\"{name}\" time=\"{seconds:.3}\"");
-            if test.passed {
-                xml.push_str("/>\n");
-            } else {
-                let _ = writeln!(xml, "><failure>{}</failure></testcase>", escaped(&problems(test).join("\n")));
-            }
+            let _ = match (test.passed, skip_note(test)) {
+                (true, None) => writeln!(xml, "/>"),
+                (true, Some(note)) => writeln!(xml, "><skipped message=\"{}\"/></testcase>", escaped(&note)),
+                (false, _) => writeln!(xml, "><failure>{}</failure></testcase>", escaped(&problems(test).join("\n"))),
+            };
         }
         for (subject, findings) in &subjects {
             let _ = write!(xml, "  <testcase classname=\"manifests\" name=\"{}\">", escaped(subject));
@@ -131,6 +141,11 @@ fn problems(test: &TestResult) -> Vec<String> {
         problems.push(format!("{description}: {}", assertion.error.as_deref().unwrap_or("failed")));
     }
     problems
+}
+
+fn skip_note(test: &TestResult) -> Option<String> {
+    let reason = test.skip_reasons().next()?;
+    Some(format!("skipped {} request assertions: {reason}", test.skip_reasons().count()))
 }
 
 fn mark(passed: bool) -> &'static str {

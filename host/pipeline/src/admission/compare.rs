@@ -154,7 +154,11 @@ impl Admission {
         }
         *warnings = states.warnings(review.proposals);
         let Ok(after) = states.after.clone() else {
-            warnings.push(partial_validation_warning("the configuration fails to render even without this change"));
+            warnings.push(partial_validation_warning(if states.before.is_ok() {
+                "the configuration reads a URL that has not been fetched yet"
+            } else {
+                "the configuration fails to render even without this change"
+            }));
             return Ok(None);
         };
         // If the output is identical, the proposals cannot have caused any error in it.

@@ -63,6 +63,8 @@ impl Admission {
         };
         let before = render(before);
         let after = render(after);
+        // A review never fetches, because the write may be denied or be a dry run.
+        drop(memo.take_missing_http());
         let mut states = States { before, after, skipped, missing: Vec::new() };
         let reference_findings = states.reference_findings();
         let objects: BTreeSet<_> = reference_findings.iter().filter_map(|finding| finding.object.as_ref()).collect();
@@ -102,18 +104,18 @@ impl States {
 
     /// Returns the errors that appear only in the proposed state.
     pub(super) fn new_errors(&self) -> Vec<Finding> {
-        self.new_findings(|finding| finding.severity == Severity::Error)
+        self.new_findings(is_error)
     }
 
     /// Returns the warnings for the client: new warnings, and all findings about the proposed objects that do not deny
     /// the write.
     pub(super) fn warnings(&self, proposals: &[&Proposal]) -> Vec<Finding> {
-        let mut warnings = self.new_findings(|finding| finding.severity == Severity::Warning);
+        let mut warnings = self.new_findings(|finding| !is_error(finding));
         warnings.extend(self.skipped.iter().cloned());
         let own =
             |finding: &&Finding| proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));
         let known: BTreeSet<&Finding> = findings(&self.before).iter().collect();
-        let is_advisory = |finding: &&Finding| finding.severity == Severity::Warning || known.contains(*finding);
+        let is_advisory = |finding: &&Finding| !is_error(finding) || known.contains(*finding);
         warnings.extend(findings(&self.after).iter().filter(own).filter(is_advisory).cloned());
         warnings.sort();
         warnings.dedup();
@@ -132,6 +134,11 @@ impl States {
         let new = findings(&self.after).iter().filter(|finding| predicate(finding) && !known.contains(finding));
         new.cloned().collect()
     }
+}
+
+/// Returns true for an error that can deny a write. A new URL is fetched only after the write.
+fn is_error(finding: &Finding) -> bool {
+    finding.severity == Severity::Error && finding.code != FindingCode::FetchPending
 }
 
 fn findings(rendered: &Result<Rendered, RenderError>) -> &[Finding] {

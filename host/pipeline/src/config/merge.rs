@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 use crate::{
     check::CheckBudget,
     config::{Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings, TemplateSources},
+    http::HttpSources,
 };
 
 #[derive(Default)]
@@ -110,6 +111,11 @@ pub(super) fn candidate(
     if !invalid_settings.is_empty() {
         return Err(invalid_settings);
     }
+    let http_sources = HttpSources::new(&spec.http_sources).map_err(|(index, message)| {
+        let path = vec![Step::Field("spec".to_owned()), Step::Field("httpSources".to_owned()), Step::Item(index)];
+        let (message, hint) = (format!("spec.httpSources[{index}].{message}"), Some("correct the entry".to_owned()));
+        vec![located(raw, FieldError { path, message, hint })]
+    })?;
     let layer = Layer::of(raw);
     merged.config(&layer, spec.haproxy_config);
     merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
@@ -158,6 +164,7 @@ pub(super) fn candidate(
         templates,
         watched: merged.watched,
         ignore_fields: spec.watched_resources_ignore_fields,
+        http_sources: Arc::new(http_sources),
         tests: merged.tests.into_iter().map(|(name, (_, test))| (name, test)).collect(),
         plugins,
         attached: Vec::new(),

@@ -4,7 +4,7 @@ use haptic_model::{Finding, FindingCode};
 
 use crate::{
     load_gate::ConfigValidationRequest,
-    validation_tests::{TestRun, TestSelection},
+    validation_tests::{TestRun, TestSelection, request::Requests},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,9 +60,18 @@ fn run_tests(request: &ConfigValidationRequest) -> Vec<Finding> {
         resources,
         plugins: request.plugins.clone(),
         check: &*request.check,
+        // A pod cannot create the namespaces that isolate a running HAProxy from the controller's network.
+        requests: Requests::Skip("the load gate sends no requests"),
         haproxy: request.haproxy,
         now: request.now,
         cancelled: &request.cancelled,
     };
-    run.run(&TestSelection::All).failures().collect()
+    let results = run.run(&TestSelection::All);
+    if results.skipped_assertions > 0 {
+        tracing::info!(
+            target: "haptic::config", skipped = results.skipped_assertions,
+            "the load gate skips request assertions; run them with `haptic validate`"
+        );
+    }
+    results.failures().collect()
 }

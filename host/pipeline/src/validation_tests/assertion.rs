@@ -1,11 +1,11 @@
-//! Evaluates the eight assertion types.
+//! Evaluates the assertions on the text of a render.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
-use haptic_model::{CONFIG_PATH, File, FileKind, FileSet};
+use haptic_model::{CONFIG_PATH, File, FileKind, FileSet, Rendered};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
-use haptic_store::{JsonPath, Snapshot, Store};
+use haptic_store::{HttpAccess, HttpContents, JsonPath, Snapshot, Store};
 use regex::Regex;
 use serde_json::{Map, Value, json};
 
@@ -26,7 +26,7 @@ pub(super) struct Subject<'a> {
     renderer: Arc<Renderer>,
     extra_context: Value,
     snapshot: Arc<Snapshot>,
-    outcome: Result<Arc<FileSet>, String>,
+    outcome: Result<Rendered, String>,
 }
 
 /// The text that an assertion examines.
@@ -66,6 +66,8 @@ impl<'a> Subject<'a> {
             }
         }
         let (snapshot, findings) = Store::fixture(resources, &test.fixtures);
+        let urls = test.http_resources.iter().map(|fixture| (fixture.url.clone(), fixture.content.as_str().into()));
+        let snapshot = Arc::new(snapshot.with_http(HttpContents::new(HttpAccess::Fixtures(Arc::new(urls.collect())))));
         let mut templates = run.candidate.templates.clone();
         let mut subject = Self {
             run,
@@ -79,8 +81,8 @@ impl<'a> Subject<'a> {
             subject.outcome = Err(messages.join("; "));
             return subject;
         }
-        if !test.http_resources.is_empty() || test.current_config.is_some() {
-            let message = "httpResources and currentConfig have no effect, because no template function reads them";
+        if test.current_config.is_some() {
+            let message = "currentConfig has no effect, because no template function reads it";
             subject.outcome = Err(message.to_owned());
             return subject;
         }
@@ -102,18 +104,26 @@ impl<'a> Subject<'a> {
         subject
     }
 
+    pub(super) fn rendered(&self) -> Result<&Rendered, &String> {
+        self.outcome.as_ref()
+    }
+
     pub(super) fn render_error(&self) -> Option<String> {
         self.outcome.as_ref().err().cloned()
     }
 
     /// Returns the rendered files by path, except those that may contain private keys.
     pub(super) fn texts(&self) -> BTreeMap<String, String> {
-        let Ok(files) = &self.outcome else { return BTreeMap::new() };
+        let Ok(Rendered { files, .. }) = &self.outcome else { return BTreeMap::new() };
         let shown = files.values().filter(|file| Quoting::of(file) == Quoting::Allowed);
         shown.map(|file| (file.path.to_string(), String::from_utf8_lossy(&file.content).into_owned())).collect()
     }
 
     pub(super) fn evaluate(&self, assertion: &Assertion) -> AssertionResult {
+        if assertion.request.is_some() || assertion.backend_response.is_some() || assertion.expect.is_some() {
+            let message = "`request`, `backendResponse` and `expect` need `type: request`";
+            return AssertionResult::of(assertion, Err(message.to_owned()));
+        }
         let targets_text = matches!(
             assertion.kind,
             AssertionType::Contains
@@ -134,13 +144,10 @@ impl<'a> Subject<'a> {
         let shown =
             text.and_then(Result::ok).filter(|target| target.quoting == Quoting::Allowed).map(|target| target.text);
         AssertionResult {
-            kind: assertion.kind,
-            description: assertion.description.clone(),
-            passed: outcome.is_ok(),
-            error: outcome.err(),
             target,
             target_size: shown.as_ref().map(String::len),
             target_preview: shown.map(|text| text.chars().take(PREVIEW_CHARACTERS).collect()),
+            ..AssertionResult::of(assertion, outcome)
         }
     }
 
@@ -163,7 +170,7 @@ impl<'a> Subject<'a> {
                 ));
             }
         };
-        let files = self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?;
+        let files = &self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?.files;
         match files.get(path.as_str()) {
             Some(file) => {
                 Ok(Target { text: String::from_utf8_lossy(&file.content).into_owned(), quoting: Quoting::of(file) })
@@ -187,8 +194,8 @@ impl<'a> Subject<'a> {
     }
 
     fn deterministic(&self) -> Result<(), String> {
-        let first = self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?;
-        let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?;
+        let first = &self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?.files;
+        let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?.files;
         for path in first.keys().chain(second.keys()) {
             if first.get(path).map(|file| file.digest) != second.get(path).map(|file| file.digest) {
                 return Err(format!(
@@ -240,11 +247,11 @@ impl<'a> Subject<'a> {
         Ok(Value::Object(context))
     }
 
-    fn render_once(&self) -> Result<Arc<FileSet>, String> {
+    fn render_once(&self) -> Result<Rendered, String> {
         let inputs =
             Inputs { snapshot: self.snapshot.clone(), quarantined: Quarantined::default(), haproxy: self.run.haproxy };
         let rendered = self.renderer.render(&inputs, &mut Memo::default());
-        rendered.map(|rendered| rendered.files).map_err(|error| error.to_string())
+        rendered.map_err(|error| error.to_string())
     }
 }
 
@@ -278,9 +285,10 @@ fn evaluate_text(assertion: &Assertion, Target { text, quoting }: &Target) -> Re
                 .ok_or_else(|| format!("the target differs from the expected text{}", difference()))
         }
         AssertionType::MatchOrder => in_order(&assertion.patterns, text),
-        AssertionType::HaproxyValid | AssertionType::Jsonpath | AssertionType::Deterministic => {
-            Err("this assertion type does not apply to text".to_owned())
-        }
+        AssertionType::HaproxyValid
+        | AssertionType::Jsonpath
+        | AssertionType::Deterministic
+        | AssertionType::Request => Err("this assertion type does not apply to text".to_owned()),
     }
 }
 
@@ -303,7 +311,7 @@ fn in_order(patterns: &[String], text: &str) -> Result<(), String> {
 }
 
 /// Compiles a pattern in multi-line mode, so that `^` and `$` match at line boundaries.
-fn regex(pattern: &str) -> Result<Regex, String> {
+pub(super) fn regex(pattern: &str) -> Result<Regex, String> {
     regex::RegexBuilder::new(pattern)
         .multi_line(true)
         .build()

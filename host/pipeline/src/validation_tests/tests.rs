@@ -12,7 +12,7 @@ use crate::{
     check::{Cancellation, CheckResult},
     config::{Candidate, ConfigObjects, GLOBAL_TEST},
     testing::{ScriptedCheck, candidate, passed, raw, rejected_at},
-    validation_tests::{TestResults, TestRun, TestSelection},
+    validation_tests::{TestResults, TestRun, TestSelection, request::Requests},
 };
 
 const TEMPLATE: &str =
@@ -186,6 +186,7 @@ fn run_all(candidate: &Candidate, check_result: CheckResult, selection: &TestSel
         candidate,
         plugins,
         check: &*ScriptedCheck::new([check_result]),
+        requests: Requests::Skip("no HAProxy"),
         haproxy: MinorVersion::new(3, 2),
         now: Now(0),
         cancelled: &Cancellation::new(),

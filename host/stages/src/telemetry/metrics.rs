@@ -6,6 +6,7 @@
 
 mod always_listed;
 mod fleet;
+mod http;
 mod labels;
 mod observer;
 
@@ -17,6 +18,7 @@ use std::sync::{
 pub use always_listed::AlwaysListed;
 use haptic_model::{FindingCode, Mode, ReasonCode};
 use haptic_pipeline::execute::{CacheState, Phase};
+pub use http::HttpMetrics;
 pub use observer::MetricsObserver;
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
@@ -51,6 +53,7 @@ type IntGauge = Gauge<u64, AtomicU64>;
 
 #[derive(Clone)]
 pub struct Metrics {
+    pub http: HttpMetrics,
     is_leader: Arc<AtomicBool>,
     reconciliations: Counter,
     reconciliation_seconds: Histogram,
@@ -87,6 +90,7 @@ impl Metrics {
         let metrics = Self::new();
         metrics.register_renders(registry);
         metrics.register_deployments(registry);
+        metrics.http.register(registry);
         registry.register("haptic_haproxy_checks", "Render gate checks, by verdict", metrics.checks.clone());
         registry.register(
             "haptic_haproxy_check_duration_seconds",
@@ -125,6 +129,7 @@ impl Metrics {
     fn new() -> Self {
         let histogram = || Histogram::new(BUCKETS);
         Self {
+            http: HttpMetrics::default(),
             is_leader: Arc::default(),
             reconciliations: Counter::default(),
             reconciliation_seconds: histogram(),

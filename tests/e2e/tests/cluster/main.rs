@@ -6,6 +6,7 @@ mod agent;
 mod bad_input;
 mod certificates;
 mod changes;
+mod fetch;
 mod leader;
 mod lifecycle;
 mod many;

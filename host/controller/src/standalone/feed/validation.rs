@@ -1,6 +1,6 @@
 //! Runs one configuration candidate through the load gate in the background.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use haptic_model::Finding;
 use haptic_pipeline::{
@@ -13,8 +13,14 @@ use haptic_stages::{
     config_loader::{GateError, Rejection, check_against_objects, decode, validate},
 };
 use haptic_store::{RawChange, Store};
-use tokio::task::{JoinError, JoinHandle};
+use haptic_util::Backoff;
+use tokio::{
+    task::{JoinError, JoinHandle},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
+
+const FETCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(2));
 
 /// A running validation of a candidate.
 pub(super) struct ValidationTask {
@@ -33,6 +39,13 @@ pub(super) struct LoadResult {
     pub(super) outcome: Result<AcceptedConfig, Vec<Finding>>,
     /// Whether modules are missing that may still arrive.
     pub(super) awaits_modules: bool,
+}
+
+/// The next validation of a candidate that was rejected because of a URL, whose recovery causes no event.
+#[derive(Default)]
+pub(super) struct FetchRetry {
+    pub(super) due: Option<Instant>,
+    failures: u32,
 }
 
 /// The inputs for loading and validating one candidate.
@@ -56,6 +69,17 @@ impl ValidationTask {
     pub(super) fn cancel(&self) {
         self.module_wait.cancel();
         self.cancellation.cancel();
+    }
+}
+
+// === impl FetchRetry ===
+
+impl FetchRetry {
+    /// Schedules or cancels the retry, depending on the errors of the last validation.
+    pub(super) fn schedule(&mut self, errors: &[Finding]) {
+        let may_pass_later = errors.iter().any(|error| error.code.is_fetch());
+        self.failures = if may_pass_later { self.failures.saturating_add(1) } else { 0 };
+        self.due = may_pass_later.then(|| Instant::now() + FETCH_BACKOFF.delay(self.failures));
     }
 }
 

@@ -54,7 +54,9 @@ fn page_lists_exactly_the_names_of_the_template_engine() -> Result<()> {
     let plugins = plugin_filters()?;
 
     let engine = templates::names()?;
-    let globals = names(&notes.variables).chain(names(&notes.functions)).chain(functions.iter().map(Callable::name));
+    // A name with a dot is a method of a variable.
+    let plain = functions.iter().map(Callable::name).filter(|name| !name.contains('.'));
+    let globals = names(&notes.variables).chain(names(&notes.functions)).chain(plain);
     assert_listed("the globals in functions.yaml", globals, engine.globals.iter().map(String::as_str));
     let described = filters.iter().chain(plugins.values().flatten()).map(Callable::name).chain(names(&notes.filters));
     assert_listed("the filters in functions.yaml", described, engine.filters.iter().map(String::as_str));

@@ -55,6 +55,10 @@
     - name: haptic_config_validation_total
       note: The results are `accepted` and `rejected`. In a cluster, an accepted configuration counts as an iteration instead.
     - name: haptic_config_rejected_total
+    - name: haptic_http_fetches_total
+      note: The results are `accepted`, `unchanged`, `rejected` and `failed`.
+    - name: haptic_http_urls
+      note: The states are `current`, `stale` (the last good content is active) and `missing`.
     - name: haptic_config_validated
       note: Each replica reports its own view.
     - name: haptic_retained_config_active

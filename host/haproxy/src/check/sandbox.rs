@@ -1,0 +1,192 @@
+//! Runs a live HAProxy on an untrusted file set, so that template tests can send requests through it.
+//!
+//! Unlike `haproxy -c`, this HAProxy needs sockets, so the sandbox isolates them instead of denying them. It has its
+//! own user, network, PID and IPC namespaces. Listeners and servers therefore keep their addresses, and reach only each
+//! other. Its root directory holds only copies, which also hides the host's Unix sockets.
+//!
+//! ```text
+//! Sandbox::run ─spawns─▶ helper: SandboxSpec::enter ─spawns─▶ SandboxSpec::exec_haproxy
+//! ```
+
+mod confine;
+mod loopback;
+
+use std::{
+    fs, io,
+    net::IpAddr,
+    os::unix::process::CommandExt as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use haptic_model::{CONFIG_PATH, FileSet};
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
+
+use crate::{
+    check::{
+        Cancellation, CheckError, CheckLimits, CheckMessage, Checker, TimeoutCause, fallback, loader,
+        output::{self, Redaction},
+        tree::Tree,
+        watch::{self, Outcome},
+    },
+    process::Settings,
+};
+
+/// The names of files in the root directory.
+const BINARY: &str = "haproxy";
+const LOADER: &str = "loader";
+const LIBRARIES: &str = "lib";
+const SETTINGS: &str = "agent.cfg";
+/// The locations of `@system-ca`. Each gets a certificate, because HAProxy rejects an empty directory.
+const CA_DIRECTORIES: [&str; 3] = ["etc/ssl/certs", "etc/pki/tls/certs", "usr/lib/ssl/certs"];
+/// The directories in which configurations usually create sockets.
+const SOCKET_DIRECTORIES: [&str; 3] = ["run", "tmp", "var/run"];
+
+/// A prepared root directory, which is removed on drop.
+pub struct Sandbox<'a> {
+    spec: SandboxSpec,
+    files: &'a FileSet,
+    _tree: Tree,
+    directory: TempDir,
+}
+
+/// The description of a sandbox for the processes that enter it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SandboxSpec {
+    root: PathBuf,
+    /// The directory of the file set, as an absolute path within the root directory.
+    tree: PathBuf,
+    is_static: bool,
+    limits: CheckLimits,
+}
+
+// === impl Sandbox ===
+
+impl<'a> Sandbox<'a> {
+    /// Creates a root directory with the checker's HAProxy, its libraries and `files`.
+    pub fn new(checker: &Checker, files: &'a FileSet) -> Result<Self, CheckError> {
+        let config = files.get(CONFIG_PATH).ok_or(CheckError::NoConfig)?;
+        let failed = |source| CheckError::Tree { path: std::env::temp_dir(), source };
+        let directory = tempfile::Builder::new().prefix("haptic-test-").tempdir().map_err(failed)?;
+        let root = std::path::absolute(directory.path().join("root")).map_err(failed)?;
+        let certificate = fallback::certificate().map_err(CheckError::FallbackCertificate)?;
+        create_directories(&root, certificate).map_err(failed)?;
+        let is_static = copy_program(&checker.binary, &root)
+            .map_err(|source| CheckError::Spawn { binary: checker.binary.clone(), source })?;
+        let tree = Tree::write_in(&root, files)?;
+        let inside = Path::new("/").join(tree.path().file_name().unwrap_or_default());
+        let settings = Settings {
+            access_log: true,
+            ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
+            draining: false,
+            fallback_certificate: inside.join(fallback::FILE_NAME),
+            max_connections: 100,
+            threads: 1,
+        };
+        let settings =
+            settings.render(Path::new(SandboxSpec::STATS_ADDRESS), &String::from_utf8_lossy(&config.content));
+        // The configuration's own `maxconn` may need more file descriptors than this process may have.
+        fs::write(root.join(SETTINGS), settings + "    no strict-limits\n").map_err(failed)?;
+        let spec = SandboxSpec { root, tree: inside, is_static, limits: checker.limits.for_files(files) };
+        Ok(Self { spec, files, _tree: tree, directory })
+    }
+
+    pub fn spec(&self) -> &SandboxSpec {
+        &self.spec
+    }
+
+    /// Returns a directory for the helper's input and output. HAProxy cannot see its files.
+    pub fn exchange_directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Runs the helper process that enters the sandbox, for the time limit of a check plus `extra_time`. Returns the
+    /// redacted messages of the helper and of HAProxy.
+    pub fn run(
+        &self,
+        helper: &mut Command,
+        extra_time: Duration,
+        cancellation: &Cancellation,
+    ) -> Result<Vec<CheckMessage>, CheckError> {
+        let failed = |source| CheckError::Spawn { binary: self.spec.root.join(BINARY), source };
+        helper.env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
+        let limit = self.spec.limits.wall + extra_time;
+        let child = helper.spawn().map_err(failed)?;
+        let watched =
+            watch::until_exit(child, limit, self.spec.limits.output_bytes, cancellation).map_err(CheckError::Watch)?;
+        match watched.outcome {
+            Outcome::Cancelled => Err(CheckError::Cancelled),
+            Outcome::TimedOut | Outcome::Starved { .. } => {
+                Err(CheckError::TimedOut { limit, cause: TimeoutCause::of(self.files) })
+            }
+            Outcome::Exited(_) => {
+                let redaction = Redaction { tree: &self.spec.tree, files: self.files, confined: true };
+                Ok(output::messages(&watched.output, &redaction))
+            }
+        }
+    }
+}
+
+// === impl SandboxSpec ===
+
+impl SandboxSpec {
+    /// The address of HAProxy's stats socket in the sandbox. It is not a path, which HAProxy could replace with a link.
+    pub const STATS_ADDRESS: &'static str = "127.255.255.254:1023";
+
+    /// Moves this process into new namespaces, in which only `addresses` and the loopback addresses exist. The process
+    /// must have one thread, and cannot start more afterwards. Its next child is the first process of the PID namespace.
+    pub fn enter(&self, addresses: impl IntoIterator<Item = IpAddr>) -> io::Result<()> {
+        confine::enter_namespaces()?;
+        loopback::configure(addresses)
+    }
+
+    /// Confines this process, which must be the helper's first child, and replaces it with HAProxy. Returns only on
+    /// failure.
+    pub fn exec_haproxy(&self) -> io::Error {
+        if let Err(error) = confine::confine(&self.root, &self.tree, &self.limits) {
+            return error;
+        }
+        let absolute = |name| Path::new("/").join(name);
+        let mut command = Command::new(absolute(if self.is_static { BINARY } else { LOADER }));
+        if !self.is_static {
+            command.arg("--library-path").arg(absolute(LIBRARIES)).arg(absolute(BINARY));
+        }
+        command.args(["-db", "-dr", "-f"]).arg(absolute(SETTINGS)).args(["-f", "./haproxy.cfg"]).env_clear().exec()
+    }
+}
+
+fn create_directories(root: &Path, certificate: &str) -> io::Result<()> {
+    for directory in SOCKET_DIRECTORIES.into_iter().chain([LIBRARIES, "dev"]) {
+        fs::create_dir_all(root.join(directory))?;
+    }
+    // HAProxy 3.4 does not start without it. The limit on file sizes keeps it empty.
+    fs::write(root.join("dev/null"), "")?;
+    for directory in CA_DIRECTORIES.map(|directory| root.join(directory)) {
+        fs::create_dir_all(&directory)?;
+        fs::write(directory.join("placeholder.pem"), certificate)?;
+    }
+    Ok(())
+}
+
+/// Copies a binary, its dynamic loader and the libraries that the loader lists. Returns whether the binary is static.
+fn copy_program(binary: &Path, root: &Path) -> io::Result<bool> {
+    let binary = fs::canonicalize(binary)?;
+    fs::copy(&binary, root.join(BINARY))?;
+    let Some(loader) = loader::of(&binary) else { return Ok(true) };
+    fs::copy(&loader, root.join(LOADER))?;
+    let listed = Command::new(&loader).arg("--list").arg(&binary).env_clear().output()?;
+    if !listed.status.success() {
+        let reason = String::from_utf8_lossy(&listed.stderr);
+        return Err(io::Error::other(format!("cannot list its libraries: {}", reason.trim())));
+    }
+    // A line reads `libssl.so.3 => /usr/lib/libssl.so.3 (0x…)`.
+    for line in String::from_utf8_lossy(&listed.stdout).lines() {
+        let Some((name, rest)) = line.trim().split_once(" => ") else { continue };
+        if let (Some(name), Some((path, _))) = (Path::new(name).file_name(), rest.rsplit_once(" (")) {
+            fs::copy(path, root.join(LIBRARIES).join(name))?;
+        }
+    }
+    Ok(false)
+}

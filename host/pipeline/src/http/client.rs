@@ -1,0 +1,159 @@
+//! Sends the requests of `http.fetch`. Errors contain no credentials, queries or response text.
+
+use std::{sync::Arc, thread, time::Duration};
+
+use haptic_store::{HttpContent, HttpEntry};
+use haptic_util::root_cause;
+use reqwest::{
+    Client, StatusCode, Url,
+    header::{self, HeaderName, HeaderValue},
+    redirect::Policy,
+};
+use tokio::{task::JoinSet, time::timeout};
+
+use crate::{
+    check::Cancellation,
+    http::{HttpSources, Response, sources::Source},
+};
+
+const MAX_REDIRECTS: usize = 5;
+/// How often a blocking fetch checks for cancellation.
+const CANCELLATION_POLL: Duration = Duration::from_millis(50);
+
+// === impl HttpSources ===
+
+impl HttpSources {
+    /// Makes one attempt to fetch the entry's request.
+    pub async fn fetch(self: Arc<Self>, entry: HttpEntry) -> Response {
+        let result = match self.resolve(entry.request.url()) {
+            Ok((url, source)) => timeout(source.timeout, self.follow_redirects(&entry, url, source))
+                .await
+                .unwrap_or_else(|_| Err(format!("the fetch took longer than the timeout of {:?}", source.timeout))),
+            Err(reason) => Err(reason),
+        };
+        Response::new(entry, result)
+    }
+
+    /// Fetches all entries concurrently and blocks. It uses its own thread and runtime, because the caller may be
+    /// inside one. After a cancellation, it returns only the finished attempts.
+    pub(super) fn fetch_all(self: &Arc<Self>, entries: Vec<HttpEntry>, cancelled: &Cancellation) -> Vec<Response> {
+        let fetch = || {
+            let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+                Ok(runtime) => runtime,
+                Err(error) => {
+                    let failed = |entry| Response::new(entry, Err(format!("cannot start the HTTP client: {error}")));
+                    return entries.into_iter().map(failed).collect();
+                }
+            };
+            let responses = runtime.block_on(async {
+                let mut fetches: JoinSet<_> = entries.into_iter().map(|entry| self.clone().fetch(entry)).collect();
+                let mut responses = Vec::new();
+                while !fetches.is_empty() && !cancelled.is_cancelled() {
+                    if let Ok(Some(Ok(response))) = timeout(CANCELLATION_POLL, fetches.join_next()).await {
+                        responses.push(response);
+                    }
+                }
+                responses
+            });
+            // Dropping the runtime would wait for name lookups that have timed out.
+            runtime.shutdown_background();
+            responses
+        };
+        thread::scope(|scope| scope.spawn(fetch).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    async fn follow_redirects(&self, entry: &HttpEntry, mut url: Url, first: &Source) -> Result<HttpContent, String> {
+        let mut source = first;
+        let known = entry.content.as_ref().filter(|known| known.etag.is_some() || known.last_modified.is_some());
+        for redirects in 0..=MAX_REDIRECTS {
+            let mut request = source.client()?.get(url.clone());
+            // Any of the template's headers may be a credential.
+            for (name, value) in entry.request.headers().iter().filter(|_| redirects == 0) {
+                let mut value = HeaderValue::from_bytes(value.as_bytes())
+                    .map_err(|_| format!("the value of the header `{name}` is invalid"))?;
+                value.set_sensitive(true);
+                request = request.header(name.as_str(), value);
+            }
+            // A date has a resolution of one second, so it is sent only without an entity tag.
+            request = match known {
+                Some(HttpContent { etag: Some(etag), .. }) => request.header(header::IF_NONE_MATCH, etag),
+                Some(HttpContent { last_modified: Some(date), .. }) => request.header(header::IF_MODIFIED_SINCE, date),
+                _ => request,
+            };
+            let response = request.send().await.map_err(transport_error)?;
+            match (response.status(), known) {
+                (StatusCode::OK, _) => return read(response, first.max_size).await,
+                (StatusCode::NOT_MODIFIED, Some(known)) => return Ok(known.clone()),
+                (status, _) if matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308) => {
+                    (url, source) = self.redirect_target(&url, &response)?;
+                }
+                (status, _) => {
+                    let dropped = redirects > 0 && !entry.request.headers().is_empty();
+                    let note = if dropped { " after a redirect, which credentials do not follow" } else { "" };
+                    return Err(format!("the server returned HTTP {}{note}", status.as_u16()));
+                }
+            }
+        }
+        Err(format!("the server redirects more than {MAX_REDIRECTS} times"))
+    }
+
+    fn redirect_target(&self, from: &Url, response: &reqwest::Response) -> Result<(Url, &Source), String> {
+        let target = header_text(response, &header::LOCATION).and_then(|location| from.join(&location).ok());
+        let target = target.ok_or("the server redirects to an invalid URL")?;
+        if from.scheme() == "https" && target.scheme() != "https" {
+            return Err("the server redirects from https to another scheme".to_owned());
+        }
+        // The path and the query of a redirect often hold a signature or a token.
+        let origin = target.origin().ascii_serialization();
+        self.resolve(target.as_str())
+            .map_err(|reason| format!("the server redirects to a URL of {origin} that is not allowed: {reason}"))
+    }
+}
+
+// === impl Source ===
+
+impl Source {
+    /// Creates the client on first use, so that only an `https` source needs the system's CAs.
+    fn client(&self) -> Result<&Client, String> {
+        let created = self.client.get_or_init(|| {
+            // The provider is process-wide. An error means that the same one is already installed.
+            let _ = rustls::crypto::ring::default_provider().install_default();
+            let mut builder = Client::builder()
+                .redirect(Policy::none())
+                .referer(false)
+                // A pooled connection would belong to the runtime of an earlier blocking fetch.
+                .pool_max_idle_per_host(0)
+                .user_agent(concat!("haptic/", env!("CARGO_PKG_VERSION")));
+            if self.url.scheme() == "http" || !self.ca_certificates.is_empty() {
+                builder = builder.tls_certs_only(self.ca_certificates.iter().cloned());
+            }
+            builder.build().map_err(|error| format!("cannot create the HTTP client: {}", root_cause(&error)))
+        });
+        created.as_ref().map_err(Clone::clone)
+    }
+}
+
+async fn read(mut response: reqwest::Response, limit: u64) -> Result<HttpContent, String> {
+    let too_large = || format!("the response exceeds the maxSize of {limit} bytes");
+    if response.content_length().is_some_and(|length| length > limit) {
+        return Err(too_large());
+    }
+    let (etag, last_modified) = (header_text(&response, &header::ETAG), header_text(&response, &header::LAST_MODIFIED));
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
+        if (body.len() + chunk.len()) as u64 > limit {
+            return Err(too_large());
+        }
+        body.extend_from_slice(&chunk);
+    }
+    let text = String::from_utf8(body).map_err(|_| "the response is not UTF-8 text")?;
+    Ok(HttpContent { text: text.into(), etag, last_modified })
+}
+
+fn header_text(response: &reqwest::Response, name: &HeaderName) -> Option<String> {
+    Some(response.headers().get(name)?.to_str().ok()?.to_owned())
+}
+
+fn transport_error(error: reqwest::Error) -> String {
+    format!("the request failed: {}", root_cause(&error.without_url()))
+}
