@@ -1,6 +1,8 @@
 //! Table-driven tests for each rule of the plan diff.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+#[path = "plan_rules/entry_backends.rs"]
+mod entry_backends;
 #[path = "plan_rules/files.rs"]
 mod files;
 #[path = "plan_rules/build.rs"]

@@ -3,6 +3,7 @@
 mod fixture;
 mod http;
 mod isolation;
+mod joined;
 mod libraries;
 mod parts;
 mod records;
@@ -10,5 +11,6 @@ mod sensitive;
 mod sinks;
 mod tls;
 mod trace;
+mod values;
 mod vocabulary;
 mod warm;

@@ -1,5 +1,7 @@
 //! Tests that a render with a memo matches a cold render after any sequence of changes.
 
+mod values;
+
 use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_model::{MinorVersion, Rendered, SourceLocation};
@@ -86,7 +88,7 @@ fn worlds() -> impl Strategy<Value = Vec<World>> {
     })
 }
 
-fn put(store: &mut Store, resource: &str, objects: &[Value]) {
+pub(super) fn put(store: &mut Store, resource: &str, objects: &[Value]) {
     let location = || SourceLocation { file: "world.yaml".into(), line: 1, column: 1 };
     let namespace =
         |object: &Value| object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or("").to_owned();
@@ -97,7 +99,7 @@ fn put(store: &mut Store, resource: &str, objects: &[Value]) {
     store.replace_all(resource, &raw).unwrap();
 }
 
-fn assert_same(warm: &Rendered, cold: &Rendered) {
+pub(super) fn assert_same(warm: &Rendered, cold: &Rendered) {
     assert_eq!(warm.files, cold.files);
     assert_eq!(warm.plan, cold.plan);
     assert_eq!(warm.sources, cold.sources);
@@ -265,7 +267,7 @@ fn rejects_unit_emitted_by_two_hooks_with_warm_or_cold_memo() {
 }
 
 /// Renders successive states of `things` with one memo.
-fn history(fixture: &Fixture, steps: &[&[Value]]) -> Vec<Rendered> {
+pub(super) fn history(fixture: &Fixture, steps: &[&[Value]]) -> Vec<Rendered> {
     let renderer = fixture.renderer();
     let mut store = Store::new(fixture.resources.clone());
     let mut memo = Memo::default();

@@ -28,5 +28,6 @@ mod reference;
 mod request_tests;
 mod sensitive;
 mod serve;
+mod shared_entries;
 mod tenants;
 mod traffic;
