@@ -101,7 +101,7 @@ fn snippets_emit_and_read_in_their_own_text() {
         |name: &str| json!({ "apiVersion": "v1", "kind": "Thing", "metadata": { "namespace": "n", "name": name } });
     let rendered = history(&fixture, &[&[thing("a")], &[thing("a"), thing("b")], &[thing("b")]]);
     let config = text(&rendered[2], "haproxy.cfg");
-    assert!(config.contains("# own of 2\n# b of 2\n") && config.contains("# main own,b\n"), "{config}");
+    assert!(config.contains("# own of 2\n  # b of 2\n") && config.contains("# main own,b\n"), "{config}");
 }
 
 #[test]

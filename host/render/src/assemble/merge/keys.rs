@@ -61,6 +61,14 @@ pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
+/// Joins the values of claims that are sorted by age.
+fn joined(claims: &[Arc<KeyClaim>], separator: char) -> Arc<str> {
+    let mut claims: Vec<&MapClaim> = claims.iter().map(|it| &it.claim).collect();
+    claims.sort_by(|a, b| a.order.cmp(&b.order));
+    let values: Vec<&str> = claims.into_iter().map(|claim| &*claim.value).collect();
+    values.join(&separator.to_string()).into()
+}
+
 // === impl ResolvedKey ===
 
 impl ResolvedKey {
@@ -93,26 +101,34 @@ impl ResolvedKey {
     fn build_line(&mut self, top_level: &TopLevel) {
         let Some(oldest) = self.accepted.first().cloned() else { return };
         let MapClaim { map, key, value, join, .. } = &oldest.claim;
-        self.value = Arc::clone(value);
-        // Nothing identifies the claim that caused a joined line to be quarantined, so the youngest one goes first.
-        while let Some(separator) = join {
-            let mut sorted = self.accepted.clone();
-            sorted.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
-            let values: Vec<&str> = sorted.iter().map(|it| &*it.claim.value).collect();
-            self.value = values.join(&separator.to_string()).into();
-            let Some(finding) = top_level.quarantined.entry(map, key, &self.value) else {
-                self.accepted = sorted;
-                break;
-            };
-            let Some(youngest) = self.accepted.pop() else { break };
-            let message = format!("its part of {} is skipped: {}", oldest.entry_name(), finding.message);
-            let hint = Some("fix the values that share this key".to_owned());
-            self.reject(&youngest, Finding { message, hint, ..finding.clone() });
+        self.value = join.map_or_else(|| Arc::clone(value), |separator| joined(&self.accepted, separator));
+        if let Some(separator) = *join {
+            self.avoid_quarantine(separator, |line| top_level.quarantined.entry(map, key, line));
         }
         let backends = self.accepted.iter().flat_map(|it| it.claim.backends.iter().flat_map(|names| names.iter()));
         self.backends = backend_names(backends.cloned());
-        if join.is_none() {
+        if join.is_some() {
+            self.accepted.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
+        } else {
             self.accepted.truncate(1);
+        }
+    }
+
+    /// Skips claims until the line is not quarantined. A rejection does not identify the claim that caused it, so each
+    /// further rejection of the line skips the next older claim instead.
+    fn avoid_quarantine<'a>(&mut self, separator: char, rejection: impl Fn(&str) -> Option<&'a Finding>) {
+        while let Some((youngest, finding)) = self.accepted.len().checked_sub(1).zip(rejection(&self.value)) {
+            let without = |index: usize| {
+                let mut others = self.accepted.clone();
+                others.remove(index);
+                joined(&others, separator)
+            };
+            let index = (0..=youngest).rev().find(|index| rejection(&without(*index)).is_none()).unwrap_or(youngest);
+            let skipped = self.accepted.remove(index);
+            self.value = joined(&self.accepted, separator);
+            let message = format!("its part of {} is skipped: {}", skipped.entry_name(), finding.message);
+            let hint = Some("fix the value that this object adds to the line".to_owned());
+            self.reject(&skipped, Finding { message, hint, ..finding.clone() });
         }
     }
 
