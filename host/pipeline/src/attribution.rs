@@ -60,7 +60,12 @@ pub fn rejection(messages: &[CheckMessage], rendered: &Rendered, renderer: &Rend
 }
 
 fn rejected_line(message: &CheckMessage, rendered: &Rendered, renderer: &Renderer) -> (Finding, Option<RejectedUnit>) {
-    let (finding, _) = message_finding(message, Severity::Error, rendered, renderer);
+    let (mut finding, _) = message_finding(message, Severity::Error, rendered, renderer);
+    // The rejection discards the render's warnings, although one about the same template line is the likely cause.
+    let is_about_line = |it: &&Finding| it.object.is_none() && it.location.is_some() && it.location == finding.location;
+    if let Some(Finding { message, hint: Some(hint), .. }) = rendered.findings.iter().find(is_about_line) {
+        finding.hint = Some(format!("{hint} ({message})"));
+    }
     let rejected = crate::attribution::units::attribute(rendered, &message.file, message.line, &finding);
     (finding, rejected)
 }

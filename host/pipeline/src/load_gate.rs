@@ -129,7 +129,10 @@ impl ValidatedConfig {
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),
         };
-        let warnings = compiled.store.lock().locate(located(strict_output.findings));
+        let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
+        // Later renders log only their errors.
+        warnings
+            .extend(compiled.store.lock().unmatched_resources().filter(|it| it.severity == Severity::Warning).cloned());
         Ok(AcceptedConfig { compiled, warnings, rejected: strict_output.rejected })
     }
 }

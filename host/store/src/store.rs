@@ -179,9 +179,14 @@ impl Store {
         let mut findings: Vec<_> =
             self.resources.iter().flat_map(|resource| resource.findings.values().cloned()).collect();
         findings.extend(self.wrong_versions.values().map(|wrong| wrong.finding.clone()));
-        findings.extend(self.unmatched.findings().cloned());
+        findings.extend(self.unmatched_resources().cloned());
         findings.sort();
         findings
+    }
+
+    /// Returns the findings about watched resources that match no kind in the manifests.
+    pub fn unmatched_resources(&self) -> impl Iterator<Item = &Finding> {
+        self.unmatched.findings()
     }
 
     /// Points findings about objects from files at their manifests. The previous location moves into the message.
@@ -214,8 +219,7 @@ impl Store {
         for change in changes {
             self.check_version(change, &mut changed);
         }
-        // Findings are published with a render, so a change of them counts as a change of the resource.
-        changed.resources.extend(self.unmatched.update(changes, &self.resources));
+        self.unmatched.update(changes, &self.resources, &mut changed);
         self.publish(&changed);
         changed
     }

@@ -224,7 +224,9 @@ impl Feed {
                     }
                 };
                 // Match any API version, because an object in an unwatched version changes the resource's findings.
-                if changed.objects.contains(&object) && resource.is_kind(&object.kind) {
+                // So does an object that a misspelt resource was meant to read.
+                let is_unwatched = || !store.resources().any(|other| other.is_kind(&object.kind));
+                if changed.objects.contains(&object) && (resource.is_kind(&object.kind) || is_unwatched()) {
                     self.watcher.changed(&self.bus, &resource.name, ChangedObject { object, change: *kind });
                 }
             }

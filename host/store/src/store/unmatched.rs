@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use haptic_model::{Finding, FindingCode, ObjectRef, SourceLocation};
 use strsim::damerau_levenshtein;
 
-use super::Resource;
+use super::{Changed, Resource};
 use crate::{
     RawChange, RawKey, WatchedResource,
     resource::{group_of, plural_of},
@@ -40,15 +40,18 @@ impl Unmatched {
         self.findings.values()
     }
 
-    /// Records changes that the resources have already stored. Returns the resources whose finding changed.
-    pub(super) fn update(&mut self, changes: &[RawChange], resources: &[Resource]) -> Vec<Arc<str>> {
+    /// Records changes that the resources have already stored. A new or resolved finding counts as a change of its
+    /// resource, because findings are published with a render.
+    pub(super) fn update(&mut self, changes: &[RawChange], resources: &[Resource], changed: &mut Changed) {
+        let mut touched = Vec::new();
         for change in changes {
             match change {
-                RawChange::Delete(key) => drop(self.unread.remove(key)),
+                RawChange::Delete(key) => touched.extend(self.unread.remove_entry(key).map(|(key, _)| key)),
                 RawChange::Upsert(object) => {
                     let key = object.key();
                     if *key.group != *haptic_api::GROUP && !resources.iter().any(|it| it.spec.serves_key(&key)) {
-                        self.unread.insert(key, object.source.clone());
+                        self.unread.insert(key.clone(), object.source.clone());
+                        touched.push(key);
                     }
                 }
             }
@@ -57,7 +60,11 @@ impl Unmatched {
         let findings = empty.filter_map(|it| Some((Arc::clone(&it.spec.name), self.check(&it.spec)?))).collect();
         let before = std::mem::replace(&mut self.findings, findings);
         let names = resources.iter().map(|resource| &resource.spec.name);
-        names.filter(|name| before.get(*name) != self.findings.get(*name)).cloned().collect()
+        for name in names.filter(|name| before.get(*name) != self.findings.get(*name)) {
+            for key in &touched {
+                changed.note(name, &ObjectRef::new(&key.kind, &key.namespace, &key.name));
+            }
+        }
     }
 
     fn check(&self, spec: &WatchedResource) -> Option<Finding> {

@@ -1,9 +1,9 @@
-//! Tests the aids for template authors in `haptic validate`: the profile, the trace and unmatched resources.
+//! Tests the aids for template authors: the profile, the trace and findings about common errors.
 
 use std::process::Command;
 
 use anyhow::Result;
-use haptic_e2e::binary;
+use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, Shop, binary, on_haproxy};
 use serde_json::json;
 
 use crate::product::{
@@ -17,6 +17,10 @@ const MAIN: &str = "defaults\n  timeout client 1s\n  timeout server 1s\n  timeou
 
 /// Validates a configuration that watches `plural`, beside one Widget. Returns the exit code and standard error.
 fn validate(plural: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
+    validate_template(MAIN, plural, arguments)
+}
+
+fn validate_template(main: &str, plural: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
     let workspace = Workspace::new()?;
     let widget = |name: &str| {
         let metadata = json!({ "name": name, "namespace": "shop" });
@@ -25,7 +29,7 @@ fn validate(plural: &str, arguments: &[&str]) -> Result<(Option<i32>, String)> {
     let test = json!({ "fixtures": { "widgets": [widget("fixture")] }, "assertions": [{ "type": "deterministic" }] });
     let spec = json!({
         "watchedResources": { "widgets": { "apiVersion": "example.com/v1", "resources": plural } },
-        "haproxyConfig": { "template": MAIN },
+        "haproxyConfig": { "template": main },
         "templateSnippets": { "widget": { "template": "{% include 'token' %}" }, "token": { "template": "# {{ item.token }}\n" } },
         "validationTests": if plural == "widgets" { json!({ "one": test }) } else { json!({}) },
     });
@@ -61,3 +65,29 @@ fn misspelt_plural_fails_the_validation_and_points_at_the_unread_manifest() -> R
     assert!(errors.contains("watchedResources.widgets") && errors.contains("widget.json"), "{errors}");
     Ok(())
 }
+
+#[test]
+fn rejected_line_with_a_joined_list_suggests_the_filter_that_haproxy_accepts() -> Result<()> {
+    let main = |filter: &str| format!("{MAIN}\n  acl office src {{{{ ['10.0.0.0/8', '::1'] | {filter} }}}}\n");
+    let (code, errors) = validate_template(&main("join(' ')"), "widgets", &[])?;
+    assert!(code == Some(1) && errors.contains("| words"), "{errors}");
+    let (code, errors) = validate_template(&main("words"), "widgets", &[])?;
+    assert_eq!(code, Some(0), "{errors}");
+    Ok(())
+}
+
+async fn misspelt_resources(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let mut config: serde_json::Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
+    config["spec"]["watchedResources"]["widgets"] = json!({ "apiVersion": "example.com/v1", "resources": "widgts" });
+    config["spec"]["watchedResources"]["pods"] = json!({ "apiVersion": "v1", "resources": "pod" });
+    shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    haptic.wait_for_message(0, &["watchedResources.pods"]).await;
+    let metadata = json!({ "name": "late", "namespace": "shop" });
+    shop.apply("widget", &[json!({ "apiVersion": "example.com/v1", "kind": "Widget", "metadata": metadata })])?;
+    haptic.wait_for_message(0, &["watchedResources.widgets", "widget.yaml"]).await;
+    Ok(())
+}
+
+on_haproxy!(misspelt_resources: standalone_mode_logs_misspelt_resources = "3.4");
