@@ -33,6 +33,11 @@ pub(crate) fn is_handle(value: &Value) -> bool {
     value.downcast_object_ref::<Resources>().is_some() || value.downcast_object_ref::<Resource>().is_some()
 }
 
+pub(crate) fn unknown_method(method: &str) -> Error {
+    let known = "a resource has list(), select(path, values), fetch(key…) and get_single(key…)";
+    Error::new(ErrorKind::UnknownMethod, format!("unknown method `{method}`: {known}"))
+}
+
 // === impl Resources ===
 
 impl Object for Resources {
@@ -96,13 +101,7 @@ impl Object for Resource {
                     Ok(single.map_or_else(|| Value::from(()), |object| object.as_value()))
                 }
             }
-            _ => Err(Error::new(
-                ErrorKind::UnknownMethod,
-                format!(
-                    "unknown method `{method}`: a resource has list(), select(path, values), fetch(key…) and \
-                     get_single(key…)"
-                ),
-            )),
+            _ => Err(unknown_method(method)),
         }
     }
 }

@@ -177,8 +177,9 @@ fn imported_macros_take_precedence_over_methods_and_unknown_methods_fail_the_ren
     let macros = [("m", "{% macro get(x) %}got-{{ x }}{% endmacro %}")];
     let fixture = Fixture::new("{% import 'm' as m %}global\n  {{ m.get('a') }}\n", &macros);
     assert_eq!(line(&fixture.render("{}")), "got-a");
-    for call in ["'a'.nonsense()", "resources.things.items()"] {
-        assert!(Fixture::new(&format!("{{{{ {call} }}}}"), &[]).failure("{}")[0].contains("unknown method"), "{call}");
+    for (call, reason) in [("'a'.nonsense()", "unknown method"), ("resources.things.items()", "a resource has list()")]
+    {
+        assert!(Fixture::new(&format!("{{{{ {call} }}}}"), &[]).failure("{}")[0].contains(reason), "{call}");
     }
 }
 

@@ -48,8 +48,11 @@ const MAP_METHODS: &[&str] = &["get", "items", "keys", "values"];
 const MAX_NUMBER_BYTES: usize = 512;
 
 pub(super) fn call(state: &mut State, value: &Value, method: &str, args: &[Value]) -> Result<Value, Error> {
+    if resources::is_handle(value) {
+        return Err(resources::unknown_method(method));
+    }
     let (of_strings, of_maps) = (STRING_METHODS.contains(&method), MAP_METHODS.contains(&method));
-    if !(of_strings || of_maps) || resources::is_handle(value) || has_macro(value, method) {
+    if !(of_strings || of_maps) || has_macro(value, method) {
         return Err(ErrorKind::UnknownMethod.into());
     }
     match value.kind() {

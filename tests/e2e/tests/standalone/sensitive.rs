@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use anyhow::Result;
-use haptic_e2e::{CONFIG, HaproxyBuild, Haptic, RunOptions, Shop, binary, eventually, get, on_haproxy};
+use haptic_e2e::{CONFIG, Connection, HaproxyBuild, Haptic, RunOptions, Shop, binary, eventually, get, on_haproxy};
 use serde_json::json;
 
 use crate::product::workspace::files;
@@ -18,7 +18,7 @@ const SNIPPET: &str = r#"  templateSnippets:
         {{- map_entry("keys.map", key=data.key | b64decode, value="known") }}
         {% set keys = map_file("keys.map", sensitive=true) %}
         {% set sources = file("sources.list", (data.source | b64decode) ~ "\n", sensitive=true) %}
-        http-request return status 202 if { path,map({{ keys }}) -m found } !{ src -f {{ sources }} }
+        http-request return status 202 if { req.hdr(x-key),map({{ keys }}) -m found } !{ src -f {{ sources }} }
         {% endfor %}
 "#;
 
@@ -29,8 +29,9 @@ fn write_secret(shop: &Shop, key: &str, source: &str) -> Result<()> {
 }
 
 async fn wait_for_key(shop: &Shop, key: &str) {
+    let request = format!("GET / HTTP/1.1\r\nHost: shop.localhost\r\nX-Key: {key}\r\nConnection: close\r\n\r\n");
     eventually("HAProxy knows the key", async || {
-        get(shop.http(), "shop.localhost", key).await.ok().filter(|response| response.status == 202)
+        Connection::open(shop.http()).await.ok()?.request(&request).await.ok().filter(|response| response.status == 202)
     })
     .await;
 }
@@ -38,16 +39,16 @@ async fn wait_for_key(shop: &Shop, key: &str) {
 async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     shop.edit(CONFIG, "  templateSnippets:\n", SNIPPET)?;
-    write_secret(&shop, "/hunter1", "192.0.2.1")?;
+    write_secret(&shop, "hunter1", "192.0.2.1")?;
     let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { debug: Some(shop.debug()), ..RunOptions::default() })?;
-    wait_for_key(&shop, "/hunter1").await;
+    wait_for_key(&shop, "hunter1").await;
     let reloads = haptic.processes()?.reloads;
-    write_secret(&shop, "/hunter2", "192.0.2.2")?;
-    wait_for_key(&shop, "/hunter2").await;
+    write_secret(&shop, "hunter2", "192.0.2.2")?;
+    wait_for_key(&shop, "hunter2").await;
     assert_eq!(haptic.processes()?.reloads, reloads, "both files change at run time");
 
     // HAProxy quotes a pattern that is not an address: in the runtime API, at the reload and in the check.
-    write_secret(&shop, "/hunter2", "hunter3!")?;
+    write_secret(&shop, "hunter2", "hunter3!")?;
     haptic.wait_for_message(0, &["general/sources.list", "withheld"]).await;
     let mut shown = Vec::new();
     let manifests = shop.manifests();
@@ -59,8 +60,8 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
         assert!(!output.status.success() && text.contains("sensitive"), "{arguments:?}: {text}");
         shown.push(text);
     }
-    write_secret(&shop, "/hunter4", "192.0.2.3")?;
-    wait_for_key(&shop, "/hunter4").await;
+    write_secret(&shop, "hunter4", "192.0.2.3")?;
+    wait_for_key(&shop, "hunter4").await;
     for path in ["/", "/debug/vars", "/debug/events", "/debug/status", "/debug/explain?line=maps/keys.map:1"] {
         let response = get(shop.debug(), "localhost", path).await?;
         assert_eq!(response.status, 200, "{path}");
