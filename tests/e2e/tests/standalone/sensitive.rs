@@ -74,7 +74,7 @@ async fn secrets_stay_in_their_files(haproxy: HaproxyBuild) -> Result<()> {
     }
     let mut holders = 0;
     for path in files(&shop.state())?.into_iter().map(|path| shop.state().join(path)) {
-        if fs::read_to_string(&path).is_ok_and(|text| text.contains(MARKER)) {
+        if path.is_file() && fs::read_to_string(&path).is_ok_and(|text| text.contains(MARKER)) {
             assert_eq!(fs::metadata(&path)?.permissions().mode() & 0o777, 0o600, "{}", path.display());
             assert!(path.extension().is_none_or(|extension| extension != "json"), "{}", path.display());
             holders += 1;
