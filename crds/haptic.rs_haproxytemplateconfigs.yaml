@@ -319,6 +319,47 @@ spec:
                   type: object
                 description: Templates for map files, keyed by file name.
                 type: object
+              ownedResources:
+                additionalProperties:
+                  description: A kind of Kubernetes object that templates may declare with `resource()`.
+                  properties:
+                    apiVersion:
+                      description: The API group and version, such as `v1` or `discovery.k8s.io/v1`.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    kind:
+                      description: 'The kind, such as `Service`. Default: inferred from the plural name.'
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    optional:
+                      description: |-
+                        Allow the resource to be absent from the cluster without a finding, as long as no object of it is declared.
+                        Default: false.
+                      type: boolean
+                    resources:
+                      description: The plural name of the resource, such as `services`.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    scope:
+                      default: Namespace
+                      description: |-
+                        Where the objects may be. `Namespace` is the namespace of the configuration. `Cluster` is any namespace, and is
+                        required for cluster-scoped kinds. Default: Namespace.
+                      enum:
+                      - Namespace
+                      - Cluster
+                      type: string
+                  required:
+                  - apiVersion
+                  - resources
+                  type: object
+                description: The kinds of Kubernetes objects that templates may declare with `resource()`, keyed by name.
+                maxProperties: 64
+                type: object
               plugins:
                 description: The `HAProxyPlugin` objects to load.
                 items:
@@ -591,6 +632,8 @@ spec:
                           target:
                             description: |-
                               The output to check: `haproxy.cfg`, `map:NAME`, `file:NAME`, `cert:NAME`, `crt-list:NAME` or `rendering_error`.
+                              `status:RESOURCE/NAMESPACE/NAME` and `resource:RESOURCE/NAMESPACE/NAME` are a status and an owned object as YAML,
+                              and `statuses` and `resources` are all of them. These four also work with `jsonpath`.
                               Default: `haproxy.cfg`.
                             nullable: true
                             type: string
@@ -771,6 +814,54 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                    status:
+                      description: |-
+                        Allow templates to write the status of these objects with `status()`. An empty value is enough if no other
+                        controller writes to the same lists. Default: not allowed.
+                      nullable: true
+                      properties:
+                        ownConditions:
+                          description: Condition types that are removed when the templates no longer declare them. Other types are kept.
+                          items:
+                            maxLength: 316
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                        ownEntries:
+                          description: Lists that several controllers share. The controller replaces and removes only its own entries in them.
+                          items:
+                            description: Identifies haptic's entries in a shared list.
+                            properties:
+                              field:
+                                description: The field of an entry that names its controller, such as `controllerName`.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              list:
+                                description: The name of the list, directly under `status`, such as `parents`.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              setting:
+                                description: The key in `extraContext` that holds the value. Set either this or `value`.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              value:
+                                description: The value of that field in haptic's entries. Set either this or `setting`.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                            required:
+                            - field
+                            - list
+                            type: object
+                          maxItems: 16
+                          type: array
+                      type: object
                     store:
                       default: full
                       description: |-

@@ -63,6 +63,11 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- range $watched -}}
 {{- include "haptic.grantWatch" (list $scopes . (gt (len $ingressStatus) 0) $hasWebhook $clusterWide) -}}
 {{- end -}}
+{{- range include "haptic.ownedResources" . | fromYaml -}}
+{{- $rules := get $scopes (ternary "" $own (eq (.scope | default "") "Cluster")) -}}
+{{- $key := printf "%s|%s|" (ternary (splitList "/" .apiVersion | first) "" (contains "/" .apiVersion)) .resources -}}
+{{- $_ := set $rules $key (concat (list "create" "delete" "get" "list" "patch") (get $rules $key | default list) | uniq | sortAlpha) -}}
+{{- end -}}
 {{- with $ingressStatus.publishService -}}
 {{- $namespace := .namespace | default $own -}}
 {{- if not (hasKey $scopes $namespace) -}}{{- $_ := set $scopes $namespace dict -}}{{- end -}}
@@ -71,6 +76,16 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $_ := set $rules $key (concat (list "get") (get $rules $key | default list) | uniq | sortAlpha) -}}
 {{- end -}}
 {{- toYaml $scopes -}}
+{{- end -}}
+
+{{- /* The merged ownedResources of the libraries and the configuration. */ -}}
+{{- define "haptic.ownedResources" -}}
+{{- $owned := dict -}}
+{{- range (include "haptic.libraries" . | fromYaml).libraries -}}
+{{- range $name, $resource := .spec.ownedResources -}}{{- $_ := set $owned $name $resource -}}{{- end -}}
+{{- end -}}
+{{- range $name, $resource := .Values.config.ownedResources -}}{{- $_ := set $owned $name $resource -}}{{- end -}}
+{{- toYaml $owned -}}
 {{- end -}}
 
 {{- /*
@@ -105,8 +120,9 @@ the admission webhook may have to fetch an object that is not in its cache yet.
 {{- $kind := printf "%s/%s" $group $resource.resources -}}
 {{- $clusterScoped := has $kind (include "haptic.clusterScopedResources" . | fromYamlArray) -}}
 {{- $hasStatus := and $withStatus (eq $kind "networking.k8s.io/ingresses") -}}
+{{- $declaresStatus := kindIs "map" $resource.status -}}
 {{- $verbs := list "list" "watch" -}}
-{{- if or $hasStatus (eq ($resource.store | default "") "on-demand") (and $hasWebhook $byNames (not $clusterScoped)) -}}
+{{- if or $hasStatus $declaresStatus (eq ($resource.store | default "") "on-demand") (and $hasWebhook $byNames (not $clusterScoped)) -}}
 {{- $verbs = prepend $verbs "get" -}}
 {{- end -}}
 {{- range ternary (list "") ($resource.namespaces | default (list "")) $clusterScoped -}}
@@ -118,6 +134,9 @@ the admission webhook may have to fetch an object that is not in its cache yet.
 {{- $eventScope := ternary (ternary "" "default" $clusterWide) . $clusterScoped -}}
 {{- if not (hasKey $scopes $eventScope) -}}{{- $_ := set $scopes $eventScope dict -}}{{- end -}}
 {{- $_ := set (get $scopes $eventScope) "events.k8s.io|events|" (list "create" "patch") -}}
+{{- if $declaresStatus -}}
+{{- $_ := set $rules (printf "%s|%s/status|%s" $group $resource.resources $name) (list "patch") -}}
+{{- end -}}
 {{- if $hasStatus -}}
 {{- $_ := set $rules "networking.k8s.io|ingresses/status|" (list "patch") -}}
 {{- end -}}

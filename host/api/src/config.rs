@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Bytes, Condition, Duration, FileTemplate, HttpSource, MapTemplate, TemplateText, ValidationTest, WatchedResource,
-    schema,
+    Bytes, Condition, Duration, FileTemplate, HttpSource, MapTemplate, OwnedResource, TemplateText, ValidationTest,
+    WatchedResource, schema,
     status::conditions,
     templates::{Named, is_false},
 };
@@ -45,6 +45,10 @@ pub struct HAProxyTemplateConfigSpec {
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     #[schemars(extend("maxProperties" = 256))]
     pub watched_resources: Named<WatchedResource>,
+    /// The kinds of Kubernetes objects that templates may declare with `resource()`, keyed by name.
+    #[serde(default, skip_serializing_if = "Named::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub owned_resources: Named<OwnedResource>,
     /// JSONPath expressions for fields to remove from every watched object before it is stored.
     /// `metadata.managedFields` and the last-applied-configuration annotation are always removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

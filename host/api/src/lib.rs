@@ -19,6 +19,7 @@ mod crds;
 mod decode;
 mod http_source;
 mod library;
+mod ownership;
 mod plugin;
 mod published;
 mod request_test;
@@ -39,6 +40,7 @@ pub use crds::{crds, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode};
 pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus};
+pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
 pub use plugin::{
     BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec, HAProxyPluginStatus,
     HttpModule, OciModule, PluginConditionType, PluginLimits, PluginModule, PluginReason,

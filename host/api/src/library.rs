@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Condition, FileTemplate, MapTemplate, TemplateText, ValidationTest, WatchedResource, schema, status::conditions,
-    templates::Named,
+    Condition, FileTemplate, MapTemplate, OwnedResource, TemplateText, ValidationTest, WatchedResource, schema,
+    status::conditions, templates::Named,
 };
 
 /// A template library that configurations reference by name and revision. Later libraries override earlier ones, and
@@ -54,6 +54,10 @@ pub struct HAProxyTemplateLibrarySpec {
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     #[schemars(extend("maxProperties" = 256))]
     pub watched_resources: Named<WatchedResource>,
+    /// The kinds of Kubernetes objects that templates may declare with `resource()`, keyed by name.
+    #[serde(default, skip_serializing_if = "Named::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub owned_resources: Named<OwnedResource>,
     /// Default values for `extraContext`. The configuration's `extraContext` is merged over them.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "schema::free_object")]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Duration, rules};
+use crate::{Duration, StatusOwnership, rules};
 
 /// A Jinja template.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -103,6 +103,10 @@ pub struct WatchedResource {
     /// Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub enable_validation_webhook: bool,
+    /// Allow templates to write the status of these objects with `status()`. An empty value is enough if no other
+    /// controller writes to the same lists. Default: not allowed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<StatusOwnership>,
 }
 
 /// How the objects of a watched resource are cached.

@@ -61,6 +61,8 @@ pub struct Assertion {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
     /// The output to check: `haproxy.cfg`, `map:NAME`, `file:NAME`, `cert:NAME`, `crt-list:NAME` or `rendering_error`.
+    /// `status:RESOURCE/NAMESPACE/NAME` and `resource:RESOURCE/NAMESPACE/NAME` are a status and an owned object as YAML,
+    /// and `statuses` and `resources` are all of them. These four also work with `jsonpath`.
     /// Default: `haproxy.cfg`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,

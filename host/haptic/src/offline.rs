@@ -89,8 +89,20 @@ impl Manifests {
     /// An invalid manifest fails the render. The output would lack its objects, while a controller keeps their last
     /// valid version.
     pub(crate) fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        self.render_with(haproxy, |_| {})
+    }
+
+    /// Renders like [`Self::render`], after `adjust` has changed the configuration.
+    pub(crate) fn render_with(
+        &self,
+        haproxy: MinorVersion,
+        adjust: impl FnOnce(&mut Candidate),
+    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
         let rendered = match self.load()? {
-            Ok(loaded) => loaded.render(haproxy)?.map(|(rendered, _)| rendered),
+            Ok(mut loaded) => {
+                adjust(&mut loaded.candidate);
+                loaded.render(haproxy)?.map(|(rendered, _)| rendered)
+            }
             Err(findings) => Err(findings),
         };
         Ok(rendered.and_then(|rendered| {

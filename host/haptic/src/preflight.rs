@@ -55,10 +55,11 @@ pub(crate) struct PreflightOptions {
 impl PreflightOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let Some(objects) = self.manifests.read()? else { return Ok(ExitCode::from(exit::CHECK_FAILED)) };
-        let candidate = match objects.candidate() {
+        let mut candidate = match objects.candidate() {
             Ok(candidate) => candidate,
             Err(findings) => return Ok(rejected(&findings)),
         };
+        candidate.templates.write_access.installation.standalone = false;
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
         let Scan { changes: objects, findings, .. } = read_dump(&self.resources)?;

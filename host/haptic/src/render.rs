@@ -11,6 +11,10 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use haptic_model::FileKind;
+use haptic_pipeline::{
+    config::Candidate,
+    declared::{deployed_statuses, printable_objects},
+};
 
 use crate::{
     exit,
@@ -30,6 +34,15 @@ pub(crate) struct RenderOptions {
     /// Print this rendered file, e.g. maps/path-prefix.map, instead of haproxy.cfg
     #[arg(long, value_name = "PATH", conflicts_with = "out")]
     file: Option<String>,
+    /// Print the statuses that the templates declare, as they are after a deployment, instead of haproxy.cfg
+    #[arg(long, conflicts_with_all = ["out", "file"])]
+    statuses: bool,
+    /// Print the Kubernetes objects that the templates own, instead of haproxy.cfg
+    #[arg(long, conflicts_with_all = ["out", "file", "statuses"])]
+    resources: bool,
+    /// Render as a controller in a cluster does: `installation.standalone` is false
+    #[arg(long)]
+    cluster: bool,
 }
 
 // === impl RenderOptions ===
@@ -38,7 +51,9 @@ impl RenderOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let rendered = match self.manifests.render(minor)? {
+        let adjust =
+            |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
+        let rendered = match self.manifests.render_with(minor, adjust)? {
             Ok(rendered) => rendered,
             Err(findings) => {
                 offline::print_findings(&findings);
@@ -46,6 +61,11 @@ impl RenderOptions {
             }
         };
         let code = offline::report(&rendered.findings);
+        if self.statuses || self.resources {
+            let select = if self.statuses { deployed_statuses } else { printable_objects };
+            output::print(&haptic_api::yaml::write(&select(&rendered.declarations))?);
+            return Ok(code);
+        }
         if let Some(dir) = &self.out {
             for file in rendered.files.values() {
                 let path = dir.join(file.path.as_str());

@@ -68,6 +68,15 @@ impl Objects {
         Self { api: api.clone(), path, manager: FIELD_MANAGER.into() }
     }
 
+    /// Creates a client for one namespace, or like [`Self::in_cluster`] if `namespace` is empty.
+    pub fn in_scope(api: &Api, api_version: &str, resources: &str, namespace: &str) -> Self {
+        if namespace.is_empty() {
+            Self::in_cluster(api, api_version, resources)
+        } else {
+            Self::in_namespace(api, api_version, resources, namespace)
+        }
+    }
+
     /// Sets the field manager, which must be at most 128 bytes long.
     #[must_use]
     pub fn managed_by(self, manager: String) -> Self {
@@ -89,14 +98,33 @@ impl Objects {
             ListContent::Whole => JSON,
             ListContent::Metadata => "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
         };
-        let _permit = self.api.list_permit().await;
         let mut objects = Vec::new();
+        self.visit_pages(labels, "", accept, |object| objects.push(object)).await?;
+        Ok(objects)
+    }
+
+    /// Visits the whole objects that match a label selector and a field selector, holding only one page in memory.
+    pub async fn for_each(&self, labels: &str, fields: &str, visit: impl FnMut(Value)) -> Result<(), ApiError> {
+        self.visit_pages(labels, fields, JSON, visit).await
+    }
+
+    async fn visit_pages(
+        &self,
+        labels: &str,
+        fields: &str,
+        accept: &str,
+        mut visit: impl FnMut(Value),
+    ) -> Result<(), ApiError> {
+        let _permit = self.api.list_permit().await;
         let mut next: Option<String> = None;
         let mut pager = Pager::new(&self.api);
         loop {
             let uri = |limit: usize| {
                 let mut query = Query::new(self.path.clone());
                 query.add("labelSelector", labels);
+                if !fields.is_empty() {
+                    query.add("fieldSelector", fields);
+                }
                 query.add("limit", &limit.to_string());
                 if let Some(next) = &next {
                     query.add("continue", next);
@@ -106,10 +134,10 @@ impl Objects {
             let mut page = parsed(&pager.get(uri, accept).await?)?;
             next = page.pointer("/metadata/continue").and_then(Value::as_str).map(str::to_owned);
             if let Some(Value::Array(items)) = page.get_mut("items").map(Value::take) {
-                objects.extend(items);
+                items.into_iter().for_each(&mut visit);
             }
             if next.as_deref().is_none_or(str::is_empty) {
-                return Ok(objects);
+                return Ok(());
             }
         }
     }

@@ -24,6 +24,9 @@ pub struct SourceLocation {
 pub struct Finding {
     pub severity: Severity,
     pub code: FindingCode,
+    /// The reason that a template gave, if it is not one of the codes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Arc<str>>,
     pub message: String,
     /// The next step, as an imperative sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,12 +71,14 @@ pub enum FindingCode {
     InvalidValue,
     /// A template emitted this message with `warn(…)`.
     TemplateWarning,
+    /// A status or an owned object that the templates declare could not be written.
+    WriteFailed,
 }
 
 // === impl FindingCode ===
 
 impl FindingCode {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::TemplateFailed,
         Self::ReadFailed,
         Self::FetchFailed,
@@ -89,6 +94,7 @@ impl FindingCode {
         Self::UnresolvedReference,
         Self::InvalidValue,
         Self::TemplateWarning,
+        Self::WriteFailed,
     ];
 
     /// Returns true if the finding is about the content of a URL, which may change without any change to an object.
@@ -114,6 +120,7 @@ impl FindingCode {
             Self::UnresolvedReference => "UnresolvedReference",
             Self::InvalidValue => "InvalidValue",
             Self::TemplateWarning => "TemplateWarning",
+            Self::WriteFailed => "WriteFailed",
         }
     }
 }
@@ -130,7 +137,12 @@ impl Finding {
     }
 
     fn new(severity: Severity, code: FindingCode, message: impl Into<String>) -> Self {
-        Self { severity, code, message: message.into(), hint: None, object: None, location: None }
+        Self { severity, code, reason: None, message: message.into(), hint: None, object: None, location: None }
+    }
+
+    /// Returns the reason for an Event: the template's own, or else the code.
+    pub fn reason(&self) -> &str {
+        self.reason.as_deref().unwrap_or(self.code.label())
     }
 
     #[must_use]

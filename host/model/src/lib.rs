@@ -8,6 +8,7 @@
 pub mod ports;
 pub mod profile;
 
+mod declared;
 mod digest;
 mod file;
 mod finding;
@@ -18,6 +19,7 @@ mod plan;
 mod rendered;
 mod version;
 
+pub use declared::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, StatusLayer, StatusPhase, StatusSubject};
 pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};

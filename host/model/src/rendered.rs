@@ -6,7 +6,7 @@ use std::{
 
 use imbl::Vector;
 
-use crate::{BindRecord, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
+use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
 
 /// One immutable output of the pipeline: files, plan, source map and findings.
 #[derive(Clone, Debug)]
@@ -14,6 +14,8 @@ pub struct Rendered {
     pub plan: Arc<Plan>,
     pub files: Arc<FileSet>,
     pub sources: Arc<SourceMap>,
+    /// The statuses and owned objects. They are not part of the plan.
+    pub declarations: Declarations,
     /// The sorted findings: skipped objects, conflicts and warnings.
     pub findings: Vec<Finding>,
     /// The number of units in the render.

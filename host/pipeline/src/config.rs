@@ -7,6 +7,7 @@ mod bundled;
 mod locate;
 mod merge;
 mod settings;
+mod write_access;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -14,6 +14,7 @@ pub mod check;
 pub mod clock;
 pub mod compiled;
 pub mod config;
+pub mod declared;
 pub mod execute;
 pub mod explain;
 pub mod http;

@@ -131,6 +131,7 @@ pub fn rendered(text: &str) -> Rendered {
         plan: Arc::new(plan),
         files: Arc::new(FileSet::from([(path, file)])),
         sources: Arc::new(SourceMap::default()),
+        declarations: haptic_model::Declarations::default(),
         findings: Vec::new(),
         units: 0,
         failed_units: BTreeSet::new(),

@@ -5,6 +5,7 @@
 //! added to every other test. The runner blocks.
 
 mod assertion;
+mod declared;
 mod fixtures;
 pub mod request;
 
@@ -22,7 +23,7 @@ use std::{
 use haptic_api::{Assertion, AssertionType, ValidationTest};
 use haptic_model::{Finding, FindingCode, MinorVersion, ports::Now};
 use haptic_plugins::PluginSet;
-use haptic_render::Renderer;
+use haptic_render::{Installation, Renderer};
 use haptic_store::WatchedResource;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -114,7 +115,17 @@ pub struct AssertionResult {
 // === impl TestRun ===
 
 impl TestRun<'_> {
+    /// Runs the tests with a fixed value of `installation`, so that they have the same result wherever they run.
     pub fn run(&self, selection: &TestSelection) -> TestResults {
+        let mut candidate = self.candidate.clone();
+        candidate.templates.write_access.move_to(Installation::default());
+        // The same templates have already compiled, and the installation cannot change that.
+        let renderer = Renderer::compile(candidate.templates.clone(), self.plugins.clone());
+        let renderer = renderer.map_or_else(|_| self.renderer.clone(), Arc::new);
+        TestRun { candidate: &candidate, renderer, plugins: self.plugins.clone(), ..*self }.run_selected(selection)
+    }
+
+    fn run_selected(&self, selection: &TestSelection) -> TestResults {
         let started = Instant::now();
         let global = self.candidate.tests.get(GLOBAL_TEST);
         let selected: Vec<_> = self

@@ -15,7 +15,8 @@ use haptic_model::{
 };
 
 use crate::{
-    Memo, Quarantined, RenderError, compile::Compiled, records::UnitOutput, sensitive::SensitivePaths, session::Outcome,
+    Memo, Quarantined, RenderError, compile::Compiled, declare::DeclarationIndex, records::UnitOutput,
+    sensitive::SensitivePaths, session::Outcome,
 };
 
 use layout::{Backends, Layout, Profiles};
@@ -29,6 +30,7 @@ pub(crate) struct Assembled {
     config: File,
     config_record: Arc<FileRecord>,
     plan: Arc<Plan>,
+    declared: DeclarationIndex,
 }
 
 pub(crate) fn assemble(
@@ -39,7 +41,7 @@ pub(crate) fn assemble(
 ) -> Result<Rendered, RenderError> {
     ports::exclude_conflicts(&mut outcome);
     let outside = merge::TopLevel::new(&outcome, quarantined);
-    let earlier = memo.assembled.take();
+    let mut earlier = memo.assembled.take();
     let steps = earlier.as_ref().and_then(|earlier| earlier.layout.steps(&outcome.units));
     let patched = match (&earlier, &steps) {
         (Some(earlier), Some(steps)) => earlier.shared.patch(&outside, earlier.layout.units(), &outcome.units, steps),
@@ -63,6 +65,10 @@ pub(crate) fn assemble(
         optional_files: outcome.records.optional_files.clone(),
         resolved_keys: shared.resolved_keys.clone(),
     };
+    let declared = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.declared)).unwrap_or_default();
+    let dropped = shared.rejected_claims().filter(|(rejected, _)| rejected.claim.join.is_some());
+    let dropped = dropped.filter_map(|(rejected, finding)| Some((rejected.origin.unit.as_ref()?, finding)));
+    let declared = declared.update(&outcome, steps.as_deref(), dropped, &sensitive);
     let (layout, earlier) = match earlier {
         Some(Assembled { layout, config, config_record, plan, .. }) => {
             (Some(layout), Some((config, config_record, plan)))
@@ -84,6 +90,7 @@ pub(crate) fn assemble(
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
     findings.extend(shared.rejected_claims().map(|(_, finding)| finding.clone()));
+    findings.extend(declared.findings().cloned());
     sensitive.mask(&mut findings);
     findings.sort();
     findings.dedup();
@@ -130,11 +137,14 @@ pub(crate) fn assemble(
         binds: layout.binds.clone(),
         files: records,
     });
-    memo.assembled = Some(Assembled { layout, shared, sensitive, config, config_record, plan: Arc::clone(&plan) });
+    let declarations = declared.declarations();
+    memo.assembled =
+        Some(Assembled { layout, shared, sensitive, config, config_record, plan: Arc::clone(&plan), declared });
     Ok(Rendered {
         plan,
         files: Arc::new(files),
         sources: Arc::new(sources),
+        declarations,
         findings,
         units,
         failed_units,

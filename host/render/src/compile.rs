@@ -16,7 +16,7 @@ use minijinja::{
 };
 
 use crate::{
-    RawText, Template, TemplateSet, UnitFailure, failure,
+    RawText, Template, TemplateSet, UnitFailure, WriteAccess, declare, failure,
     failure::Cause,
     filters, functions,
     http::{self, Http},
@@ -45,6 +45,7 @@ pub(crate) struct Compiled {
     pub(crate) files: Vec<FileSource>,
     pub(crate) names: Arc<Names>,
     pub(crate) filters: Arc<dyn TemplateFilters>,
+    pub(crate) write_access: Arc<WriteAccess>,
     pub(crate) raw_text: RawText,
     pub(crate) unit_failure: UnitFailure,
 }
@@ -76,6 +77,10 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         );
     }
     add_context(&mut env, &set.extra_context, &mut findings);
+    let mut write_access = set.write_access.clone();
+    write_access.resolve_settings(&set.extra_context, &mut findings);
+    let write_access = Arc::new(write_access);
+    declare::register(&mut env, &write_access, &set.extra_context);
     let (templates, files) = named(set.clone(), &mut findings);
     let names = Arc::new(Names(templates));
     for (name, template) in &names.0 {
@@ -98,7 +103,18 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
         tracer.instrument(&mut env, &names).map_err(|error| vec![failure::finding(&names, &error, None)])?;
     }
     let TemplateSet { raw_text, unit_failure, .. } = set;
-    Ok(Compiled { id, env, sensitive, main: CONFIG_PATH.to_owned(), files, names, filters, raw_text, unit_failure })
+    Ok(Compiled {
+        id,
+        env,
+        sensitive,
+        main: CONFIG_PATH.to_owned(),
+        files,
+        names,
+        filters,
+        write_access,
+        raw_text,
+        unit_failure,
+    })
 }
 
 fn environment() -> Environment<'static> {

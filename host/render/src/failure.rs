@@ -1,5 +1,7 @@
 //! Classifies template errors and converts them into findings.
 
+use std::sync::Arc;
+
 use haptic_model::{Finding, FindingCode, ObjectRef};
 use minijinja::{Error, ErrorKind};
 
@@ -22,6 +24,7 @@ pub(crate) enum Fault {
 pub(crate) struct Cause {
     pub(crate) fault: Fault,
     pub(crate) code: FindingCode,
+    pub(crate) reason: Option<Arc<str>>,
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
 }
@@ -30,20 +33,24 @@ pub(crate) struct Cause {
 
 impl Cause {
     pub(crate) fn data(code: FindingCode, message: impl Into<String>) -> Self {
-        Self { fault: Fault::Data, code, message: message.into(), hint: None }
+        Self { fault: Fault::Data, code, reason: None, message: message.into(), hint: None }
     }
 
     pub(crate) fn system(code: FindingCode, message: impl Into<String>) -> Self {
-        Self { fault: Fault::System, code, message: message.into(), hint: None }
+        Self { fault: Fault::System, code, reason: None, message: message.into(), hint: None }
     }
 
     pub(crate) fn quarantined(finding: &Finding) -> Self {
-        let Finding { code, message, hint, .. } = finding.clone();
-        Self { fault: Fault::Quarantine, code, message, hint }
+        let Finding { code, reason, message, hint, .. } = finding.clone();
+        Self { fault: Fault::Quarantine, code, reason, message, hint }
     }
 
     pub(crate) fn finding(&self) -> Finding {
-        Finding { hint: self.hint.clone(), ..Finding::error(self.code, self.message.clone()) }
+        Finding {
+            reason: self.reason.clone(),
+            hint: self.hint.clone(),
+            ..Finding::error(self.code, self.message.clone())
+        }
     }
 
     /// Creates an error for a value that its sink rejects.
@@ -123,6 +130,7 @@ pub(crate) fn finding(names: &Names, error: &Error, object: Option<ObjectRef>) -
     };
     let mut finding = Finding::error(code, message).about(object);
     finding.hint = hint;
+    finding.reason = cause.and_then(|cause| cause.reason.clone());
     if let Some(name) = inner.name().or_else(|| error.name()) {
         let line = inner.line().or_else(|| error.line()).unwrap_or(0);
         finding = finding.at(names.display(name), u32::try_from(line).unwrap_or(0), 0);

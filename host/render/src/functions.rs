@@ -18,6 +18,8 @@ use crate::{
 
 /// The maximum length of a template's message, in characters.
 const MAX_MESSAGE: usize = 1000;
+/// The API's limit for the reason of an Event.
+const MAX_REASON: usize = 128;
 
 /// The template functions, each with a one-line description for `haptic functions`.
 pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
@@ -70,9 +72,14 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a profile that is loaded even if unused",
     ),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
+    ("resource", "resource(manifest): declares a Kubernetes object that the controller applies and prunes"),
     (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): declares a server",
+    ),
+    (
+        "status",
+        "status(object, fields, when=\"rendered\"): declares status fields for the phase rendered, deployed or failed",
     ),
     (
         "try_part",
@@ -128,16 +135,13 @@ fn file(name: &str, content: &str, kwargs: Kwargs) -> Result<Value, Error> {
 }
 
 fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
-    let (code, hint) = reason(&kwargs, FindingCode::InvalidValue)?;
-    let mut cause = Cause::data(code, excerpt(message));
-    cause.hint = hint;
-    Err(cause.into())
+    let Finding { code, reason, message, hint, .. } = finding(message, &kwargs, FindingCode::InvalidValue)?;
+    Err(Cause { reason, hint, ..Cause::data(code, message) }.into())
 }
 
 fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let severity = severity(&kwargs, Severity::Warning)?;
-    let (code, hint) = reason(&kwargs, FindingCode::TemplateWarning)?;
-    let finding = Finding { severity, hint, ..Finding::warning(code, excerpt(message)) };
+    let finding = Finding { severity, ..finding(message, &kwargs, FindingCode::TemplateWarning)? };
     with(|session| session.report(finding))?;
     Ok(safe(""))
 }
@@ -164,7 +168,8 @@ pub(crate) fn excerpt(message: &str) -> String {
     excerpt
 }
 
-fn reason(kwargs: &Kwargs, default: FindingCode) -> Result<(FindingCode, Option<String>), Error> {
+/// Builds the finding of `fail` or `warn`. Three reasons select a code, and any other one is passed on to the Event.
+fn finding(message: &str, kwargs: &Kwargs, default: FindingCode) -> Result<Finding, Error> {
     let reason: Option<String> = kwargs.get("reason")?;
     let hint: Option<String> = kwargs.get("hint")?;
     kwargs.assert_all_used()?;
@@ -173,14 +178,20 @@ fn reason(kwargs: &Kwargs, default: FindingCode) -> Result<(FindingCode, Option<
         Some("UnresolvedReference") => FindingCode::UnresolvedReference,
         Some("InvalidValue") => FindingCode::InvalidValue,
         Some("RouteConflict") => FindingCode::RouteConflict,
+        Some(other) if is_reason(other) => default,
         Some(other) => {
-            return Err(Cause::usage(format!(
-                "`{other}` is not a reason: use UnresolvedReference, InvalidValue or RouteConflict"
-            ))
-            .into());
+            let message = format!("`{}` is not a reason: use a CamelCase word such as InvalidValue", excerpt(other));
+            return Err(Cause::usage(message).into());
         }
     };
-    Ok((code, hint))
+    let reason = reason.filter(|reason| reason != code.label()).map(Into::into);
+    Ok(Finding { reason, hint, ..Finding::warning(code, excerpt(message)) })
+}
+
+fn is_reason(text: &str) -> bool {
+    text.len() <= MAX_REASON
+        && text.starts_with(|c: char| c.is_ascii_uppercase())
+        && text.chars().all(|c| c.is_ascii_alphanumeric())
 }
 
 pub(crate) fn declare(file: &File) -> Result<Value, Error> {

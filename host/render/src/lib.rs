@@ -15,6 +15,7 @@ mod bind;
 mod blocks;
 mod certificates;
 mod compile;
+mod declare;
 mod failure;
 mod filter_cache;
 mod filters;
@@ -39,6 +40,7 @@ mod unit;
 mod url_path;
 mod values;
 mod vocabulary;
+mod write_access;
 
 use std::{
     collections::BTreeMap,
@@ -52,6 +54,7 @@ pub use memo::Memo;
 pub use quarantine::{Quarantined, content_at};
 pub use trace::{Span, Tracer};
 pub use url_path::normalize_path;
+pub use write_access::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
 
 /// The templates to compile, already merged from the libraries and the configuration. Keys are snippet or file names.
 #[derive(Clone, Debug)]
@@ -70,6 +73,7 @@ pub struct TemplateSet {
     pub extra_context: serde_json::Value,
     /// If set, the templates are compiled with instrumentation that reports to it.
     pub tracer: Option<Tracer>,
+    pub write_access: WriteAccess,
     pub raw_text: RawText,
     pub unit_failure: UnitFailure,
 }
@@ -173,6 +177,11 @@ impl Renderer {
         session::run(&self.compiled, inputs, memo)
             .and_then(|outcome| assemble::assemble(&self.compiled, outcome, &inputs.quarantined, memo))
             .map_err(|error| self.compiled.sensitive.mask_failure(error))
+    }
+
+    /// Returns the statuses and objects that the templates may declare, with their settings resolved.
+    pub fn write_access(&self) -> &Arc<WriteAccess> {
+        &self.compiled.write_access
     }
 
     /// Finds the template and line that most likely produced a rendered line.

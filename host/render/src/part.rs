@@ -17,13 +17,13 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
     let severity = functions::severity(&kwargs, Severity::Error)?;
     kwargs.assert_all_used()?;
     let caller = caller.ok_or_else(|| Cause::usage("write `{% call try_part() %}…{% endcall %}`"))?;
-    let checkpoint = try_with(|session| {
+    let (checkpoint, declared) = try_with(|session| {
         let frame = session.frame();
         if frame.backend.is_some() {
             return Err(Cause::usage("`try_part` may not be used inside a `backend`; put the backend inside the part"));
         }
         frame.open_parts += 1;
-        Ok(frame.records.checkpoint())
+        Ok((frame.records.checkpoint(), frame.records.declared.checkpoint()))
     })?;
     let body = caller.call(state, &[]);
     with(|session| {
@@ -43,6 +43,7 @@ pub(crate) fn try_part(state: &mut State, kwargs: Kwargs) -> Result<Value, Error
             }
             let frame = session.frame();
             frame.records.roll_back(&checkpoint);
+            frame.records.declared.roll_back(&declared);
             frame.failed |= severity == Severity::Error && !failure::is_quarantine(&error);
             session.report(finding);
             safe("")

@@ -7,7 +7,10 @@ use haptic_model::{
 };
 use minijinja::Value;
 
-use crate::{bind::BindLine, certificates::KeyAlgorithm, failure::Cause, map_entry::MapClaim, values::Emission};
+use crate::{
+    bind::BindLine, certificates::KeyAlgorithm, declare::Declared, failure::Cause, map_entry::MapClaim,
+    values::Emission,
+};
 
 /// The order in which units win a contested key: the older object first, then the lower namespace and name. An object
 /// without a creation timestamp counts as the youngest.
@@ -34,6 +37,7 @@ pub(crate) struct Records {
     pub(crate) optional_files: Vec<FilePath>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) emissions: Vec<Emission>,
+    pub(crate) declared: Declared,
 }
 
 /// The lengths of the append-only lists in [`Records`].
@@ -87,6 +91,8 @@ pub(crate) struct UnitOutput {
     pub(crate) claims: Arc<Claims>,
     pub(crate) emissions: Arc<[Emission]>,
     pub(crate) findings: Arc<Vec<Finding>>,
+    /// The statuses and owned objects. `None` if there are none and the unit is not skipped.
+    pub(crate) declared: Option<Arc<Declared>>,
     /// Whether the unit failed, wholly or in part, because of its object. The findings give the reason.
     pub(crate) failed: bool,
 }
@@ -124,6 +130,7 @@ impl Records {
         self.crt_list_entries.extend_from_slice(&other.crt_list_entries);
         self.optional_files.extend_from_slice(&other.optional_files);
         self.findings.extend_from_slice(&other.findings);
+        self.declared.append(&other.declared);
         Ok(())
     }
 
@@ -251,18 +258,25 @@ impl UnitOutput {
                 files: records.files,
             }),
             findings: Arc::new(records.findings),
+            declared: records.declared.shared(),
             failed: false,
         }
     }
 
-    /// Creates an empty output with a single finding.
-    pub(crate) fn excluded(origin: Arc<Origin>, precedence: Precedence, finding: Finding) -> Self {
+    /// Creates an empty output with a single finding, and those of the `declared` statuses that apply to a failure.
+    pub(crate) fn excluded(
+        origin: Arc<Origin>,
+        precedence: Precedence,
+        declared: Option<&Declared>,
+        finding: Finding,
+    ) -> Self {
         // Share the empty parts, so that assembly sees a unit that stays excluded as unchanged.
         static EMPTY: LazyLock<UnitOutput> = LazyLock::new(|| {
             let origin = Arc::new(Origin { template: "".into(), unit: None, object: None });
             UnitOutput::finish(String::new(), origin, Precedence::default(), Records::default())
         });
-        Self { origin, precedence, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
+        let declared = Some(Declared::of_skipped(declared, &finding));
+        Self { origin, precedence, declared, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
     }
 
     /// Hashes everything that the unit contributes to haproxy.cfg, and the files that those lines may load.

@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod declare;
 mod fixture;
 mod http;
 mod isolation;

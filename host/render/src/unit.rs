@@ -215,14 +215,19 @@ impl Attempts<'_> {
             Err(error) if session::fails_render(&error) => return Err(error),
             Err(error) => {
                 let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
-                let excluded = UnitOutput::excluded(input.origin(), precedence, finding);
+                let excluded = UnitOutput::excluded(input.origin(), precedence, Some(&frame.records.declared), finding);
                 return Ok(Err(Box::new(UnitOutput { failed: !failure::is_quarantine(&error), ..excluded })));
             }
         };
         with(|session| {
             if let Some(finding) = self.rejection(&session.inputs.quarantined, &output) {
                 self.depends_on_quarantine = true;
-                return Err(Box::new(UnitOutput::excluded(output.origin, output.precedence, finding)));
+                return Err(Box::new(UnitOutput::excluded(
+                    output.origin,
+                    output.precedence,
+                    output.declared.as_deref(),
+                    finding,
+                )));
             }
             if session.unit_failure == UnitFailure::KeepLast {
                 let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };
@@ -259,7 +264,8 @@ impl Attempts<'_> {
                     .about(input.object.clone())
                     .hint("fix the error; restarting the controller discards the last valid version"),
             );
-            return Ok(UnitOutput { findings: Arc::new(findings), failed: excluded.failed, ..kept });
+            let declared = excluded.declared.as_ref().map(|failed| failed.with_objects_of(kept.declared.as_deref()));
+            return Ok(UnitOutput { findings: Arc::new(findings), declared, failed: excluded.failed, ..kept });
         }
         Ok(excluded)
     }

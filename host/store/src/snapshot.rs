@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
+use haptic_model::ObjectRef;
 use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 use thiserror::Error;
@@ -198,6 +199,20 @@ impl Snapshot {
             resources.insert(http::RESOURCE.into(), self.http.keys_changed_since(&earlier.http));
         }
         Changes { resources }
+    }
+
+    /// Returns the objects that have left a resource, or moved to another index key, since an earlier snapshot.
+    pub fn removed_since(&self, earlier: &Self) -> Vec<ObjectRef> {
+        let mut removed = Vec::new();
+        for (name, state) in &self.resources {
+            let before = earlier.resources.get(name).filter(|before| before.revision != state.revision);
+            for difference in before.into_iter().flat_map(|before| before.objects.diff(&state.objects)) {
+                if let DiffItem::Remove(_, object) = difference {
+                    removed.push(object.reference().clone());
+                }
+            }
+        }
+        removed
     }
 
     /// Returns the number of components in the resource's index key, or `None` for an unknown resource.

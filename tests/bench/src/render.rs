@@ -106,6 +106,7 @@ fn libraries(directory: &Path) -> Result<(TemplateSet, Vec<WatchedResource>)> {
         crt_lists: BTreeMap::new(),
         extra_context: serde_json::Value::Object(extra),
         tracer: None,
+        write_access: haptic_render::WriteAccess::default(),
         raw_text: RawText::Refused,
         unit_failure: haptic_render::UnitFailure::LeaveOut,
     };

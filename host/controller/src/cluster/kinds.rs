@@ -2,6 +2,7 @@
 //! [`Objects`] sends and receives.
 
 use haptic_kubernetes::{Api, ApiError, MalformedResponse, Objects};
+use haptic_model::ObjectRef;
 use haptic_store::RawKey;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde::{
@@ -96,6 +97,11 @@ pub(super) fn owned_metadata(owner: &ConfigOwner, name: String) -> ObjectMeta {
         owner_references: Some(vec![reference]),
         ..ObjectMeta::default()
     }
+}
+
+/// Returns the configuration as the object of a finding.
+pub(super) fn config_reference(owner: &ConfigOwner) -> ObjectRef {
+    ObjectRef { kind: CONFIG.name.into(), namespace: owner.namespace.clone(), name: owner.name.clone() }
 }
 
 /// Returns whether the object has an owner reference to the configuration.

@@ -14,7 +14,7 @@ mod objects;
 use grants::{Grants, Scope, Verbs};
 use haptic_api as api;
 use haptic_model::{Finding, FindingCode};
-use haptic_pipeline::config::ConfigObjects;
+use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
 use haptic_store::{FieldSelector, RawObject, WatchedResource};
 pub use objects::RbacObject;
 use serde::Deserialize;
@@ -106,6 +106,13 @@ impl Access {
         };
         for resource in &watched {
             grant_watched(&mut grants, resource, features);
+        }
+        let write_access = &candidate.templates.write_access;
+        for kind in &write_access.statuses {
+            grant_status(&mut grants, &kind.resource);
+        }
+        for kind in &write_access.owned {
+            grant_owned(&mut grants, &own_namespace, kind);
         }
         if let Some(service) = status.and_then(|status| status.publish_service) {
             let scope = service.namespace.map_or(own_namespace, Scope::Namespace);
@@ -228,12 +235,7 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
         // The webhook fetches objects that templates look up by namespace and name.
         let fetched_by_webhook = features.admission && resource.is_indexed_by_names() && !cluster_scoped;
         let needs_get = fetched_by_webhook || has_status || resource.store == api::StorePolicy::OnDemand;
-        let scopes = if resource.namespaces.is_empty() || cluster_scoped {
-            vec![Scope::Cluster]
-        } else {
-            resource.namespaces.iter().cloned().map(Scope::Namespace).collect()
-        };
-        for scope in scopes {
+        for scope in scopes(resource, group) {
             for verbs in [Some(Verbs::WATCH), needs_get.then_some(Verbs::GET)].into_iter().flatten() {
                 match only_name(&resource.field_selector) {
                     Some(name) => grants.named(&scope, group, &resource.resources, verbs, &name),
@@ -252,6 +254,36 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
             }
         }
     }
+}
+
+/// Grants access to read the objects of a watched resource individually and to write their status.
+fn grant_status(grants: &mut Grants, resource: &WatchedResource) {
+    let subresource = format!("{}/status", resource.resources);
+    for group in resource.versions.iter().map(|version| group_of(version)) {
+        for scope in scopes(resource, group) {
+            for (resources, verbs) in [(&resource.resources, Verbs::GET), (&subresource, Verbs::PATCH)] {
+                match only_name(&resource.field_selector) {
+                    Some(name) => grants.named(&scope, group, resources, verbs, &name),
+                    None => grants.all(&scope, group, resources, verbs),
+                }
+            }
+        }
+    }
+}
+
+fn grant_owned(grants: &mut Grants, own_namespace: &Scope, kind: &OwnedKind) {
+    let scope = if kind.namespace().is_some() { own_namespace } else { &Scope::Cluster };
+    for version in &kind.resource.versions {
+        grants.all(scope, group_of(version), &kind.resource.resources, Verbs::OWN);
+    }
+}
+
+/// Returns the scopes in which a resource is watched.
+fn scopes(resource: &WatchedResource, group: &str) -> Vec<Scope> {
+    if resource.namespaces.is_empty() || CLUSTER_SCOPED.contains(&(group, resource.resources.as_str())) {
+        return vec![Scope::Cluster];
+    }
+    resource.namespaces.iter().cloned().map(Scope::Namespace).collect()
 }
 
 /// Returns the group of an `apiVersion`, which is empty for the core group.

@@ -3,28 +3,32 @@
 //! The files are `config.yaml` (conditions and the last reconciliation), `pods.yaml` (each pod's plan and reload
 //! reasons), `objects.yaml` (findings by object, with locations and hints) and `plugins.yaml` (each plugin's state and
 //! cost). A file is replaced atomically, only when its content changes, and off the deployment path. The files contain
-//! no secrets, because findings and reports carry none.
+//! no secrets, because findings and reports carry none. The statuses and objects that templates declare go into
+//! directories beside them.
 
+mod declared;
 mod document;
 mod files;
 
 use std::{collections::BTreeMap, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
-use haptic_model::Finding;
+use haptic_model::{Finding, PlanId};
 use haptic_pipeline::{
     clock::{WallClock, sleep_until_due},
     compiled::ActiveConfig,
+    declared::Progress,
     plugin_loader::PluginState,
 };
 use haptic_stages::{
     bus::{EventBus, Subscription},
-    events::{Event, EventKind, GateVerdict},
+    events::{Event, EventKind, GateVerdict, Render},
     pod::{PodOutcome, PodReport},
 };
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
     standalone::status::{
+        declared::DeclaredFiles,
         document::{Condition, ConfigStatus, LastReconciliation, ObjectsStatus},
         files::StatusFiles,
     },
@@ -42,6 +46,14 @@ pub(super) struct StatusApplier {
     compiled: ActiveConfig,
     clock: WallClock,
     files: StatusFiles,
+    declared_files: DeclaredFiles,
+    /// `None` until the first render.
+    progress: Option<Progress>,
+    /// The sequence numbers of the two renders in `progress`.
+    newest_seq: u64,
+    deployed_seq: u64,
+    /// The plan that the pod serves, if its last report confirmed one.
+    serving: Option<PlanId>,
     config: ConfigStatus,
     pods: BTreeMap<Arc<str>, PodStatus>,
     render_findings: Vec<Finding>,
@@ -78,7 +90,12 @@ impl StatusApplier {
             plugin_statuses: PluginStatuses::default(),
             compiled,
             clock,
-            files: StatusFiles::new(directory),
+            files: StatusFiles::new(directory.clone()),
+            declared_files: DeclaredFiles::new(directory),
+            progress: None,
+            newest_seq: 0,
+            deployed_seq: 0,
+            serving: None,
             config,
             pods: BTreeMap::new(),
             render_findings: Vec::new(),
@@ -123,6 +140,9 @@ impl StatusApplier {
                 self.config.observed_plan = Some(render.plan());
                 self.render_findings.clone_from(&render.output.findings);
                 self.config.render_error = None;
+                self.progress.get_or_insert_default().newest = render.output.rendered.declarations.clone();
+                self.newest_seq = render.seq;
+                self.settle(None);
             }
             Event::ReconciliationFailed { correlation, error, trigger } => {
                 self.config.render_error = Some(document::RenderError {
@@ -146,13 +166,31 @@ impl StatusApplier {
                     Condition::from_gate_outcome(&outcome, &self.gate_findings, &self.config.validated, now);
             }
             Event::InstanceDeploymentFailed { report, .. } => self.pod(&report),
-            Event::DeploymentCompleted { reports, .. } => reports.iter().for_each(|report| self.pod(report)),
+            Event::DeploymentCompleted { render, reports, .. } => {
+                reports.iter().for_each(|report| self.pod(report));
+                self.settle(Some(&render));
+            }
             _ => {}
+        }
+    }
+
+    /// Records the declarations of the newest render whose plan the pod serves.
+    fn settle(&mut self, completed: Option<&Render>) {
+        let (Some(progress), Some(serving)) = (&mut self.progress, self.serving) else { return };
+        if self.config.observed_plan == Some(serving) {
+            progress.deployed = Some(progress.newest.clone());
+            self.deployed_seq = self.newest_seq;
+        } else if let Some(render) =
+            completed.filter(|render| render.plan() == serving && render.seq > self.deployed_seq)
+        {
+            progress.deployed = Some(render.output.rendered.declarations.clone());
+            self.deployed_seq = render.seq;
         }
     }
 
     fn pod(&mut self, report: &PodReport) {
         let now = self.clock.timestamp();
+        self.serving = (report.outcome == PodOutcome::Serving).then_some(report.plan);
         let status = self.pods.entry(report.pod.clone()).or_insert_with(|| PodStatus::new(now));
         match report.outcome {
             PodOutcome::Failed => status.failed(report, now),
@@ -174,6 +212,9 @@ impl StatusApplier {
         self.files.write("pods.yaml", &self.pods).await;
         self.files.write("objects.yaml", &objects).await;
         self.files.write("plugins.yaml", &plugins).await;
+        if let Some(progress) = self.progress.clone() {
+            self.declared_files.write(progress, self.clock.timestamp()).await;
+        }
     }
 }
 

@@ -9,6 +9,7 @@ mod certificates;
 #[path = "../../../kubernetes/tests/api/cluster.rs"]
 #[allow(dead_code, reason = "these tests use only part of the API test harness")]
 mod cluster;
+mod declared;
 mod events;
 mod ingresses;
 mod outage;

@@ -329,10 +329,15 @@ fn report(render: &Arc<Render>, pod: &str, outcome: PodOutcome) -> PodReport {
 }
 
 fn render(compiled: &CompiledConfig, seq: u64, objects: &[Value]) -> Arc<Render> {
+    render_resource(compiled, "ingresses", seq, objects)
+}
+
+/// Replaces the objects of one watched resource and renders.
+pub(crate) fn render_resource(compiled: &CompiledConfig, resource: &str, seq: u64, objects: &[Value]) -> Arc<Render> {
     let snapshot = {
         let mut store = compiled.store.lock();
         let objects: Vec<_> = objects.iter().map(|object| Arc::new(raw(object))).collect();
-        store.replace_all("ingresses", &objects).unwrap();
+        store.replace_all(resource, &objects).unwrap();
         store.snapshot()
     };
     let output = compiled
@@ -371,7 +376,7 @@ fn raw(object: &Value) -> RawObject {
     RawObject::new(object, namespace, source).unwrap()
 }
 
-fn compiled(object: &Value) -> Result<CompiledConfig> {
+pub(crate) fn compiled(object: &Value) -> Result<CompiledConfig> {
     let candidate = ConfigObjects::select([Arc::new(raw(object))]).candidate();
     let candidate = candidate.map_err(|findings| anyhow::anyhow!("{findings:?}"))?;
     let plugins = Arc::new(PluginSet::new(Vec::new())?);

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{
-    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, TemplateText,
-    UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
+    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, OwnedResource,
+    TemplateText, UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
 };
 use haptic_model::{Finding, FindingCode};
 use haptic_render::{FileTemplate, MapTemplate, RawText, Template, TemplateSet};
@@ -13,7 +13,10 @@ use serde_json::{Map, Value};
 
 use crate::{
     check::CheckBudget,
-    config::{Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings, TemplateSources},
+    config::{
+        Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings, TemplateSources,
+        write_access::write_access,
+    },
     http::HttpSources,
 };
 
@@ -27,6 +30,7 @@ struct Merged {
     crt_lists: BTreeMap<String, Template>,
     extra_context: Map<String, Value>,
     watched: BTreeMap<String, WatchedResource>,
+    owned: BTreeMap<String, OwnedResource>,
     /// Each test with the name of the object that defines it.
     tests: BTreeMap<String, (Arc<str>, ValidationTest)>,
     sources: TemplateSources,
@@ -103,6 +107,7 @@ pub(super) fn candidate(
         merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
         merged.files(&layer, spec.maps, spec.files);
         merged.watched.extend(spec.watched_resources);
+        merged.owned.extend(spec.owned_resources);
         merge_values(&mut merged.extra_context, spec.extra_context);
         merged.tests(&layer, spec.validation_tests);
     }
@@ -121,6 +126,7 @@ pub(super) fn candidate(
     merged.templates(&layer, spec.template_snippets, spec.ssl_certificates, spec.crt_lists);
     merged.files(&layer, spec.maps, spec.files);
     merged.watched.extend(spec.watched_resources);
+    merged.owned.extend(spec.owned_resources);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
     for error in settings::check(&schemas, &merged.extra_context) {
@@ -150,6 +156,7 @@ pub(super) fn candidate(
         crt_lists: merged.crt_lists,
         extra_context: Value::Object(merged.extra_context),
         tracer: None,
+        write_access: write_access(raw, &merged.watched, &spec.watched_resources_ignore_fields, &merged.owned)?,
         raw_text: match spec.templating.raw_text {
             haptic_api::RawText::Refused => RawText::Refused,
             haptic_api::RawText::Allowed => RawText::Allowed,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{Assertion, AssertionType, ValidationTest};
-use haptic_model::{CONFIG_PATH, File, FileKind, FileSet, Rendered};
+use haptic_model::{CONFIG_PATH, Declarations, File, FileKind, FileSet, Rendered};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{HttpAccess, HttpContents, JsonPath, Snapshot, Store};
 use regex::Regex;
@@ -13,7 +13,7 @@ use crate::{
     config::merge_values,
     execute::Pipeline,
     redact::has_private_key,
-    validation_tests::{AssertionResult, TestRun},
+    validation_tests::{AssertionResult, TestRun, declared},
 };
 
 /// The target that holds the error message of a failed render.
@@ -158,6 +158,11 @@ impl<'a> Subject<'a> {
             let error = self.render_error().map(|text| Target { text, quoting: Quoting::Allowed });
             return error.ok_or_else(|| "the render did not fail, so there is no rendering_error".to_owned());
         }
+        if declared::is_target(target) {
+            let text = declared::text(self.declarations()?, target)?;
+            let quoting = if has_private_key(&text) { Quoting::Withheld } else { Quoting::Allowed };
+            return Ok(Target { text, quoting });
+        }
         let path = match target.split_once(':') {
             None if target == CONFIG_PATH => CONFIG_PATH.to_owned(),
             Some(("map", name)) => format!("maps/{name}"),
@@ -165,7 +170,8 @@ impl<'a> Subject<'a> {
             Some(("cert" | "crt-list", name)) => format!("ssl/{name}"),
             _ => {
                 return Err(format!(
-                    "unknown target `{target}`; use haproxy.cfg, map:NAME, file:NAME, cert:NAME, crt-list:NAME or \
+                    "unknown target `{target}`; use haproxy.cfg, map:NAME, file:NAME, cert:NAME, crt-list:NAME, \
+                     status:RESOURCE/NAMESPACE/NAME, resource:RESOURCE/NAMESPACE/NAME, statuses, resources or \
                      rendering_error"
                 ));
             }
@@ -177,6 +183,13 @@ impl<'a> Subject<'a> {
             }
             None => Err(format!("the render has no `{target}`; it has {}", names(files))),
         }
+    }
+
+    fn declarations(&self) -> Result<&Declarations, String> {
+        self.outcome
+            .as_ref()
+            .map(|rendered| &rendered.declarations)
+            .map_err(|error| format!("the render failed: {error}"))
     }
 
     fn haproxy_valid(&self) -> Result<(), String> {
@@ -194,8 +207,12 @@ impl<'a> Subject<'a> {
     }
 
     fn deterministic(&self) -> Result<(), String> {
-        let first = &self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?.files;
-        let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?.files;
+        let first = self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?;
+        let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?;
+        if second.declarations != first.declarations {
+            return Err("the statuses or owned objects differ between two renders of the same input".to_owned());
+        }
+        let (first, second) = (&first.files, second.files);
         for path in first.keys().chain(second.keys()) {
             if first.get(path).map(|file| file.digest) != second.get(path).map(|file| file.digest) {
                 return Err(format!(
@@ -214,10 +231,13 @@ impl<'a> Subject<'a> {
     fn jsonpath(&self, assertion: &Assertion) -> Result<(), String> {
         let text = assertion.jsonpath.as_deref().ok_or("`jsonpath` is missing")?;
         let path: JsonPath = text.parse().map_err(|error| format!("{error}"))?;
-        let context = self.context()?;
+        let (context, place) = match assertion.target.as_deref().filter(|target| declared::is_target(target)) {
+            Some(target) => (declared::value(self.declarations()?, target)?, target),
+            None => (self.context()?, "the template context"),
+        };
         let found: Vec<Value> = path.find(&context).into_iter().cloned().collect();
         let found = match found.as_slice() {
-            [] => return Err(format!("`{text}` matches nothing in the template context")),
+            [] => return Err(format!("`{text}` matches nothing in {place}")),
             [one] => one.clone(),
             _ => Value::Array(found),
         };

@@ -35,7 +35,15 @@ pub(super) fn exclude_conflicts(outcome: &mut Outcome) {
             let finding = Finding::error(FindingCode::RouteConflict, message)
                 .about(unit.origin.object.clone())
                 .hint("choose another port; this object is skipped until then");
-            losers.insert(*index, UnitOutput::excluded(Arc::clone(&unit.origin), unit.precedence.clone(), finding));
+            losers.insert(
+                *index,
+                UnitOutput::excluded(
+                    Arc::clone(&unit.origin),
+                    unit.precedence.clone(),
+                    unit.declared.as_deref(),
+                    finding,
+                ),
+            );
         } else {
             hold(&mut held, &unit.binds, Some(unit));
         }

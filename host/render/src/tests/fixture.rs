@@ -37,6 +37,7 @@ impl Fixture {
                 crt_lists: BTreeMap::new(),
                 extra_context: serde_json::json!({}),
                 tracer: None,
+                write_access: crate::WriteAccess::default(),
                 raw_text: RawText::Refused,
                 unit_failure: crate::UnitFailure::LeaveOut,
             },

@@ -103,6 +103,7 @@ pub(super) fn assert_same(warm: &Rendered, cold: &Rendered) {
     assert_eq!(warm.files, cold.files);
     assert_eq!(warm.plan, cold.plan);
     assert_eq!(warm.sources, cold.sources);
+    assert_eq!(warm.declarations, cold.declarations);
     assert_eq!(warm.findings, cold.findings);
     assert_eq!((warm.units, &warm.failed_units), (cold.units, &cold.failed_units));
 }

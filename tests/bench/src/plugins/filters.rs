@@ -111,6 +111,7 @@ fn renderer(filter: &str, plugins: &Arc<PluginSet>) -> Result<Renderer> {
         crt_lists: BTreeMap::new(),
         extra_context: json!({"addresses": addresses}),
         tracer: None,
+        write_access: haptic_render::WriteAccess::default(),
         raw_text: RawText::Refused,
         unit_failure: haptic_render::UnitFailure::LeaveOut,
     };

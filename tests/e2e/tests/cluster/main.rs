@@ -8,6 +8,7 @@ mod certificates;
 mod changes;
 mod fetch;
 mod leader;
+mod library_guide;
 mod lifecycle;
 mod many;
 mod metrics;

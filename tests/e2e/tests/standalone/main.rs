@@ -15,6 +15,7 @@ mod hostile;
 mod kill;
 mod last_good;
 mod latency;
+mod library_guide;
 mod manifests;
 mod model;
 mod observability;

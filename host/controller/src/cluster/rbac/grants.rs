@@ -54,6 +54,8 @@ impl Verbs {
     pub(super) const RETAIN: Self = Self(&["create", "get", "patch"]);
     /// For objects that are written with server-side apply (`patch` and `create`), listed by owner, and deleted.
     pub(super) const PUBLISH: Self = Self(&["create", "delete", "list", "patch"]);
+    /// For owned objects, which are also read before each write, so that no foreign object is overwritten.
+    pub(super) const OWN: Self = Self(&["create", "delete", "get", "list", "patch"]);
 }
 
 // === impl Grants ===

@@ -1,5 +1,5 @@
 //! The StatusApplier for cluster mode (leader-only). It writes the conditions of the configuration and its plugins, the
-//! load balancer status of Ingresses, and Events about rejected objects.
+//! load balancer status of Ingresses, the statuses and objects that templates declare, and Events about findings.
 //!
 //! A collector gathers the stages' events into `StatusInputs`. Each pass writes one kind of object from the newest
 //! inputs, with its own rate limit and backoff, so a slow API server delays no event and one rejected write blocks no
@@ -9,11 +9,14 @@
 //! events, state, findings, plugins ─▶ StatusInputs ─┬▶ ConfigPass ─▶ HAProxyTemplateConfig.status
 //!                                                   ├▶ PluginPass ─▶ HAProxyPlugin.status
 //!                                                   ├▶ IngressPass ─▶ Ingress.status.loadBalancer
+//!                                                   ├▶ StatusWriter ─▶ the status of any watched kind
+//!                                                   ├▶ ObjectWriter ─▶ owned objects
 //!                                                   └▶ EventPass ─▶ Events
 //! ```
 
 mod conditions;
 mod config_pass;
+mod declared;
 mod event_pass;
 mod ingress_pass;
 mod inputs;
@@ -37,8 +40,13 @@ use crate::{
     cluster::{
         own_writes::OwnWrites,
         status::applier::{
-            config_pass::ConfigPass, event_pass::EventPass, ingress_pass::IngressPass, inputs::StatusInputs,
-            pass::run_pass, plugin_pass::PluginPass,
+            config_pass::ConfigPass,
+            declared::{Driver, ObjectWriter, StatusWriter},
+            event_pass::EventPass,
+            ingress_pass::IngressPass,
+            inputs::StatusInputs,
+            pass::run_pass,
+            plugin_pass::PluginPass,
         },
     },
     fleet::RejectedPod,
@@ -77,6 +85,8 @@ pub struct ClusterStatusApplier {
     config: ConfigPass,
     plugin: PluginPass,
     ingress: IngressPass,
+    statuses: StatusWriter,
+    objects: ObjectWriter,
     event: EventPass,
 }
 
@@ -128,6 +138,7 @@ impl ClusterStatusApplier {
             EventKind::DriftPreventionTriggered,
         ];
         let grace = settings.grace;
+        let access = compiled.get().pipeline.renderer.write_access().clone();
         Self {
             events: bus.subscribe("StatusApplier", &kinds),
             config_state,
@@ -138,6 +149,8 @@ impl ClusterStatusApplier {
             settings,
             config: ConfigPass::new(api.clone(), compiled.clone(), own_writes.clone(), clock.clone(), grace),
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
+            statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
+            objects: ObjectWriter::new(api.clone(), access),
             ingress: IngressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
             clock,
@@ -163,6 +176,10 @@ impl ClusterStatusApplier {
             run_pass(self.plugin, subscribe(), min_interval, settings.failures()),
             run_pass(self.ingress, subscribe(), min_interval, settings.failures()),
             run_pass(self.event, subscribe(), min_interval, settings.failures()),
+            Driver::new(self.statuses, settings.clone())
+                .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.status_findings = findings)),
+            Driver::new(self.objects, settings.clone())
+                .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.object_findings = findings)),
         );
         let collector = async {
             let (mut config_state_open, mut manifests_open, mut plugins_open, mut rejected_open) =
@@ -194,6 +211,8 @@ impl ClusterStatusApplier {
             never = writers.1 => match never {},
             never = writers.2 => match never {},
             never = writers.3 => match never {},
+            never = writers.4 => match never {},
+            never = writers.5 => match never {},
         }
     }
 }

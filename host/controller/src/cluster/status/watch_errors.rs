@@ -4,10 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_kubernetes::States;
-use haptic_model::{Finding, FindingCode, ObjectRef};
+use haptic_model::{Finding, FindingCode};
 use tokio::{sync::watch, time::sleep};
 
-use crate::{cluster::kinds::CONFIG, status::config_state::ConfigState};
+use crate::{cluster::kinds::config_reference, status::config_state::ConfigState};
 
 /// Delay before reporting a change, because a starting API server briefly forbids requests that it later allows.
 const SETTLE_DELAY: Duration = Duration::from_secs(2);
@@ -35,11 +35,7 @@ pub(crate) async fn report_watch_errors(
 }
 
 fn findings(states: &States, config_state: &ConfigState) -> Arc<[Finding]> {
-    let config = config_state.owner.clone().map(|owner| ObjectRef {
-        kind: CONFIG.name.into(),
-        namespace: owner.namespace,
-        name: owner.name,
-    });
+    let config = config_state.owner.as_ref().map(config_reference);
     let findings = states.iter().filter_map(|(name, state)| {
         // After a 404, API discovery decides, because the resource may be optional.
         let error = state.api_error().filter(|error| error.needs_operator_action() && !error.is_not_found())?;

@@ -94,6 +94,8 @@ pub(super) struct ObjectsStatus(BTreeMap<String, Vec<ObjectFinding>>);
 struct ObjectFinding {
     severity: Severity,
     code: FindingCode,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<Arc<str>>,
     message: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
@@ -253,6 +255,7 @@ impl ObjectsStatus {
             let entry = ObjectFinding {
                 severity: finding.severity,
                 code: finding.code,
+                reason: finding.reason.clone(),
                 message: finding.message.clone(),
                 at: finding.location.as_ref().map(ToString::to_string),
                 next_step: finding.hint.clone(),

@@ -92,7 +92,7 @@ impl EventPass {
             controller: &self.reporter.controller,
             instance: &self.reporter.instance,
             action: "Reconcile",
-            reason: &finding.code.to_string(),
+            reason: finding.reason(),
             note: &note(finding),
             regarding: regarding(object, inputs),
         };
@@ -200,7 +200,7 @@ fn key(finding: &Finding, object: &ObjectRef) -> Digest {
         _ => finding.message.clone(),
     };
     let mut framer = Framer::default();
-    for field in [&*object.kind, &*object.namespace, &*object.name, &finding.code.to_string(), &message] {
+    for field in [&*object.kind, &*object.namespace, &*object.name, finding.reason(), &message] {
         framer.field(field.as_bytes());
     }
     framer.finish()

@@ -276,7 +276,7 @@ impl StatusUpdate {
 
 /// Returns the field manager for this configuration. With a shared name, two configurations that use the same address
 /// would keep removing it from each other's Ingresses.
-fn field_manager(owner: &ConfigOwner) -> String {
+pub(super) fn field_manager(owner: &ConfigOwner) -> String {
     let mut manager = format!("{FIELD_MANAGER}:{}/{}", owner.namespace, owner.name);
     manager.truncate(manager.floor_char_boundary(MAX_MANAGER_BYTES));
     manager

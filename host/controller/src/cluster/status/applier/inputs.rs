@@ -27,6 +27,10 @@ pub(super) struct StatusInputs {
     /// Why the newest input could not be rendered.
     pub(super) failed: Option<Arc<PipelineError>>,
     pub(super) gate_outcome: Option<Arc<GateOutcome>>,
+    /// Findings about declared statuses that could not be written.
+    pub(super) status_findings: Arc<[Finding]>,
+    /// Findings about owned objects that could not be applied or pruned.
+    pub(super) object_findings: Arc<[Finding]>,
     /// Increases when everything should be compared with the API server again.
     pub(super) resync_count: u64,
 }
@@ -79,7 +83,15 @@ impl StatusInputs {
         let rejected = self.config_state.rejected.iter().flat_map(|rejected| rejected.findings.iter());
         let ConfigState { credentials, certificates, watches, .. } = &*self.config_state;
         let config_state = credentials.iter().chain(certificates.iter()).chain(watches.iter());
-        self.manifests.all().chain(rendered).chain(failed).chain(gate_findings).chain(rejected).chain(config_state)
+        let writes = self.status_findings.iter().chain(self.object_findings.iter());
+        self.manifests
+            .all()
+            .chain(rendered)
+            .chain(writes)
+            .chain(failed)
+            .chain(gate_findings)
+            .chain(rejected)
+            .chain(config_state)
     }
 
     /// Returns since when a pod has been behind, or `None` if every pod runs the newest render.

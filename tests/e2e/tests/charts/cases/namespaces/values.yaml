@@ -7,6 +7,9 @@ ingressClass:
 controller:
   serviceAccount: {create: false, name: someone}
 config:
+  ownedResources:
+    configmaps: {apiVersion: v1, resources: configmaps}
+    budgets: {apiVersion: policy/v1, resources: poddisruptionbudgets, scope: Cluster}
   watchedResources:
     ingresses:
       apiVersion: networking.k8s.io/v1
@@ -22,12 +25,14 @@ config:
       apiVersion: v1
       resources: nodes
       fieldSelector: metadata.name=front
+      status: {}
       namespaces: [shop]
     services:
       apiVersion: v1
       resources: services
       indexBy: ["metadata.namespace", "metadata.name"]
       namespaces: [shop, edge]
+      status: {ownConditions: [Routed]}
     endpointslices:
       apiVersion: discovery.k8s.io/v1
       resources: endpointslices

@@ -1,0 +1,103 @@
+//! `status`, `resource` and `installation`: the declarations that the controller writes to the cluster.
+
+mod index;
+mod json;
+mod object;
+mod status;
+
+use std::sync::Arc;
+
+use haptic_model::{Finding, ObjectKey, ObjectRef, StatusLayer, StatusPhase, StatusSubject};
+use minijinja::{Environment, Value, value::Kwargs};
+use serde_json::json;
+
+use crate::WriteAccess;
+pub(crate) use index::DeclarationIndex;
+
+/// The declarations of one unit, or of the templates outside of units.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Declared {
+    statuses: Vec<StatusClaim>,
+    objects: Vec<ObjectClaim>,
+    /// The reason, if the unit is skipped.
+    failure: Option<Box<Finding>>,
+}
+
+/// The lengths of the lists in [`Declared`].
+pub(crate) struct Checkpoint {
+    statuses: usize,
+    objects: usize,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct StatusClaim {
+    key: ObjectKey,
+    subject: StatusSubject,
+    layer: StatusLayer,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct ObjectClaim {
+    key: ObjectKey,
+    object: ObjectRef,
+    manifest: Arc<serde_json::Value>,
+}
+
+/// Adds the functions and the variable. A key of `extraContext` keeps its name, because these are common words that
+/// existing configurations may use.
+pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>, extra_context: &serde_json::Value) {
+    let is_free = |name: &str| extra_context.get(name).is_none();
+    if is_free("status") {
+        let access = Arc::clone(access);
+        env.add_function("status", move |object: Value, fields: Value, kwargs: Kwargs| {
+            status::status(&access, &object, &fields, &kwargs)
+        });
+    }
+    if is_free("resource") {
+        let access = Arc::clone(access);
+        env.add_function("resource", move |manifest: Value| object::resource(&access, &manifest));
+    }
+    if is_free("installation") {
+        let installation = &access.installation;
+        let value = json!({ "namespace": &*installation.namespace, "standalone": installation.standalone });
+        env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
+    }
+}
+
+// === impl Declared ===
+
+impl Declared {
+    pub(crate) fn append(&mut self, other: &Self) {
+        self.statuses.extend_from_slice(&other.statuses);
+        self.objects.extend_from_slice(&other.objects);
+    }
+
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
+        Checkpoint { statuses: self.statuses.len(), objects: self.objects.len() }
+    }
+
+    pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
+        self.statuses.truncate(checkpoint.statuses);
+        self.objects.truncate(checkpoint.objects);
+    }
+
+    /// Returns the declarations for a unit's output, or `None` if there are none, as for most units.
+    pub(crate) fn shared(self) -> Option<Arc<Self>> {
+        (self != Self::default()).then(|| Arc::new(self))
+    }
+
+    /// Returns what remains of a unit's declarations when it is skipped: the statuses for the phase `failed`.
+    pub(crate) fn of_skipped(declared: Option<&Self>, finding: &Finding) -> Arc<Self> {
+        let statuses = declared.iter().flat_map(|declared| &declared.statuses);
+        Arc::new(Self {
+            statuses: statuses.filter(|claim| claim.layer.phase == StatusPhase::Failed).cloned().collect(),
+            objects: Vec::new(),
+            failure: Some(Box::new(finding.clone())),
+        })
+    }
+
+    /// Returns the declarations of a skipped unit, with the objects of the earlier version that stays active.
+    pub(crate) fn with_objects_of(&self, kept: Option<&Self>) -> Arc<Self> {
+        Arc::new(Self { objects: kept.map(|kept| kept.objects.clone()).unwrap_or_default(), ..self.clone() })
+    }
+}

@@ -1,0 +1,250 @@
+//! Combines the declarations of all units by object, and updates the result for the units that changed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use haptic_model::{
+    Declarations, DeclaredObject, DeclaredStatus, Finding, FindingCode, ObjectKey, ObjectRef, StatusPhase,
+};
+use imbl::{OrdMap, OrdSet, Vector};
+
+use super::{Declared, status::with_default_message};
+use crate::{
+    align::UnitChange,
+    records::{Precedence, UnitOutput},
+    sensitive::SensitivePaths,
+    session::Outcome,
+};
+
+/// The key that stands for the templates outside of units.
+const TOP_LEVEL: &str = "";
+
+/// The units that declare each object.
+type Claimants = OrdMap<ObjectKey, OrdSet<Arc<str>>>;
+
+/// The declarations of a render, with the indexes that keep an update proportional to the change.
+#[derive(Clone, Default)]
+pub(crate) struct DeclarationIndex {
+    /// The units that the index describes.
+    units: Vector<Arc<UnitOutput>>,
+    by_unit: OrdMap<Arc<str>, Claimant>,
+    status_claimants: Claimants,
+    object_claimants: Claimants,
+    /// The message for each unit whose `failed` statuses apply.
+    failures: BTreeMap<Arc<str>, String>,
+    conflicts: OrdMap<ObjectKey, Vec<Finding>>,
+    declarations: Declarations,
+}
+
+#[derive(Clone, PartialEq)]
+struct Claimant {
+    precedence: Precedence,
+    object: Option<ObjectRef>,
+    declared: Arc<Declared>,
+}
+
+/// The objects whose claims changed.
+#[derive(Default)]
+struct Touched {
+    statuses: BTreeSet<ObjectKey>,
+    objects: BTreeSet<ObjectKey>,
+}
+
+// === impl DeclarationIndex ===
+
+impl DeclarationIndex {
+    /// Returns the index for a new render. `steps` lead from this index's units to the new ones, if they are known.
+    /// `dropped` are the units that are not skipped but lost a part of their output in the merge.
+    pub(crate) fn update<'a>(
+        self,
+        outcome: &Outcome,
+        steps: Option<&[UnitChange]>,
+        dropped: impl Iterator<Item = (&'a Arc<str>, &'a Finding)>,
+        sensitive: &SensitivePaths,
+    ) -> Self {
+        let mut index = if steps.is_some() { self } else { Self::default() };
+        let mut touched = Touched::default();
+        let old = std::mem::replace(&mut index.units, outcome.units.clone());
+        match steps {
+            Some(steps) => {
+                for step in steps {
+                    match step.indexes() {
+                        (_, Some(new)) => index.set_unit(&outcome.units[new], &mut touched),
+                        (Some(gone), None) => index.set(&key_of(&old[gone]), None, &mut touched),
+                        (None, None) => {}
+                    }
+                }
+            }
+            None => outcome.units.iter().for_each(|unit| index.set_unit(unit, &mut touched)),
+        }
+        let top_level = outcome.records.declared.clone().shared();
+        let top_level =
+            top_level.map(|declared| Claimant { precedence: Precedence::default(), object: None, declared });
+        index.set(&TOP_LEVEL.into(), top_level, &mut touched);
+
+        let failures = index.failure_messages(dropped, sensitive);
+        let earlier = std::mem::replace(&mut index.failures, failures);
+        let differs = |unit: &&Arc<str>| earlier.get(*unit) != index.failures.get(*unit);
+        for unit in earlier.keys().chain(index.failures.keys()).filter(differs) {
+            let claims = index.by_unit.get(unit).into_iter().flat_map(|claimant| &claimant.declared.statuses);
+            touched.statuses.extend(claims.map(|claim| claim.key.clone()));
+        }
+        for key in touched.statuses {
+            let status = index.status(&key);
+            store(&mut index.declarations.statuses, key, status);
+        }
+        for key in touched.objects {
+            let (object, conflicts) = index.object(&key);
+            if conflicts.is_empty() {
+                index.conflicts.remove(&key);
+            } else {
+                index.conflicts.insert(key.clone(), conflicts);
+            }
+            store(&mut index.declarations.objects, key, object);
+        }
+        index
+    }
+
+    pub(crate) fn declarations(&self) -> Declarations {
+        self.declarations.clone()
+    }
+
+    /// Returns the findings about objects that several units declare differently.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.conflicts.values().flatten()
+    }
+
+    /// Returns the message of each failed unit that declares a status, masked like the finding itself.
+    fn failure_messages<'a>(
+        &self,
+        dropped: impl Iterator<Item = (&'a Arc<str>, &'a Finding)>,
+        sensitive: &SensitivePaths,
+    ) -> BTreeMap<Arc<str>, String> {
+        let mut messages = BTreeMap::new();
+        let mut add = |unit: &Arc<str>, dropped: Option<&Finding>| {
+            let declared = self.by_unit.get(unit).map(|claimant| &*claimant.declared);
+            let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else { return };
+            let Some(mut finding) = declared.failure.as_deref().or(dropped).cloned() else { return };
+            sensitive.mask(std::slice::from_mut(&mut finding));
+            messages.entry(Arc::clone(unit)).or_insert(finding.message);
+        };
+        self.declarations.skipped_units.iter().for_each(|unit| add(unit, None));
+        dropped.for_each(|(unit, finding)| add(unit, Some(finding)));
+        messages
+    }
+
+    fn set_unit(&mut self, unit: &UnitOutput, touched: &mut Touched) {
+        let claimant = unit.declared.clone().map(|declared| Claimant {
+            precedence: unit.precedence.clone(),
+            object: unit.origin.object.clone(),
+            declared,
+        });
+        self.set(&key_of(unit), claimant, touched);
+    }
+
+    /// Replaces the claims of one unit.
+    fn set(&mut self, unit: &Arc<str>, claimant: Option<Claimant>, touched: &mut Touched) {
+        if self.by_unit.get(unit) == claimant.as_ref() {
+            return;
+        }
+        if let Some(Claimant { declared, .. }) = self.by_unit.remove(unit) {
+            for key in declared.statuses.iter().map(|claim| &claim.key) {
+                withdraw(&mut self.status_claimants, key, unit);
+                touched.statuses.insert(key.clone());
+            }
+            for key in declared.objects.iter().map(|claim| &claim.key) {
+                withdraw(&mut self.object_claimants, key, unit);
+                touched.objects.insert(key.clone());
+            }
+            if declared.failure.is_some() {
+                self.declarations.skipped_units.remove(unit);
+            }
+        }
+        let Some(claimant) = claimant else { return };
+        for key in claimant.declared.statuses.iter().map(|claim| &claim.key) {
+            self.status_claimants.entry(key.clone()).or_default().insert(Arc::clone(unit));
+            touched.statuses.insert(key.clone());
+        }
+        for key in claimant.declared.objects.iter().map(|claim| &claim.key) {
+            self.object_claimants.entry(key.clone()).or_default().insert(Arc::clone(unit));
+            touched.objects.insert(key.clone());
+        }
+        if claimant.declared.failure.is_some() {
+            self.declarations.skipped_units.insert(Arc::clone(unit));
+        }
+        self.by_unit.insert(Arc::clone(unit), claimant);
+    }
+
+    /// Returns the units that claim a key: the configuration itself, then the oldest object first.
+    fn in_order<'a>(&'a self, claimants: &'a Claimants, key: &ObjectKey) -> Vec<(&'a Arc<str>, &'a Claimant)> {
+        let units = claimants.get(key).into_iter().flatten();
+        let mut units: Vec<_> = units.filter_map(|unit| Some((unit, self.by_unit.get(unit)?))).collect();
+        units.sort_by(|a, b| (&a.1.precedence, a.0).cmp(&(&b.1.precedence, b.0)));
+        units
+    }
+
+    fn status(&self, key: &ObjectKey) -> Option<DeclaredStatus> {
+        let (mut subject, mut layers) = (None, Vec::new());
+        for (unit, claimant) in self.in_order(&self.status_claimants, key) {
+            let failure = self.failures.get(unit);
+            for claim in claimant.declared.statuses.iter().filter(|claim| claim.key == *key) {
+                layers.push(match (claim.layer.phase, failure) {
+                    (StatusPhase::Failed, None) => continue,
+                    (StatusPhase::Failed, Some(message)) => with_default_message(&claim.layer, message),
+                    _ => claim.layer.clone(),
+                });
+                subject.get_or_insert(&claim.subject);
+            }
+        }
+        layers.sort_by_key(|layer| layer.phase);
+        Some(DeclaredStatus { subject: subject?.clone(), layers })
+    }
+
+    /// Returns the winning declaration of an object, and a finding for each one that differs from it.
+    fn object(&self, key: &ObjectKey) -> (Option<DeclaredObject>, Vec<Finding>) {
+        let (mut winner, mut conflicts) = (None::<DeclaredObject>, Vec::new());
+        for (unit, claimant) in self.in_order(&self.object_claimants, key) {
+            for claim in claimant.declared.objects.iter().filter(|claim| claim.key == *key) {
+                let winner = winner.get_or_insert_with(|| DeclaredObject {
+                    object: claim.object.clone(),
+                    manifest: Arc::clone(&claim.manifest),
+                    unit: (**unit != *TOP_LEVEL).then(|| Arc::clone(unit)),
+                    declared_by: claimant.object.clone(),
+                });
+                if winner.manifest != claim.manifest {
+                    let holder = winner.declared_by.as_ref();
+                    let holder = holder.map_or_else(|| "the configuration itself".to_owned(), ToString::to_string);
+                    let message = format!("{} is already declared by {holder}, with different content", claim.object);
+                    let finding = Finding::warning(FindingCode::RouteConflict, message).about(claimant.object.clone());
+                    conflicts.push(finding.hint("give one of them another name; until then the older object wins"));
+                }
+            }
+        }
+        (winner, conflicts)
+    }
+}
+
+fn key_of(unit: &UnitOutput) -> Arc<str> {
+    unit.origin.unit.clone().unwrap_or_default()
+}
+
+fn withdraw(claimants: &mut Claimants, key: &ObjectKey, unit: &Arc<str>) {
+    let Some(units) = claimants.get_mut(key) else { return };
+    units.remove(unit);
+    if units.is_empty() {
+        claimants.remove(key);
+    }
+}
+
+/// Sets or removes an entry. An equal entry stays in place, so that it remains shared with earlier renders.
+fn store<T: PartialEq>(map: &mut OrdMap<ObjectKey, Arc<T>>, key: ObjectKey, value: Option<T>) {
+    if map.get(&key).map(Arc::as_ref) == value.as_ref() {
+        return;
+    }
+    match value {
+        Some(value) => map.insert(key, Arc::new(value)),
+        None => map.remove(&key),
+    };
+}
