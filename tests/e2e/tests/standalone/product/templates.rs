@@ -36,7 +36,11 @@ pub(crate) fn names() -> Result<TemplateNames> {
     let state = workspace.render("general/names")?;
     let section = |title: &str| -> Result<BTreeSet<String>> {
         let (_, rest) = state.split_once(title).with_context(|| format!("debug() has no `{title}`:\n{state}"))?;
-        let entries = rest.lines().skip(1).take_while(|line| line.trim_start().starts_with('"'));
+        // The fields of a variable that is a map are indented further than the names.
+        let depth = |line: &str| line.len() - line.trim_start().len();
+        let names_depth = rest.lines().nth(1).map_or(0, depth);
+        let lines = rest.lines().skip(1).take_while(|line| depth(line) >= names_depth);
+        let entries = lines.filter(|line| depth(line) == names_depth);
         let names: BTreeSet<_> = entries.filter_map(|line| line.split('"').nth(1)).map(str::to_owned).collect();
         ensure!(!names.is_empty(), "debug() lists nothing under `{title}`:\n{state}");
         Ok(names)

@@ -58,12 +58,31 @@ rules:
   - list
   - watch
 - apiGroups:
+  - policy
+  resources:
+  - poddisruptionbudgets
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - nodes/status
+  resourceNames:
+  - front
+  verbs:
+  - patch
+- apiGroups:
   - ''
   resources:
   - nodes
   resourceNames:
   - front
   verbs:
+  - get
   - list
   - watch
 ---
@@ -434,6 +453,14 @@ spec:
     revision: '1'
   - name: metrics
     revision: '1'
+  ownedResources:
+    budgets:
+      apiVersion: policy/v1
+      resources: poddisruptionbudgets
+      scope: Cluster
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
   plugins:
   - name: error-file
   podSelector:
@@ -461,6 +488,7 @@ spec:
       namespaces:
       - shop
       resources: nodes
+      status: {}
     ingressclasses:
       apiVersion: networking.k8s.io/v1
       indexBy:
@@ -507,6 +535,9 @@ spec:
       - shop
       - edge
       resources: services
+      status:
+        ownConditions:
+        - Routed
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
@@ -848,6 +879,16 @@ rules:
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+- apiGroups:
+  - ''
+  resources:
   - pods
   verbs:
   - list
@@ -922,6 +963,12 @@ rules:
   - list
   - update
   - watch
+- apiGroups:
+  - ''
+  resources:
+  - services/status
+  verbs:
+  - patch
 - apiGroups:
   - ''
   resources:
@@ -1012,6 +1059,12 @@ rules:
   - get
   - list
   - watch
+- apiGroups:
+  - ''
+  resources:
+  - services/status
+  verbs:
+  - patch
 - apiGroups:
   - ''
   resources:
