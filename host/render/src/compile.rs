@@ -32,6 +32,9 @@ use crate::{
 pub(crate) const FUEL: u64 = 16_000_000;
 /// The maximum depth of nested includes and macro calls.
 const RECURSION_LIMIT: usize = 64;
+/// The built-ins that a key of `extraContext` hides, because configurations older than they are may use these names.
+const HIDEABLE: [&str; 7] =
+    [http::GLOBAL, "emit", "collected", "collected_keys", "certificate_error", "certificate_names", "ca_error"];
 const HAPROXY_SINK: &str = "haproxy";
 const MAP_SINK: &str = "map";
 const TEXT_SINK: &str = "text";
@@ -186,8 +189,7 @@ fn add_context(env: &mut Environment<'static>, extra: &serde_json::Value, findin
     let taken: Vec<String> = env.globals().map(|(name, _)| name.to_owned()).collect();
     if let serde_json::Value::Object(entries) = extra {
         for (name, value) in entries {
-            // `http` is a likely name for a setting, which then hides `http.fetch`.
-            if taken.contains(name) && name != http::GLOBAL {
+            if taken.contains(name) && !HIDEABLE.contains(&name.as_str()) {
                 findings.push(
                     Finding::error(
                         FindingCode::ConfigInvalid,

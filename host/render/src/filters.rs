@@ -28,7 +28,7 @@ const MAX_PATTERNS: usize = 512;
 
 /// haptic's filters, each with a one-line description for `haptic functions`.
 pub(crate) const FILTERS: &[(&str, &str)] = &[
-    ("b64decode", "decodes base64; fails if the result is not UTF-8"),
+    ("b64decode", "b64decode(invalid=): decodes base64 to UTF-8; for other input, returns `invalid` or fails"),
     ("b64encode", "encodes a string as base64"),
     ("basename", "returns the part after the last `/`"),
     ("dig", "dig(key…): returns the nested value at this path, or none if a key is missing"),
@@ -117,7 +117,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("log_format", |value: &Value| escape_with(value, sink::log_format));
     env.add_filter("regex_escape", |value: &Value| escape_with(value, sink::regex_literal));
     env.add_filter("raw", raw);
-    env.add_filter("b64decode", b64decode);
+    env.add_filter("b64decode", b64decode_or);
     env.add_filter("b64encode", |text: &str| BASE64_STANDARD.encode(text));
     env.add_filter("basename", |text: &str| text.rsplit('/').next().unwrap_or_default().to_owned());
     env.add_filter("sha256", |text: &str| Digest::of(text.as_bytes()).to_string());
@@ -264,6 +264,12 @@ fn raw(value: &Value) -> Result<Value, Error> {
         return Err(Cause::unsafe_value("raw text contains a control character").into());
     }
     Ok(safe(text))
+}
+
+fn b64decode_or(text: &str, kwargs: Kwargs) -> Result<String, Error> {
+    let invalid: Option<String> = kwargs.get("invalid")?;
+    kwargs.assert_all_used()?;
+    b64decode(text).or_else(|error| invalid.ok_or(error))
 }
 
 fn b64decode(text: &str) -> Result<String, Error> {

@@ -44,6 +44,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "collected_keys",
         "collected_keys(collection, key…): returns the distinct keys that start with these parts, sorted",
     ),
+    ("certificate_names", "certificate_names(path): returns the DNS names of a certificate that the unit has declared"),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
@@ -106,6 +107,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("certificate_error", tls::certificate_error);
     env.add_function("ca_error", tls::ca_error);
     env.add_function("ca_file", tls::ca_file);
+    env.add_function("certificate_names", tls::certificate_names);
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
     env.add_function("fail", fail);

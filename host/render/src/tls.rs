@@ -58,6 +58,15 @@ pub(crate) fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> R
     Ok(safe(""))
 }
 
+pub(crate) fn certificate_names(path: &str) -> Result<Vec<String>, Error> {
+    try_with(|session| {
+        let file =
+            session.records().files.iter().find(|file| file.kind == FileKind::Cert && file.path.as_str() == path);
+        let file = file.ok_or_else(|| Cause::usage("`certificate_names` takes the result of `certificate`"))?;
+        Ok(certificates::dns_names(&file.content).iter().map(|name| name.to_ascii_lowercase()).collect())
+    })
+}
+
 /// Returns the DNS names in a certificate that this unit declared, so that they are claimed like explicit names. If
 /// HAProxy read them itself, a tenant's certificate could take over any host by listing it.
 fn own_names(certificate: &FilePath) -> Result<Vec<String>, Error> {
