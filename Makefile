@@ -205,8 +205,9 @@ test-side: toolchain
 	  echo "== testing $$side"; (cd $$side && $(CARGO) test --quiet --workspace); done
 
 .PHONY: lint
-lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, ruff, mypy and cargo-deny; warnings are errors
+lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
+	@echo "== luacheck"; tests/tools/lint-lua.sh
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
@@ -248,6 +249,10 @@ check-generated: build-debug ## Fail if crds/ is out of date
 bench: haproxies build-bench guests ## Benchmark renders, changes, plugin calls and memory
 	cd tests/bench/native && $(CARGO) build --release
 	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH)
+
+.PHONY: bench-gateway
+bench-gateway: haproxies build-bench ## Benchmark route changes of Gateway API against those of Ingress
+	$(BENCH) gateway
 
 .PHONY: bench-kubernetes
 bench-kubernetes: haproxies cluster-tools build-bench ## Benchmark startup, endpoint changes, new routes and memory in a cluster

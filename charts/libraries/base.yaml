@@ -128,7 +128,7 @@ spec:
             type: string
             enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, bytes_sent, bytes_received,
               duration_ms, request_ms, queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service,
-              backend, server, server_address, request_id]
+              backend, server, server_address, request_id, route]
         request_headers:
           description: Up to four request headers to add as fields.
           type: array
@@ -342,6 +342,7 @@ spec:
             "backend": ["%b", "word"],
             "server": ["%s", "word"],
             "server_address": ["%si:%sp", "word"],
+            "route": ["%[var(txn.route)]", "word"],
             "request_id": ["%[var(txn.request_id)]", "word"]} %}
         {# The request is gone by the time that it is logged. #}
         {% set saved = {"host": "req.fhdr(host),bytes(0,256)", "path": "path,bytes(0,768)", "query": "query,bytes(0,384)",
@@ -478,6 +479,8 @@ spec:
         {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
         {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
         http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
+          {#- A listener of the route tables has its own ports, and its routes declare their redirects. #}
+          {%- if https_redirect %} !{ var(txn.listener) -m found }{% endif +%}
     routed/30-hsts:
       template: |
         {% if hsts %}

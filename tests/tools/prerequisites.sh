@@ -30,6 +30,7 @@ find_missing_packages() {
   need python3 python3
   python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
   need shellcheck shellcheck
+  need luacheck lua-check
   need pgrep procps
   need unshare util-linux
   need script bsdutils

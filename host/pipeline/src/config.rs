@@ -192,7 +192,7 @@ impl ConfigObjects {
         findings: &mut Vec<Finding>,
     ) -> Vec<(Arc<RawObject>, HAProxyTemplateLibrary)> {
         let mut libraries = Vec::new();
-        for reference in &config.spec.library_refs {
+        for reference in &bundled::with_parts(&config.spec.library_refs) {
             let bundled = BundledLibrary::find(&reference.name);
             let named = if reference.bundled {
                 bundled.map(BundledLibrary::object)

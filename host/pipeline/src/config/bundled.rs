@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use haptic_api::LibraryRef;
 use haptic_store::RawObject;
 
 pub struct BundledLibrary {
@@ -11,28 +12,50 @@ pub struct BundledLibrary {
     pub file: &'static str,
     /// The manifest.
     pub text: &'static str,
+    /// The libraries that a bundled reference to this one also loads.
+    parts: &'static [&'static str],
     object: OnceLock<Arc<RawObject>>,
 }
 
 macro_rules! library {
-    ($name:literal, $summary:literal) => {
+    ($name:literal, $summary:literal $(, $part:literal)*) => {
         BundledLibrary {
             name: $name,
             summary: $summary,
             file: concat!("<bundled>/", $name, ".yaml"),
             text: include_str!(concat!("../../../../charts/libraries/", $name, ".yaml")),
+            parts: &[$($part),*],
             object: OnceLock::new(),
         }
     };
 }
 
-pub static BUNDLED_LIBRARIES: [BundledLibrary; 5] = [
+pub static BUNDLED_LIBRARIES: [BundledLibrary; 9] = [
     library!("base", "The main template, HTTP, routing and the access log"),
     library!("ssl", "HTTPS, HTTP/3 and TLS passthrough; needs base"),
     library!("ingress", "Ingress objects and their annotations; needs base"),
     library!("tcp", "Services on TCP ports; needs base and ingress"),
+    library!("routing", "Route tables and filters; needs base"),
+    library!("gateway", "Gateway API; needs base, ssl and ingress", "routing", "gateway-listeners", "gateway-routes"),
+    library!("gateway-listeners", "The part of gateway for Gateways and ListenerSets"),
+    library!("gateway-routes", "The part of gateway for routes and their backends"),
     library!("metrics", "HAProxy's Prometheus exporter; needs base"),
 ];
+
+/// Inserts the parts of each bundled library before it, unless the configuration lists them itself.
+pub(super) fn with_parts(references: &[LibraryRef]) -> Vec<LibraryRef> {
+    let mut all: Vec<LibraryRef> = Vec::new();
+    for reference in references {
+        let library = BundledLibrary::find(&reference.name).filter(|_| reference.bundled);
+        for part in library.map_or(&[][..], |library| library.parts) {
+            if !references.iter().chain(&all).any(|listed| listed.name == *part) {
+                all.push(LibraryRef { name: (*part).to_owned(), revision: None, bundled: true });
+            }
+        }
+        all.push(reference.clone());
+    }
+    all
+}
 
 // === impl BundledLibrary ===
 

@@ -35,7 +35,7 @@ fn page_describes_every_setting() -> Result<()> {
     let mut page = INTRODUCTION.to_owned();
     for library in libraries(&root())? {
         let name = library["metadata"]["name"].as_str().context("the library has no name")?;
-        let defaults = library["spec"]["extraContext"].as_object().context("the library has no settings")?;
+        let Some(defaults) = library["spec"]["extraContext"].as_object() else { continue };
         let schemas = library["spec"]["extraContextSchema"].as_object().context("the library has no schema")?;
         assert_listed(name, schemas.keys().map(String::as_str), defaults.keys().map(String::as_str));
         let rows = schemas.iter().map(|(name, schema)| rows(name, schema, &defaults[name]));
