@@ -79,7 +79,11 @@ impl ExplainOptions {
         } else {
             let host = self.host.as_deref().unwrap_or_default();
             let result = explained.route(&RouteQuery::new(host, self.path.as_deref().unwrap_or_default()));
-            (result.entry.is_some(), result.to_string(), serde_json::to_string_pretty(&result)?)
+            (
+                result.entry.is_some() || !result.listeners.is_empty(),
+                result.to_string(),
+                serde_json::to_string_pretty(&result)?,
+            )
         };
         match self.output {
             Format::Text => output::print(&text),

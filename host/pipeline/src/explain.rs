@@ -8,6 +8,7 @@
 
 mod lines;
 mod route;
+mod tables;
 mod text;
 
 use haptic_model::{ObjectRef, Rendered, SourceLocation};

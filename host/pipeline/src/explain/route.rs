@@ -7,7 +7,7 @@
 use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, PlanId};
 use serde::Serialize;
 
-use crate::explain::{Explainer, LineOrigin, lines::generating_call};
+use crate::explain::{Explainer, LineOrigin, lines::generating_call, tables::ListenerRoutes};
 
 /// A host and path in the form that HAProxy matches on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,9 @@ pub struct RouteResult {
     pub entry: Option<RouteEntry>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend: Option<RouteBackend>,
+    /// The matches in the route tables, which have their own ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub listeners: Vec<ListenerRoutes>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -64,6 +67,7 @@ pub struct RouteEntry {
     /// 1-based.
     pub line: u32,
     pub key: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub value: String,
     #[serde(flatten)]
     pub author: LineOrigin,
@@ -127,6 +131,7 @@ impl Explainer<'_> {
             tried: Vec::new(),
             entry: None,
             backend: None,
+            listeners: self.listener_routes(&query.host, &query.path),
         };
         if [EXACT, PREFIX_ITSELF, PREFIX, HOST].iter().all(|map| self.entries(map).is_none()) {
             "this configuration has none of the route maps of the `base` library and uses its own routing rules; \
@@ -136,8 +141,13 @@ impl Explainer<'_> {
         }
         result.entry = self.look_up(query, &mut result.tried);
         let Some(entry) = &result.entry else {
-            "no route: the frontend's default backend handles the request (a 404 in the `base` library)"
-                .clone_into(&mut result.summary);
+            result.summary = match result.listeners.len() {
+                0 => {
+                    "no route: the frontend's default backend handles the request (a 404 in the `base` library)".into()
+                }
+                1 => "has routes on 1 listener".into(),
+                count => format!("has routes on {count} listeners"),
+            };
             return result;
         };
         match plan.backends.get(entry.value.as_str()) {
@@ -196,7 +206,7 @@ impl Explainer<'_> {
         None
     }
 
-    fn entry(&self, map: &'static str, index: usize, entry: &MapEntry) -> RouteEntry {
+    pub(super) fn entry(&self, map: &'static str, index: usize, entry: &MapEntry) -> RouteEntry {
         let line = u32::try_from(index + 1).unwrap_or(0);
         let text = format!("{} {}", entry.key, entry.value);
         let call = self.rendered.files.get(map).and_then(|file| generating_call(file, &text));
@@ -210,7 +220,7 @@ impl Explainer<'_> {
     }
 
     /// Returns the entries of a map, or `None` if the map does not exist.
-    fn entries(&self, map: &str) -> Option<impl Iterator<Item = &MapEntry>> {
+    pub(super) fn entries(&self, map: &str) -> Option<impl Iterator<Item = &MapEntry>> {
         match &self.rendered.plan.files.get(map).filter(|file| !file.sensitive)?.entries {
             Entries::Map { entries, .. } => Some(entries.iter()),
             _ => None,
@@ -237,7 +247,7 @@ impl MatchKind {
 // === impl RouteBackend ===
 
 impl RouteBackend {
-    fn from_record(record: &BackendRecord) -> Self {
+    pub(super) fn from_record(record: &BackendRecord) -> Self {
         let servers = record.servers.iter().take(MAX_SERVERS).map(|server| RouteServer {
             name: server.name.to_string(),
             address: format!("{}:{}", server.address, server.port),

@@ -4,7 +4,8 @@ use std::fmt;
 
 use crate::explain::{
     LineMatch, LineOrigin, LineResult, RouteResult, TemplateLine,
-    route::{MatchKind, RouteEntry},
+    route::{MatchKind, RouteBackend, RouteEntry},
+    tables::ListenerRoutes,
 };
 
 impl fmt::Display for LineResult {
@@ -75,13 +76,45 @@ impl fmt::Display for RouteResult {
             let by = self.tried.last().map_or("", |lookup| lookup.by.description());
             writeln!(f, "  by        {by}")?;
         }
-        let Some(backend) = &self.backend else { return Ok(()) };
-        for (index, server) in backend.servers.iter().enumerate() {
+        if let Some(backend) = &self.backend {
+            write!(f, "{backend}")?;
+        }
+        self.listeners.iter().try_for_each(|listener| write!(f, "\n{listener}"))
+    }
+}
+
+impl fmt::Display for ListenerRoutes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "listener {} on {}", self.listener, self.socket)?;
+        for candidate in &self.candidates {
+            writeln!(f, "  route     {}", candidate.route)?;
+            if !candidate.conditions.is_empty() {
+                writeln!(f, "  if        {}", candidate.conditions.join(" and "))?;
+            }
+            let entry = &candidate.entry;
+            writeln!(f, "  entry     {}:{}  {}", entry.map, entry.line, entry.key)?;
+            for target in &candidate.targets {
+                writeln!(f, "  backend   {} weight {}", target.name, target.weight)?;
+                if !target.filters.is_empty() {
+                    writeln!(f, "  filters   {}", target.filters.join(" "))?;
+                }
+                if let Some(backend) = &target.backend {
+                    write!(f, "{backend}")?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for RouteBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, server) in self.servers.iter().enumerate() {
             let state = if server.disabled { ", disabled" } else { "" };
             let label = if index == 0 { "servers" } else { "" };
             writeln!(f, "  {label:<9} {} {} weight {}{state}", server.name, server.address, server.weight)?;
         }
-        let more = backend.total - backend.servers.len();
+        let more = self.total - self.servers.len();
         if more > 0 { writeln!(f, "            and {more} more") } else { Ok(()) }
     }
 }
