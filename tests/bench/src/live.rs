@@ -1,5 +1,7 @@
 //! Measures the real binary with a real HAProxy: the time from a file change until it is acknowledged or served.
 
+pub(crate) mod gateway;
+
 use std::{
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},

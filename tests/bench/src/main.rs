@@ -6,6 +6,7 @@
 //!
 //! - `[ROUTES]`: standalone mode, with 5,000 routes by default.
 //! - `plugins [SECTION]`: plugins only.
+//! - `gateway [ROUTES]`: HTTPRoutes against Ingresses, in standalone mode.
 //! - `kubernetes [ROUTES]`: a real cluster. Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
 //! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 2,000 and 10,000 routes by default.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
@@ -47,13 +48,13 @@ fn main() -> Result<()> {
         ["idle", modules, cache, haptic] => {
             return plugins::idle::child(Path::new(modules), Path::new(cache), Path::new(haptic));
         }
-        [] | ["plugins" | "admission", ..] | ["kubernetes"] => ROUTES,
-        ["kubernetes", number, ..] => {
-            number.parse().context("the argument after `kubernetes` must be a number of routes")?
+        [] | ["plugins" | "admission", ..] | ["kubernetes" | "gateway"] => ROUTES,
+        [name @ ("kubernetes" | "gateway"), number, ..] => {
+            number.parse().with_context(|| format!("the argument after `{name}` must be a number of routes"))?
         }
-        [number, ..] => number
-            .parse()
-            .context("the first argument must be a number of routes, `plugins`, `kubernetes` or `admission`")?,
+        [number, ..] => number.parse().context(
+            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes` or `admission`",
+        )?,
     };
     let env_path = |name: &str| env::var_os(name).map(PathBuf::from).with_context(|| format!("{name} is not set"));
     let haproxies = env_path("HAPTIC_HAPROXY_DIR")?;
@@ -78,6 +79,9 @@ fn main() -> Result<()> {
     }
     if arguments.first() == Some(&"kubernetes") {
         return kubernetes::measure(&subject);
+    }
+    if arguments.first() == Some(&"gateway") {
+        return live::gateway::measure(&subject);
     }
     render::measure(&subject)?;
     live::measure(&subject)?;

@@ -155,7 +155,7 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
     } else {
         tracing::info!(
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,
-            findings = findings.len(), "{line}"
+            units_rendered = render.output.timing.units_rendered, findings = findings.len(), "{line}"
         );
     }
     for finding in findings {
