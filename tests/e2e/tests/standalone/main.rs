@@ -9,6 +9,7 @@ mod compiler;
 mod example;
 mod fetch;
 mod first_use;
+mod gateway;
 mod harness;
 mod header_block;
 mod hostile;

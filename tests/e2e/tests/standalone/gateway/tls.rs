@@ -1,0 +1,130 @@
+//! Certificates of listeners, mTLS, and ports that mix termination with passthrough.
+
+use std::{fs, net::SocketAddr, path::Path, process::Stdio};
+
+use anyhow::Result;
+use haptic_e2e::{
+    Authority, Certificate, HaproxyBuild, Haptic, Shop, Subject, eventually, on_haproxy, service,
+    tls::{self, Sni},
+};
+use serde_json::{Value, json};
+use tokio::{io::AsyncWriteExt as _, process::Command};
+
+use super::{PORT, address, apply, backends, expect_condition, gateway, http_listener, object, open};
+
+const MIXED: u16 = 9443;
+
+fn listener(name: &str, protocol: &str, port: u16, host: Option<&str>, secrets: &[&str]) -> Value {
+    let mode = if secrets.is_empty() { "Passthrough" } else { "Terminate" };
+    let secrets: Vec<_> = secrets.iter().map(|name| json!({ "name": name })).collect();
+    json!({ "name": name, "protocol": protocol, "port": port, "hostname": host, "tls": { "mode": mode, "certificateRefs": secrets } })
+}
+
+fn attached(kind: &str, name: &str, parent: &Value, backend: &str) -> Value {
+    object(kind, name, json!({ "parentRefs": [parent], "rules": [{ "backendRefs": backends(backend) }] }))
+}
+
+async fn expect_certificate(address: SocketAddr, host: &str, certificate: &Certificate, backend: &str) {
+    eventually(&format!("{host} from {backend} with its certificate"), async || {
+        let (response, served) = tls::get(address, Sni::Name(host), host).await.ok()?;
+        (served == certificate.der && response.served_by()?.starts_with(backend)).then_some(())
+    })
+    .await;
+}
+
+async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
+    let mut listeners = http_listener();
+    listeners.as_array_mut().expect("a list").extend([
+        listener("any", "HTTPS", MIXED, None, &["first", "second"]),
+        listener("named", "HTTPS", MIXED, Some("named.test"), &["named"]),
+        listener("stream", "TLS", MIXED, Some("stream.test"), &["stream"]),
+        listener("through", "TLS", MIXED, Some("shop.localhost"), &[]),
+    ]);
+    let shop = open(listeners).await?;
+    // The default certificate names the host of another listener, and must not be served for it.
+    let first = shop.issue("first", "named.test")?;
+    let [second, named, stream] = ["second", "named", "stream"].map(|name| shop.issue(name, &format!("{name}.test")));
+    let through = shop.issue("shop-tls", "shop.localhost")?;
+    shop.apply("inner", &[service("inner", shop.https(), None)])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let parent = |section| json!({ "name": "edge", "sectionName": section });
+    let routes = [
+        attached("HTTPRoute", "any", &parent("any"), "web-1"),
+        attached("HTTPRoute", "named", &parent("named"), "web-2"),
+        attached("TLSRoute", "stream", &parent("stream"), "new-1"),
+        attached("TLSRoute", "through", &parent("through"), "inner"),
+    ];
+    apply(&shop, "routes", &routes).await?;
+    let port = address(&shop, MIXED);
+    expect_certificate(port, "unknown.test", &first, "web-1").await;
+    expect_certificate(port, "second.test", &second?, "web-1").await;
+    expect_certificate(port, "named.test", &named?, "web-2").await;
+    expect_certificate(port, "stream.test", &stream?, "new-1").await;
+    expect_certificate(port, "shop.localhost", &through, "web-").await;
+    for host in ["named.test", "stream.test", "shop.localhost"] {
+        assert_eq!(tls::get(port, Sni::Name("unknown.test"), host).await?.0.status, 421, "{host}");
+    }
+
+    let processes = haptic.processes()?;
+    let (first, named) = (shop.issue("first", "named.test")?, shop.issue("named", "named.test")?);
+    expect_certificate(port, "unknown.test", &first, "web-1").await;
+    expect_certificate(port, "named.test", &named, "web-2").await;
+    assert_eq!(haptic.processes()?, processes, "certificate rotation needs no reload");
+
+    let broken = Certificate::issue("named.test")?.with_key_of(&first);
+    shop.write("common/generated/named.yaml", &broken.manifest("named"))?;
+    expect_condition(&haptic, "gateways/shop/edge", "/listeners/2", "ResolvedRefs=False/InvalidCertificateRef").await;
+    expect_certificate(port, "named.test", &named, "web-2").await;
+    Ok(())
+}
+
+on_haproxy!(listeners_share_a_port: shares_a_port_on_3_0 = "3.0", shares_a_port_on_3_4 = "3.4");
+
+/// Two Gateways trust different CAs. A session of one must not open the other.
+async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = open(http_listener()).await?;
+    shop.issue("server", "mtls.test")?;
+    let directory = tempfile::tempdir()?;
+    let mut objects = Vec::new();
+    for (name, port) in [("one", PORT + 1), ("two", PORT + 2)] {
+        let authority = Authority::new(name)?;
+        let client = authority.issue(&Subject::controller())?;
+        fs::write(directory.path().join(name), client.certificate + &client.key)?;
+        let mut gateway = gateway(name, json!([listener("https", "HTTPS", port, None, &["server"])]));
+        let references = json!([{ "group": "", "kind": "ConfigMap", "name": name }]);
+        gateway["spec"]["tls"] =
+            json!({ "frontend": { "default": { "validation": { "caCertificateRefs": references } } } });
+        let metadata = json!({ "name": name, "namespace": "shop" });
+        let bundle = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "ca.crt": authority.pem() } });
+        objects.extend([gateway, bundle, attached("HTTPRoute", name, &json!({ "name": name }), "web-1")]);
+    }
+    shop.apply("mtls", &objects)?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+    for version in ["-tls1_2", "-tls1_3"] {
+        let send = async |port, arguments: &[&str]| {
+            s_client(&shop, directory.path(), port, &[arguments, &[version]].concat()).await
+        };
+        assert!(!send(PORT + 1, &[]).await?.contains("200 OK"));
+        assert!(!send(PORT + 2, &["-cert", "one"]).await?.contains("200 OK"));
+        assert!(send(PORT + 1, &["-cert", "one", "-sess_out", "session"]).await?.contains("200 OK"));
+        let resumed = send(PORT + 1, &["-sess_in", "session", "-sess_out", "session"]).await?;
+        assert!(resumed.contains("Reused,") && resumed.contains("200 OK"), "{version}: {resumed}");
+        assert!(!send(PORT + 2, &["-sess_in", "session"]).await?.contains("200 OK"), "{version}");
+    }
+    Ok(())
+}
+
+/// Sends one request with `openssl s_client`, and returns its output.
+async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments: &[&str]) -> Result<String> {
+    let mut command = Command::new("openssl");
+    command.args(["s_client", "-ign_eof", "-servername", "mtls.test", "-connect", &address(shop, port).to_string()]);
+    command.args(arguments).current_dir(directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn()?;
+    let mut input = child.stdin.take().expect("standard input is piped");
+    // The client may already have been rejected.
+    let _ = input.write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\nConnection: close\r\n\r\n").await;
+    drop(input);
+    Ok(String::from_utf8_lossy(&child.wait_with_output().await?.stdout).into_owned())
+}
+
+on_haproxy!(sessions_do_not_bypass_mtls: isolates_sessions_on_3_0 = "3.0", isolates_sessions_on_3_4 = "3.4");
