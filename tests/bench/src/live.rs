@@ -143,7 +143,12 @@ impl HapticProcess {
         let mut command = Command::new(&subject.haptic);
         command.arg("run").arg("--standalone").arg(root).arg("--state").arg(state);
         command.arg("--haproxy").arg(&subject.haproxy.path).args(["--log-format", "json"]);
-        let mut child = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().context("starting haptic")?;
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .context("starting haptic")?;
         let output = child.stderr.take().context("capturing haptic's log")?;
         let (sender, lines) = channel();
         thread::spawn(move || {
