@@ -257,7 +257,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
             if let Some(secret) = &issued_secret {
                 wait_until_issued(shared.config_updates.clone(), secret).await;
             }
-            reinitialization.run().await
+            Box::pin(reinitialization.run()).await
         } => match never {},
     };
     shared.health.stop();

@@ -80,7 +80,7 @@ impl Reinitialization {
     pub(super) async fn run(&mut self) -> Infallible {
         loop {
             let Some(attempt) = self.next_attempt().await else { continue };
-            match self.build(attempt).await {
+            match Box::pin(self.build(attempt)).await {
                 BuildOutcome::Ready => self.hand_over().await,
                 BuildOutcome::Cancelled => self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled),
                 BuildOutcome::Failed(error) => {

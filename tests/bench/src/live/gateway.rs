@@ -50,6 +50,7 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
 }
 
 /// Adds routes to Services that had none, and changes the host name of each.
+#[allow(clippy::disallowed_methods, reason = "the gaps between changes are part of the workload")]
 fn run(subject: &Subject, kind: Kind, count: usize, backend_port: u16) -> Result<[Changes; 2]> {
     let directory = tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?;
     let (root, state) = (directory.path().join("m"), directory.path().join("s"));
@@ -152,7 +153,7 @@ fn status_files(directory: &Path) -> BTreeSet<(PathBuf, SystemTime)> {
         match entry.metadata() {
             Ok(metadata) if metadata.is_dir() => files.append(&mut status_files(&entry.path())),
             metadata => {
-                files.extend(metadata.and_then(|metadata| metadata.modified()).map(|time| (entry.path(), time)))
+                files.extend(metadata.and_then(|metadata| metadata.modified()).map(|time| (entry.path(), time)));
             }
         }
     }

@@ -132,7 +132,8 @@ impl Match {
     /// Returns a match or a request. Each optional part is present in `odds` of 4 cases.
     fn random(rng: &mut Rng, odds: u8) -> Self {
         let pairs = |rng: &mut Rng| {
-            NAMES.into_iter().filter_map(|name| (rng.u8(..4) < odds).then(|| (name, pick(rng, &VALUES)))).collect()
+            let all = NAMES.map(|name| (name, pick(rng, &VALUES)));
+            all.into_iter().filter(|_| rng.u8(..4) < odds).collect()
         };
         Self {
             path: pick(rng, &PATHS),
