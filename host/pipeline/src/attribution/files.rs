@@ -7,7 +7,7 @@
 use haptic_model::{Entries, FileKind, Finding, FindingCode, Rendered};
 
 use crate::{
-    attribution::units::attribute,
+    attribution::{text_at, units::attribute},
     check::{CheckMessage, NamedFile},
     quarantine::RejectedUnit,
     redact::redacted,
@@ -18,7 +18,7 @@ use crate::{
 pub(crate) fn implicated(message: &CheckMessage, rendered: &Rendered) -> Vec<CheckMessage> {
     let owner = |file: &str, line| rendered.sources.origin(file, line).and_then(|origin| origin.unit.as_ref());
     // A path quoted from one unit's line must not implicate another unit.
-    let line_owner = owner(&message.file, message.line);
+    let line_owner = owner(&message.file, message.line).filter(|_| !is_about_loaded_crt_list(message, rendered));
     let is_implicated = |named: &&NamedFile| {
         let optional = || rendered.owners.as_ref().is_some_and(|owners| owners.is_optional(named.path.as_str()));
         match owner(named.path.as_str(), named.line.max(1)) {
@@ -37,6 +37,14 @@ pub(crate) fn implicated(message: &CheckMessage, rendered: &Rendered) -> Vec<Che
         implicated.push(entry.as_ref().map_or_else(|| message.clone(), about));
     }
     implicated
+}
+
+/// Returns whether the message is about an entry of a crt-list that its `bind` line loads. Other units may own the entries.
+fn is_about_loaded_crt_list(message: &CheckMessage, rendered: &Rendered) -> bool {
+    let Some(entry) = crt_list_entry(&message.text, rendered) else { return false };
+    let line = rendered.files.get(message.file.as_str()).and_then(|file| text_at(file, message.line));
+    let words: Vec<&str> = line.as_deref().unwrap_or_default().split_whitespace().collect();
+    words.first() == Some(&"bind") && words.windows(2).any(|pair| pair == ["crt-list", entry.path.as_str()])
 }
 
 /// Parses `'crt-list' : parsing [ssl/all.crtlist:7]: …` and `'crt-list' : error processing line 7 in file
