@@ -33,13 +33,13 @@ spec:
           {{- ([bind_address or "", http_port, gateway, port, mode] | join(" ") | sha256)[:32] }}
         {%- endmacro %}
 
-        {% macro report_failure(object, type) %}
-          {{ status(object, {"conditions": [{"type": type, "status": "False", "reason": "Invalid"}]}, when="failed") }}
+        {% macro report_failure(object) %}
+          {{ status(object, {"conditions": [{"type": "Accepted", "status": "False", "reason": "Invalid"}]}, when="failed") }}
         {% endmacro %}
     gateway-claims:
       template: |
         {% from "gateway-listener-macros" import claim_listeners, report_failure %}
-        {{ report_failure(item, "Accepted") }}
+        {{ report_failure(item) }}
         {% set spec = item.spec %}
         {% set id = item.metadata.namespace ~ "/" ~ item.metadata.name %}
         {% set found = namespace(problem=none, addresses=[]) %}
@@ -82,7 +82,7 @@ spec:
         {% if gateway and (ref.kind or "Gateway") == "Gateway" and ref | dig("group") in [none, "gateway.networking.k8s.io"] %}
           {% from "gateway-listener-macros" import claim_listeners, report_failure %}
           {% from "gateway-permissions" import admits %}
-          {{ report_failure(item, "Accepted") }}
+          {{ report_failure(item) }}
           {% set problem = ["NotAllowed", "Gateway " ~ id ~ " does not allow ListenerSets of this namespace; see its spec.allowedListeners"]
                 if not admits(gateway.allowed_sets, gateway.namespace, item.metadata.namespace)
               else ["ParentNotAccepted", "Gateway " ~ id ~ " is not accepted; see its status"] if gateway.problem else none %}
@@ -97,19 +97,24 @@ spec:
       template: |
         {% from "gateway-listener-macros" import name_service %}
         {% set first, count = gateway_ports.first, [gateway_ports.count, 65536 - gateway_ports.first] | min %}
-        {% set ports = namespace(used=[], kept=[], found=none) %}
+        {% set ports = namespace(used=[], kept=[], found=none, counts={}) %}
         {% set requests = collected("gateway-port-requests") | unique | list %}
         {% for service in resources.services.fetch(installation.namespace) if requests and service.metadata.name is startingwith("gw-") %}
           {% set ports.used = (ports.used + (service.spec.ports or []) | map("dig", "targetPort") | list) | list %}
         {% endfor %}
+        {% set ports.used = ports.used | select("integer") | select("ge", first) | select("lt", first + count) | unique | list %}
         {% for gateway, port, _ in requests %}
+          {# The limit keeps the ListenerSets of one Gateway from taking all ports. #}
+          {% set taken = ports.counts | dig(gateway) or 0 %}
+          {% if taken == 64 %}{% continue %}{% endif %}
+          {% set ports.counts = dict(ports.counts, **{gateway: taken + 1}) %}
           {{ name_service(ports, gateway) }}
           {% set service = resources.services.get_single(installation.namespace, ports.service) %}
           {% set ports.found = (service | dig("spec", "ports") or []) | selectattr("port", "eq", port) | map("dig", "targetPort") | first %}
           {% if ports.found is not integer or not first <= ports.found < first + count or ports.found in ports.kept %}
             {% set ports.found = none %}
             {% set start = ((gateway ~ ":" ~ port) | sha256)[:8] | int(base=16) %}
-            {% for step in range(count if ports.kept | length < count else 0) %}
+            {% for step in range(count if ports.used | length < count else 0) %}
               {% if first + (start + step) % count not in ports.used %}
                 {% set ports.found = first + (start + step) % count %}
                 {% set ports.used = (ports.used + [ports.found]) | list %}
@@ -148,6 +153,8 @@ spec:
         {% set id, port = item %}
         {% set gateway = collected("gateways", id) | first %}
         {% set family, owner = collected("gateway-port-claims", id, port) | first %}
+        {% set binding = collected("gateway-bindings", id, port) | first
+            or {"problem": ["PortUnavailable", "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports"]} %}
         {% set socket = "routes:" ~ id ~ ":" ~ port %}
         {% set settings = (gateway.frontend_tls | dig("perPort") or []) | selectattr("port", "eq", port) | map("dig", "tls") | list %}
         {% set validation = (settings[0] if settings else gateway.frontend_tls | dig("default")) | dig("validation") %}
@@ -160,7 +167,7 @@ spec:
             {{ map_entry("routes.map", key=[socket, "/", mode, "||/"], value="gateway-hop:" ~ hop_name(id, port, mode)) }}
           {% endfor %}
         {% endif %}
-        {{ emit("gateway-ports", key=[id, port], value=dict(collected("gateway-bindings", id, port) | first, family=family, owner=owner,
+        {{ emit("gateway-ports", key=[id, port], value=dict(binding, family=family, owner=owner,
             socket=socket, files="gateway_" ~ id | replace("/", "_") ~ "_" ~ port, client_authorities=clients.pem, client_problem=clients.problem,
             client_validation=(validation.mode or "AllowValidOnly") if validation and family == "tls" else none)) }}
     gateway-listeners:
@@ -184,7 +191,7 @@ spec:
     gateway-resolve-listeners:
       template: |
         {% from "gateway-listener-macros" import families, report_failure %}
-        {{ report_failure(item, "Accepted") }}
+        {{ report_failure(item) }}
         {% set own = item.metadata.namespace %}
         {% set all = namespace(parents=[], reports=[]) %}
         {% for listener in listeners %}
@@ -332,16 +339,17 @@ spec:
           {{ add_listener(port.socket, host, name) }}
         {% endif %}
         {% if valid %}
-          {{ emit("gateway-sockets", key=[id, listener.port, mode]) }}
+          {{ emit("gateway-sockets", key=[id, listener.port, mode], value=[rank, own, item.metadata.name, listener.name]) }}
           {{ emit("gateway-modes", key=[mode]) }}
           {% if mode == "https" and port.client_validation %}
             {{ emit("gateway-modes", key=["mtls"]) }}
           {% endif %}
         {% endif %}
-    # `binds(gateway, frontend, wanted)` prints the bind lines of a Gateway for the modes in `wanted`.
+    # `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one
+    # which cannot be bound costs no other.
     gateway-binds:
       template: |
-        {% from "gateway-listener-macros" import hop_name, report_failure %}
+        {% from "gateway-listener-macros" import hop_name %}
 
         {% macro bind_socket(frontend, id, port, mode, hop) %}
         {% set place = {"address": "abns@haptic-" ~ hop_name(id, port.port, mode), "accept_proxy": true} if hop
@@ -370,15 +378,16 @@ spec:
           {{ bind(frontend, none if hop else port.bind_port, name=name, **dict(place, **tls.options)) }}
         {% endmacro %}
 
-        {% macro binds(gateway, frontend, wanted) %}
-        {% set id = gateway.metadata.namespace ~ "/" ~ gateway.metadata.name %}
-        {% set failure = report_failure(gateway, "Programmed") %}
-        {% for number, sockets in collected_keys("gateway-sockets", id) | groupby("1") %}
-          {% set modes = sockets | map("last") | list %}
-          {% set by_sni = "passthrough" in modes or "terminate" in modes %}
-          {% for mode in modes + (["sni"] if by_sni else []) if mode in wanted %}
-        {{ bind_socket(frontend, id, collected("gateway-ports", id, number) | first, mode, by_sni and mode != "sni") }}
+        {% macro binds(key, frontend, wanted) %}
+        {% set modes = collected_keys("gateway-sockets", key) | map("last") | list %}
+        {% set by_sni = "passthrough" in modes or "terminate" in modes %}
+        {% set failed = [{"type": "Programmed", "status": "False", "reason": "Invalid"}] %}
+        {% for mode in modes + (["sni"] if by_sni else []) if mode in wanted %}
+          {% for rank, own, name, listener in collected("gateway-sockets", key) %}
+        {{- status((resources.listenersets if rank else resources.gateways).get_single(own, name),
+                {"conditions": failed, "listeners": [{"name": listener, "conditions": failed}]}, when="failed") -}}
           {% endfor %}
+        {{ bind_socket(frontend, key[0], collected("gateway-ports", key) | first, mode, by_sni and mode != "sni") }}
         {% endfor %}
         {% endmacro %}
     gateway-http-binds:

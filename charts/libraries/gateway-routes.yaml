@@ -87,7 +87,7 @@ spec:
           {% set field = "spec.rules[" ~ loop.index0 ~ "]" %}
           {% set out = namespace(route=route, context=context, attachments=attachments, field=field, rule=rule,
               filters={}, retry="", error=none, targets=[], backends=[]) %}
-          {% if rule.timeouts or rule.retry or rule.sessionPersistence %}
+          {% if rule.timeouts or rule.retry is mapping or rule.sessionPersistence %}
             {% include "gateway-rule-settings" %}
           {% endif %}
           {% if rule.filters %}
@@ -110,6 +110,10 @@ spec:
               {% set out.targets = out.targets + [[weight, out.target]] %}
             {% endif %}
           {% endfor %}
+          {# A map line that is too long would be dropped. #}
+          {% if out.targets | map("last") | map("length") | sum > 12000 %}
+            {% set out.error = "its backends and filters exceed 12,000 bytes; shorten the filters" %}
+          {% endif %}
           {% if out.error or not out.targets %}
             {{ route_target(out, invalid_backend, route.id, {} if out.error else shared) }}
             {% set out.targets = [[1, out.target]] %}
@@ -159,8 +163,8 @@ spec:
         {# HAProxy matches with PCRE, so a pattern is limited to the syntax that PCRE shares with RE2. #}
         {% macro add_test(out, subject, name, type, value) %}
           {% if type == "RegularExpression" %}
-            {% set error = value | regex_error or ("use ASCII, and no Unicode classes, class operators or flags other than i and s"
-                if value | regex_replace("\\\\[^pPuUx<>]", "") | regex_match("[^ -~]|\\\\[pPuU<>]|\\\\x\\{|&&|~~|\\(\\?[-is]*[^-is:)P<]") else none) %}
+            {% set error = value | regex_error or ("use ASCII, and no **, Unicode classes, class operators or flags other than i and s"
+                if value | regex_replace("\\\\[^pPuUx<>]", "_") | regex_match("\\*\\*|[^ -~]|\\\\[pPuU<>]|\\\\x\\{|&&|~~|\\(\\?[-is]*[^-is:)P<]") else none) %}
             {% if error %}
               {% set out.error = "the pattern " ~ value ~ " is not valid: " ~ error %}
             {% endif %}
@@ -263,7 +267,10 @@ spec:
           {% set adding = (edits | dig("add") or []) | unique(attribute="name") | list %}
           {% set removed = (edits | dig("remove") or []) | map("lower") | list + replacing | map(attribute="name") | map("lower") | list %}
           {% set headers = namespace(add=earlier.add | rejectattr("0", "in", removed) | list) %}
-          {% set host = replacing | selectattr("name", "in", ["Host", "host"]) | first if key == "request_headers" else none %}
+          {% for header in replacing if header.name | lower == "host" and key == "request_headers" %}
+            {% set headers.host = header %}
+          {% endfor %}
+          {% set host = headers.host %}
           {% if host %}
             {{ rewrite(out, {"hostname": host.value}) }}
             {% set removed = removed | reject("eq", "host") | list %}
@@ -399,6 +406,9 @@ spec:
               {% set problem = ["InvalidKind", label ~ " is an ExternalName; use a Service with endpoints"] %}
             {% elif not port %}
               {% set problem = ["BackendNotFound", label ~ " has no TCP port " ~ (ref.port or "in the reference") ~ "; use one of its ports"] %}
+            {% elif port.appProtocol and route.kind in ["HTTPRoute", "GRPCRoute"]
+                and not port.appProtocol | regex_match("(?i)^(?:kubernetes\\.io/)?(?:https?|http2|h2c|wss?|grpcs?|grpc-web|tcp)$") %}
+              {% set problem = ["UnsupportedProtocol", label ~ " has the appProtocol " ~ port.appProtocol ~ "; use http, https or kubernetes.io/h2c"] %}
             {% elif out.attachments %}
               {% set key = [to, ref.name, ref.port, out.context.protocol, out.context.client, retry] %}
               {{ name_backend(out, key) }}

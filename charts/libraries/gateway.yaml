@@ -161,6 +161,7 @@ spec:
         {% set classes = collected_keys("gateway-classes") | map("first") | list %}
         {% set modes = collected_keys("gateway-modes") | map("first") | list %}
         {% if modes %}
+        {% set ports = collected_keys("gateway-sockets") | map("batch", 2) | map("first") | unique | list %}
         {% set gateways = resources.gateways.select("spec.gatewayClassName", classes) %}
         {% if "http" in modes or "https" in modes %}
         {% include "gateway-http-frontend" %}
@@ -177,7 +178,7 @@ spec:
     gateway-http-frontend:
       template: |
         frontend gateway from haptic
-          {{ render_each("gateway-http-binds", gateways) }}
+          {{ render_each("gateway-http-binds", ports) }}
           {% if "mtls" in modes %}
           acl gateway_mtls always_false
           tcp-request session set-var(sess.socket) so_name if gateway_mtls
@@ -199,7 +200,7 @@ spec:
         {% from "log-macros" import log_connections %}
         {% from "routing-rules" import find_route, select_target, tcp_rule %}
         frontend gateway-tls from haptic-tcp
-          {{ render_each("gateway-tls-binds", gateways) }}
+          {{ render_each("gateway-tls-binds", ports) }}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["host", "var(txn.host),bytes(0,256)", "text"], ["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
           tcp-request inspect-delay {{ request_timeout }}
@@ -216,7 +217,7 @@ spec:
         {% from "log-macros" import log_connections %}
         {% from "routing-rules" import find_route, select_target, tcp_rule %}
         frontend gateway-tcp from haptic-tcp
-          {{ render_each("gateway-tcp-binds", gateways) }}
+          {{ render_each("gateway-tcp-binds", ports) }}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
           {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}

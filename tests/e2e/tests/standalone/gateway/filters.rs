@@ -32,7 +32,7 @@ async fn edits_headers(shop: &Shop) -> Result<()> {
     let long = "v".repeat(3000);
     let edit = |edits: Value| json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": edits });
     let of_rule = edit(json!({
-        "set": [{ "name": "X-Set", "value": HOSTILE }, { "name": "X-Both", "value": "rule" }, { "name": "host", "value": "inner" }],
+        "set": [{ "name": "X-Set", "value": HOSTILE }, { "name": "X-Both", "value": "rule" }, { "name": "hOst", "value": "inner" }],
         "add": [{ "name": "X-Add", "value": "second" }, { "name": "X-Long", "value": long }], "remove": ["X-Remove"],
     }));
     let of_backend = edit(json!({ "set": [{ "name": "x-both", "value": "backend" }] }));
