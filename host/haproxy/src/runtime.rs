@@ -77,7 +77,11 @@ pub enum Deletion {
         keywords: Option<Vec<Keyword>>,
     },
     /// A backend, which can be deleted only after its servers.
-    Backend { name: String },
+    Backend {
+        name: String,
+        /// The profile from [`Op::BackendDel`].
+        profile: Option<String>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -284,7 +288,7 @@ impl std::fmt::Display for Deletion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Server { backend, server, .. } => write!(f, "{backend}/{server}"),
-            Self::Backend { name } => f.write_str(name),
+            Self::Backend { name, .. } => f.write_str(name),
         }
     }
 }

@@ -49,7 +49,7 @@ fn short(ops: &[Op]) -> Vec<String> {
             Op::BackendAdd { name, profile, .. } => format!("backend_add {name} {profile}"),
             Op::BackendPublish { name } => format!("publish {name}"),
             Op::BackendUnpublish { name } => format!("unpublish {name}"),
-            Op::BackendDel { name } => format!("backend_del {name}"),
+            Op::BackendDel { name, .. } => format!("backend_del {name}"),
             Op::ServerAdd { backend, server, address, port, weight, .. } => {
                 format!("server_add {backend}/{server} {address}:{port} {weight}")
             }
@@ -190,13 +190,13 @@ fn load_only_setting_in_the_profile_needs_a_reload() {
 }
 
 #[test]
-fn pending_deletion_blocks_a_backend_name_but_not_a_server_name() {
+fn pending_deletions_are_left_to_the_agent() {
     let old = Build::sample().plan();
     let mut next = Build::sample();
     next.backends.push(backend("b3", "fast", vec![]));
     let pending = BTreeSet::from(["b3".to_owned()]);
     let decided = with(&old, &next.plan(), MinorVersion::new(3, 4), &inventory(&old), &pending, false);
-    reload(&decided, ReasonCode::BackendStructural, "name is still in use");
+    assert_eq!(decided.verdict, Verdict::Runtime, "{:?}", decided.reasons);
     let mut next = Build::sample();
     next.backends[0].servers.push(server("s9", 9));
     let pending = BTreeSet::from(["b1/s9".to_owned()]);

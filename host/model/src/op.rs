@@ -96,6 +96,10 @@ pub enum Op {
     /// Deletes the backend once it is removable. The apply does not wait for that.
     BackendDel {
         name: Arc<str>,
+        /// The backend's profile. While the deletion is pending, a [`Self::BackendAdd`] with the same name and profile
+        /// keeps the backend. `None` prevents such reuse.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        profile: Option<Arc<str>>,
     },
     /// `add server`. The address is always a literal IP, the weight is always set, and `keywords` are raw values.
     ServerAdd {

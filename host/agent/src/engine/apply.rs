@@ -186,7 +186,7 @@ impl AgentTask {
         target: KnownSet,
         mut result: ApplyResult,
     ) -> Result<ApplyResult, ApplyError> {
-        let ops = self.reuse_pending_servers(&manifest.ops);
+        let ops = self.reuse_pending(&manifest.ops);
         self.at(ApplyStep::OpsRunning)?;
         let running = Clock::now();
         let executed = self.runtime.execute(&ops, self.tree.base()).await;
@@ -291,7 +291,7 @@ impl AgentTask {
             self.at(ApplyStep::OpsRunning)?;
             let running = Clock::now();
             // Until the reload, a server keeps its current keywords, even if it was removed and added again.
-            let in_place = self.reuse_pending_servers(in_place);
+            let in_place = self.reuse_pending(in_place);
             result.ops_run = self.run_in_place(&in_place).await;
             result.timing.ops_us = micros(running);
         }

@@ -1,7 +1,8 @@
 //! Deferred deletion of servers and backends that are still draining connections, and reuse of their names.
 //!
 //! A pod that is briefly unready returns under the name of its old server, which exists for as long as one long-lived
-//! connection stays open. HAProxy rejects a duplicate server name, so the agent reuses the old server.
+//! connection stays open. HAProxy rejects a duplicate server name, so the agent reuses the old server. The same holds
+//! for a backend whose last route is removed and added again.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -76,12 +77,15 @@ impl AgentTask {
     }
 
     /// Rewrites `ops` so that adding a server that is pending deletion updates that server and cancels its deletion.
-    /// The reused server is in maintenance mode, like a newly added one.
-    pub(crate) fn reuse_pending_servers(&mut self, ops: &[Op]) -> Vec<Op> {
-        let pending = servers(&self.deletions);
-        let (mut rewritten, mut reused) = (Vec::with_capacity(ops.len()), Vec::new());
+    /// The reused server is in maintenance mode, and a reused backend is unpublished, like newly added ones.
+    pub(crate) fn reuse_pending(&mut self, ops: &[Op]) -> Vec<Op> {
+        let (pending, pending_backends) = (servers(&self.deletions), backends(&self.deletions));
+        let (mut rewritten, mut reused, mut kept) = (Vec::with_capacity(ops.len()), Vec::new(), Vec::new());
         for op in ops {
             match op {
+                Op::BackendAdd { name, profile, .. } if pending_backends.get(&**name) == Some(&Some(&**profile)) => {
+                    kept.push(&**name);
+                }
                 Op::ServerAdd { backend, server, address, port, weight, .. }
                     if pending.contains_key(&(backend, server)) =>
                 {
@@ -98,8 +102,9 @@ impl AgentTask {
                 op => rewritten.push(op.clone()),
             }
         }
-        self.deletions.retain(|deletion| {
-            !matches!(deletion, Deletion::Server { backend, server, .. } if reused.contains(&(backend, server)))
+        self.deletions.retain(|deletion| match deletion {
+            Deletion::Server { backend, server, .. } => !reused.contains(&(backend, server)),
+            Deletion::Backend { name, .. } => !kept.contains(&name.as_str()),
         });
         self.config.metrics.set_pending_deletes(self.deletions.len());
         rewritten
@@ -108,7 +113,7 @@ impl AgentTask {
 
 /// Finds the first operation that adds a name still held by a server or backend that cannot be reused.
 fn find_conflict(deletions: &[Deletion], ops: &[Op]) -> Option<Reason> {
-    let pending = servers(deletions);
+    let (pending, pending_backends) = (servers(deletions), backends(deletions));
     ops.iter().find_map(|op| match op {
         Op::ServerAdd { backend, server, keywords, .. } if *pending.get(&(backend, server))? != Some(keywords) => {
             let message = format!(
@@ -117,8 +122,11 @@ fn find_conflict(deletions: &[Deletion], ops: &[Op]) -> Option<Reason> {
             );
             Some(Reason::new(ReasonCode::ServerStructural, message))
         }
-        Op::BackendAdd { name, .. } if deletions.contains(&Deletion::Backend { name: name.to_string() }) => {
-            let message = format!("backend {name}: a removed backend with the same name is still draining connections");
+        Op::BackendAdd { name, profile, .. } if *pending_backends.get(&**name)? != Some(&**profile) => {
+            let message = format!(
+                "backend {name}: a removed backend with the same name and different settings is still draining \
+                 connections"
+            );
             Some(Reason::new(ReasonCode::BackendStructural, message))
         }
         _ => None,
@@ -132,4 +140,13 @@ fn servers(deletions: &[Deletion]) -> HashMap<(&str, &str), Option<&[Keyword]>> 
         Deletion::Backend { .. } => None,
     });
     servers.collect()
+}
+
+/// Returns the profiles of the backends that are pending deletion, keyed by name.
+fn backends(deletions: &[Deletion]) -> HashMap<&str, Option<&str>> {
+    let backends = deletions.iter().filter_map(|deletion| match deletion {
+        Deletion::Backend { name, profile } => Some((&**name, profile.as_deref())),
+        Deletion::Server { .. } => None,
+    });
+    backends.collect()
 }

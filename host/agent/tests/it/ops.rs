@@ -130,6 +130,26 @@ async fn readd_server(keywords: Vec<Keyword>) -> Vec<Op> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn draining_backend_is_reused_only_with_the_same_profile() {
+    for (old_profile, mode) in [("web", Mode::Runtime), ("other", Mode::Reload)] {
+        let DrainingServer { mut pod, set, request, mut upstream } = draining_server("3.4").await;
+        let delete = Op::BackendDel { name: name("be"), profile: Some(name(old_profile)) };
+        let gone = set.with("note.txt", FileKind::General, "gone");
+        assert!(pod.run(&gone, vec![Op::BackendUnpublish { name: name("be") }, delete]).await.ok);
+        let add = Op::BackendAdd { name: name("be"), profile: name("web"), mode: haptic_model::ProxyMode::Http };
+        let ops = [vec![add], readd_server(Vec::new()).await, vec![Op::BackendPublish { name: name("be") }]];
+        let result = pod.run(&set, ops.concat()).await;
+        assert!(result.ok && result.mode == mode, "{old_profile}: {result:?}");
+        assert!(pod.state().await.pending_deletes.is_empty(), "{old_profile}");
+        if mode == Mode::Runtime {
+            assert_eq!(pod.get("one.test").await, "back");
+        }
+        upstream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate").await.unwrap();
+        assert_eq!(request.await.unwrap().unwrap(), "late", "{old_profile}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn draining_server_is_reused_without_a_reload() {
     for version in VERSIONS {
         let DrainingServer { mut pod, set, request, mut upstream } = draining_server(version).await;
@@ -317,7 +337,7 @@ async fn backend_is_added_and_removed_at_run_time_on_3_4() {
         Op::MapDel { map: hosts, key: name("new.test") },
         Op::BackendUnpublish { name: b.clone() },
         Op::ServerDel { backend: b.clone(), server: s, keywords: None },
-        Op::BackendDel { name: b },
+        Op::BackendDel { name: b, profile: None },
     ];
     let result = pod.run(&set, ops).await;
     assert!(result.ok && result.mode == Mode::Runtime, "{result:?}");

@@ -70,8 +70,7 @@ impl BackendDiffer<'_, '_> {
         if let Some(message) = load_only(next, backend) {
             return self.reload(ReasonCode::BackendStructural, backend, message);
         }
-        let pending = baseline.pending_deletes.contains(&*backend.name);
-        if pending || old.profiles.contains_key(&backend.name) || next.profiles.contains_key(&backend.name) {
+        if old.profiles.contains_key(&backend.name) || next.profiles.contains_key(&backend.name) {
             let message = "its name is still in use in the running HAProxy";
             return self.reload(ReasonCode::BackendStructural, backend, message);
         }
@@ -117,7 +116,8 @@ impl BackendDiffer<'_, '_> {
             self.release(&defaults.effective_keywords(server));
             self.script.server_deletes.push(deletion(backend, server, None));
         }
-        self.script.backend_deletes.push(Op::BackendDel { name: backend.name.clone() });
+        let (name, profile) = (backend.name.clone(), Some(backend.profile.clone()));
+        self.script.backend_deletes.push(Op::BackendDel { name, profile });
     }
 
     fn change(&mut self, old: &BackendRecord, next: &BackendRecord) {

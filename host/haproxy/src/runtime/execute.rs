@@ -86,7 +86,7 @@ pub(crate) async fn try_delete(
             Deletion::Server { backend, server, .. } => {
                 format!("del server {}/{}", check_token(backend)?, check_token(server)?)
             }
-            Deletion::Backend { name } => format!("del backend {}", check_token(name)?),
+            Deletion::Backend { name, .. } => format!("del backend {}", check_token(name)?),
         });
     }
     let longest = commands.iter().map(String::len).max().unwrap_or_default();
@@ -147,8 +147,9 @@ impl Run<'_> {
                 let (backend, server) = (backend.to_string(), server.to_string());
                 self.done.deferred.push(Deletion::Server { backend, server, keywords: keywords.clone() });
             }
-            Op::BackendDel { name } => {
-                self.done.deferred.push(Deletion::Backend { name: check_token(name)?.to_owned() });
+            Op::BackendDel { name, profile } => {
+                let (name, profile) = (check_token(name)?.to_owned(), profile.as_deref().map(str::to_owned));
+                self.done.deferred.push(Deletion::Backend { name, profile });
             }
             Op::MapAdd { map, key, value } => {
                 // An existing entry with the same key would shadow the new one, so delete the key before first adding

@@ -688,7 +688,7 @@ fn deleted_names(ops: &[Op]) -> Vec<String> {
     ops.iter()
         .filter_map(|op| match op {
             Op::ServerDel { backend, server, .. } => Some(format!("{backend}/{server}")),
-            Op::BackendDel { name } => Some(name.to_string()),
+            Op::BackendDel { name, .. } => Some(name.to_string()),
             _ => None,
         })
         .collect()
