@@ -116,7 +116,7 @@ spec:
       template: |
         {% from "routing-rules" import find_route, http_rule %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
-        http-request lua.check_server_name if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }
+        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }
         http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
     routed/00-select-target:
       template: |
@@ -330,7 +330,7 @@ spec:
         end)
 
         -- A connection belongs to the listener of its SNI name, and may not reach another one through the Host header.
-        core.register_action("check_server_name", { "http-req" }, function(txn)
+        core.register_action("detect_misdirected", { "http-req" }, function(txn)
           local listener = txn:get_var("txn.listener")
           if listener ~= "-" and listener ~= find_listener(txn:get_var("txn.socket"), txn.sf:ssl_fc_sni():lower()) then
             txn:set_var("txn.misdirected", 1)

@@ -72,7 +72,7 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
     fn read_sources(directory: &Path, words: &mut BTreeSet<String>) {
         for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
             let name = path.file_name().unwrap().to_string_lossy();
-            if name.contains("test") {
+            if matches!(name.trim_end_matches(".rs"), "tests" | "testing") {
                 continue;
             }
             if path.is_dir() {

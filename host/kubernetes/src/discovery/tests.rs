@@ -51,7 +51,7 @@ fn missing_resource_error_lists_the_versions() {
     let missing = request("foos", None).missing();
     assert_eq!(
         missing.to_string(),
-        "no version of `foos` is served (example.com/v2, example.com/v1); install its CRD, or set `optional: true`"
+        "no version of `foos` is served (example.com/v2, example.com/v1); check the spelling, install its CRD, or set `optional: true`"
     );
     assert_eq!(group_path("v1"), "/api/v1");
 }

@@ -72,7 +72,7 @@ async fn resolves_first_served_version_and_reports_missing_resource() -> Result<
     let missing = discovery.require(&watch_request(&spec("v1", "gateways", ""))).await.unwrap_err();
     assert_eq!(
         missing.to_string(),
-        "no version of `gateways` is served (v1); install its CRD, or set `optional: true`"
+        "no version of `gateways` is served (v1); check the spelling, install its CRD, or set `optional: true`"
     );
     Ok(())
 }
@@ -124,7 +124,9 @@ async fn reports_missing_required_resource_until_it_appears() -> Result<()> {
     let error = state.api_error().context("expected a watch error")?.to_string();
     assert_eq!(
         error,
-        format!("no version of `widgets` is served ({group}/v2, {group}/v1); install its CRD, or set `optional: true`")
+        format!(
+            "no version of `widgets` is served ({group}/v2, {group}/v1); check the spelling, install its CRD, or set `optional: true`"
+        )
     );
     env.send(Method::POST, DEFINITIONS, &definition(&group, &["v1"])).await?;
     let update = watched.next().await?;

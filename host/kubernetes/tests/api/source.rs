@@ -74,7 +74,7 @@ async fn store_evaluates_field_selectors_that_the_server_rejects() -> Result<()>
     env.create_config_map("a", "1").await?;
     env.create_config_map("b", "2").await?;
     env.create_config_map("c", "1").await?;
-    let selection = Some("data.value=1,metadata.name!=c".to_owned());
+    let selection = Some("data.value=1,metadata.name!=c,metadata.name!=kube-root-ca.crt".to_owned());
     let spec = api::WatchedResource { field_selector: selection, ..spec("v1", "configmaps", &env.namespace) };
     let mut watched = TestSource::synced(env.api(), vec![watch_request(&spec)], settings()).await?;
     let names = watched.names("configmaps");

@@ -77,7 +77,12 @@ impl Commentator {
                 if self.deployed.len() == MAX_IN_FLIGHT {
                     self.deployed.pop_first();
                 }
-                self.deployed.insert(correlation, reports);
+                // A pod that becomes ready gets the same render again, and that no-op must not hide its reload.
+                let mode = |reports: &[PodReport]| reports.iter().filter_map(|report| report.mode).max();
+                let failed = reports.iter().any(|report| report.outcome == PodOutcome::Failed);
+                if failed || self.deployed.get(&correlation).is_none_or(|earlier| mode(earlier) <= mode(&reports)) {
+                    self.deployed.insert(correlation, reports);
+                }
             }
             Event::ReconciliationCompleted { duration, render, .. } => {
                 let reports = self.deployed.remove(&correlation).unwrap_or_else(|| [].into());

@@ -6,7 +6,6 @@ use std::{
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
-    thread,
     time::{Duration, SystemTime},
 };
 
@@ -50,7 +49,6 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
 }
 
 /// Adds routes to Services that had none, and changes the host name of each.
-#[allow(clippy::disallowed_methods, reason = "the gaps between changes are part of the workload")]
 fn run(subject: &Subject, kind: Kind, count: usize, backend_port: u16) -> Result<[Changes; 2]> {
     let directory = tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?;
     let (root, state) = (directory.path().join("m"), directory.path().join("s"));
@@ -59,21 +57,21 @@ fn run(subject: &Subject, kind: Kind, count: usize, backend_port: u16) -> Result
     haptic.wait_for_reconciliation("reload")?;
     let statuses = state.join("status/statuses");
     while kind == Kind::HttpRoute && status_files(&statuses).len() < count {
-        thread::sleep(CHANGE_GAP);
+        wait_until_quiet(&haptic);
     }
     let frontend = SocketAddr::from(([127, 9, 0, 9], if kind == Kind::Ingress { HTTP } else { GATEWAY_PORT }));
     let mut results = [Changes::default(), Changes::default()];
     for number in count..count + CHANGES {
         for (changes, prefix) in results.iter_mut().zip(["app", "moved"]) {
             let (host, before) = (format!("{prefix}-{number}.example"), status_files(&statuses));
-            thread::sleep(CHANGE_GAP);
+            wait_until_quiet(&haptic);
             fs::write(root.join(format!("route-{number}.yaml")), manifest(kind, number, &host))?;
             let line = haptic.wait_for_reconciliation("runtime")?;
             ensure!(is_served(frontend, &host), "{host} is acknowledged but not served");
             let total = line["total_ms"].as_f64().context("the log line has no total_ms")?;
             changes.latency.push(Duration::from_secs_f64(total / 1e3));
             changes.units = changes.units.max(line["units_rendered"].as_u64().context("no units_rendered")?);
-            thread::sleep(CHANGE_GAP);
+            wait_until_quiet(&haptic);
             changes.statuses = changes.statuses.max(status_files(&statuses).difference(&before).count());
         }
     }
@@ -87,6 +85,11 @@ fn run(subject: &Subject, kind: Kind, count: usize, backend_port: u16) -> Result
         );
     }
     Ok(results)
+}
+
+/// Waits until haptic has logged nothing for [`CHANGE_GAP`].
+fn wait_until_quiet(haptic: &HapticProcess) {
+    while haptic.lines.recv_timeout(CHANGE_GAP).is_ok() {}
 }
 
 fn write_manifests(root: &Path, kind: Kind, count: usize, backend_port: u16) -> Result<()> {

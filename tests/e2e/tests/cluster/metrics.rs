@@ -30,7 +30,10 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 ";
 /// Metrics that may stay at zero, because their event must not occur, is not part of this scenario, or needs another
 /// setup.
-const MAY_BE_ZERO: [&str; 22] = [
+const MAY_BE_ZERO: [&str; 24] = [
+    // These templates fetch nothing. Tested in `fetch`.
+    "haptic_http_fetches_total",
+    "haptic_http_urls",
     // Tested in `retained`.
     "haptic_retained_config_active",
     "haptic_events_dropped_critical_total",

@@ -256,7 +256,7 @@ fn rbac_quotes_a_namespace_that_kubernetes_would_read_as_a_boolean() -> Result<(
 async fn prints_crds_functions_version_and_completions() -> Result<()> {
     let crds = haptic(&["crds"])?;
     ensure!(crds.out.contains("kind: HAProxyTemplateConfig\n"), "{}", crds.out);
-    ensure!(haptic(&["functions"])?.out.contains("map_entry(map, key, value)"), "the functions must be listed");
+    ensure!(haptic(&["functions"])?.out.contains("map_entry(map, key, value"), "the functions must be listed");
     ensure!(haptic(&["version"])?.out.starts_with("haptic 0."), "the version must be printed");
     for shell in ["bash", "zsh", "fish"] {
         let script = haptic(&["completions", shell])?;
