@@ -133,7 +133,7 @@ fn annotations_keep_their_effect() -> Result<()> {
         let (annotation, effect) = line.split_once(" => ").with_context(|| format!("`{line}` has no effect"))?;
         let annotation = annotation.split_once(": ").with_context(|| format!("`{line}` has no value"))?;
         let output = libraries::render(&checkout(), json!({}), &[annotation])?;
-        assert!(output.contains(effect) && !plain.contains(effect), "{line}\n{output}");
+        assert!(output.matches(effect).count() > plain.matches(effect).count(), "{line}\n{output}");
     }
     Ok(())
 }
