@@ -10,6 +10,11 @@ spec:
     - {name: base, bundled: true}
     - {name: ssl, bundled: true}
     - {name: ingress, bundled: true}
+    # These four add the remaining haptic.rs/ annotations.
+    - {name: routing, bundled: true}
+    - {name: route-policies, bundled: true}
+    - {name: annotation-routes, bundled: true}
+    - {name: annotations, bundled: true}
   extraContext:
     # Remove this line to accept connections from other machines.
     bind_address: 127.0.0.1
