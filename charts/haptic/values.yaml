@@ -9,6 +9,7 @@ imagePullSecrets: []
 platformChoosesUser: false
 
 libraries: [base, ssl, ingress]
+nativeAnnotations: null
 config: {}
 plugins:
   error-file:

@@ -3,7 +3,8 @@
 {{- /* The names of the enabled libraries. `tcp` and `metrics` follow the values that also open their ports. */ -}}
 {{- define "haptic.libraryNames" -}}
 {{- $names := without .Values.libraries "metrics" -}}
-{{- range include "haptic.gatewayLibraries" . | fromYamlArray -}}
+{{- $annotations := include "haptic.annotationLibraries" . | fromYamlArray -}}
+{{- range concat $annotations (include "haptic.gatewayLibraries" . | fromYamlArray) | uniq -}}
 {{- $names = append (without $names .) . -}}
 {{- end -}}
 {{- if .Values.haproxy.tcpServices -}}
@@ -68,10 +69,14 @@ resource. No namespaces means all namespaces.
 {{- toYaml $kinds -}}
 {{- end -}}
 
-{{- /* The specs of the enabled plugins, by name. */ -}}
+{{- /* The specs of the enabled plugins, by name. The library `ingress-nginx` translates snippets with `nginx`. */ -}}
 {{- define "haptic.plugins" -}}
 {{- $plugins := dict -}}
-{{- range $name, $plugin := .Values.plugins -}}
+{{- $given := deepCopy (.Values.plugins | default dict) -}}
+{{- if and (has "ingress-nginx" .Values.libraries) (not (hasKey ($given.nginx | default dict) "enabled")) -}}
+{{- $_ := set $given "nginx" (set ($given.nginx | default dict) "enabled" true) -}}
+{{- end -}}
+{{- range $name, $plugin := $given -}}
 {{- if or $plugin.enabled (and (eq $name "spoe") $.Values.spoe.engines) -}}
 {{- $spec := $plugin.spec | default dict | deepCopy -}}
 {{- if not $spec.module -}}
@@ -136,7 +141,7 @@ resource. No namespaces means all namespaces.
 {{- $validators := list -}}
 {{- range $name, $_ := include "haptic.plugins" . | fromYaml -}}
 {{- $plugins = append $plugins (dict "name" $name) -}}
-{{- range (get $.Values.plugins $name).validators -}}
+{{- range dig $name "validators" list ($.Values.plugins | default dict) -}}
 {{- $validators = append $validators (merge (dict "plugin" $name) .) -}}
 {{- end -}}
 {{- end -}}

@@ -146,6 +146,37 @@ fn both_charts_pass_lint_with_both_helm_versions() -> Result<()> {
 }
 
 #[test]
+fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
+    let native = "routing route-policies annotation-routes annotations";
+    let nginx = format!("base ingress {native} ingress-nginx");
+    let helm = Helm::four()?;
+    for (values, libraries, plugins) in [
+        ("nativeAnnotations=false", "base ssl ingress", "error-file"),
+        ("config.haproxyConfig.template=global", "base ssl ingress", "error-file"),
+        ("config.libraryRefs[0].name=annotations", "base ssl ingress annotations", "error-file"),
+        (
+            "config.haproxyConfig.template=global,nativeAnnotations=true",
+            &format!("base ssl ingress {native}"),
+            "error-file",
+        ),
+        ("libraries={routing,base,ingress}", &format!("base ingress {native}"), "error-file"),
+        ("libraries={ingress-nginx,base,ingress},plugins.nginx.enabled=false", &nginx, "error-file"),
+        ("libraries={base,ingress,ingress-nginx},plugins=null", &nginx, "nginx"),
+    ] {
+        let flags = ["--set", "metrics.haproxy.enabled=false", "--set", values];
+        let rendered = helm.render_with(&Case::named("defaults").values(), &flags)?;
+        let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
+        let spec = &config.context("no HAProxyTemplateConfig was rendered")?["spec"];
+        for (field, expected) in [("libraryRefs", libraries), ("plugins", plugins)] {
+            let entries = spec[field].as_array().into_iter().flatten();
+            let names: Vec<_> = entries.filter_map(|entry| entry["name"].as_str()).collect();
+            assert_eq!(names.join(" "), expected, "{values}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn helm_does_not_evaluate_template_text() -> Result<()> {
     let values = tempfile::NamedTempFile::new().context("create a temporary file")?;
     let text = "{{ hook(\"x\") }} {% if a %} {{- include \"haptic.fullname\" . }} %[src] ${HOME} \\ \"'\n";
@@ -193,7 +224,8 @@ fn charts_contain_the_current_crds_and_libraries() -> Result<()> {
         let normalize = |objects: Vec<Value>| objects.into_iter().map(normalize_numbers).collect::<Vec<_>>();
         assert_eq!(normalize(crds), normalize(read("crds")?), "{}", helm.name);
 
-        let rendered = helm.render(&Case::named("defaults").values())?;
+        // The comparison is exact, so it fails if Helm turns an integer into a float, or the text `on` into true.
+        let rendered = helm.render(&Case::named("annotations").values())?;
         let libraries = rendered.iter().filter(|object| object["kind"] == "HAProxyTemplateLibrary");
         let sources = read("charts/libraries")?;
         for library in libraries {

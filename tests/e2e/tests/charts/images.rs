@@ -119,8 +119,12 @@ fn image_root_contains_all_runtime_dependencies() -> Result<()> {
     for version in versions {
         let haproxy = format!("/opt/haproxy/{version}/haproxy");
         run_in_image(image.path(), &[&haproxy, "-c", "-f", "/tmp/system-ca.cfg"])?;
-        let stdout = run_in_image(image.path(), &[&haproxy, "-v"])?;
+        let stdout = run_in_image(image.path(), &[&haproxy, "-vv"])?;
         assert!(stdout.starts_with(&format!("HAProxy version {version}.")), "{stdout}");
+        // The annotation libraries need these for policies, password hashes and regular expressions.
+        for feature in ["+LUA", "+LIBCRYPT", "+PCRE2"] {
+            assert!(stdout.split_whitespace().any(|word| word == feature), "HAProxy {version} lacks {feature}");
+        }
     }
     assert!(!image.path().join("bin").exists(), "the image must not contain a shell");
     Ok(())

@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load, Scrape,
-    cluster::{TEMPLATE_CONFIG, condition_summary},
-    exclusive, ingress, within,
+    cluster::{INGRESS, SECRET, TEMPLATE_CONFIG, condition_summary},
+    exclusive, get, ingress, within,
 };
 use serde_json::{Value, json};
 
 use crate::{
     helm::{Helm, chart},
-    release::{CONTROLLERS, HAPROXIES, Release, inventory},
+    release::{CONTROLLERS, HAPROXIES, HTTP, Release, inventory},
     traffic,
 };
 
@@ -25,10 +25,11 @@ fn revision(name: &str) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_3_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
     let _guard = exclusive().await;
-    run_lifecycle(Release::prepare(Helm::three()?, "helm3").await?).await
+    run_lifecycle(Release::prepare(Helm::three()?, "helm3").await?, async |_| Ok(())).await
 }
 
-/// Watches specific namespaces, so that the chart creates Roles, and has a default certificate.
+/// Watches specific namespaces, so that the chart creates Roles. Has a default certificate and the library
+/// `ingress-nginx`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
     let _guard = exclusive().await;
@@ -49,10 +50,15 @@ async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Resu
     release.set(&narrow);
     let certificate = json!({ "namespace": release.env.shop(), "name": "default-tls" });
     release.set(&json!({ "config": { "extraContext": { "default_certificate": certificate } } }));
-    run_lifecycle(release).await
+    // The other steps send plain HTTP to hosts with a certificate, which ingress-nginx redirects by default.
+    let defaults = json!({ "default_annotations": { "nginx.ingress.kubernetes.io/ssl-redirect": "false" } });
+    release.set(&json!({ "libraries": ["base", "ssl", "ingress", "ingress-nginx"] }));
+    release.set(&json!({ "config": { "extraContext": defaults } }));
+    run_lifecycle(release, check_nginx_snippet).await
 }
 
-async fn run_lifecycle(release: Release) -> Result<()> {
+/// Runs the lifecycle, with `check` as a further step after the installation.
+async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Result<()>) -> Result<()> {
     let env = &release.env;
     traffic::deploy_backend(&release).await?;
     let before = inventory(env).await?;
@@ -74,6 +80,8 @@ async fn run_lifecycle(release: Release) -> Result<()> {
     check_logs_are_clean(&release).await?;
     check_metrics(&release).await?;
     check_admission(&release).await?;
+    check_release_size(&release).await?;
+    check(&release).await?;
     let output = release.helm(&["test", "haptic", "--timeout", "300s"])?;
     assert!(output.contains("Succeeded"), "{output}");
 
@@ -105,6 +113,29 @@ async fn run_lifecycle(release: Release) -> Result<()> {
     })
     .await;
     release.env.close().await
+}
+
+/// Checks that the plugin `nginx` translates a snippet, and that every HAProxy pod applies it.
+async fn check_nginx_snippet(release: &Release) -> Result<()> {
+    let snippet = [("nginx.ingress.kubernetes.io/configuration-snippet", "more_set_headers \"X-Snippet: $host\";")];
+    release.env.apply_text(&ingress("snippet", "snippet.localhost", "/", &snippet, "web")).await?;
+    for (pod, forward) in release.port_forwards(HTTP).await? {
+        within(Duration::from_mins(2), &format!("the snippet's header through {}", pod.name), async || {
+            let response = get(forward.address(), "snippet.localhost", "/").await.ok()?;
+            (response.pod().is_some() && response.header("x-snippet") == Some("snippet.localhost")).then_some(())
+        })
+        .await;
+    }
+    release.env.objects.delete(INGRESS, release.env.shop(), "snippet").await
+}
+
+/// Checks that Helm's release Secret, which contains every library, leaves a quarter of its 1 MiB for further
+/// libraries and the user's values.
+async fn check_release_size(release: &Release) -> Result<()> {
+    let secret = release.env.objects.get(SECRET, release.env.system(), "sh.helm.release.v1.haptic.v1").await?;
+    let size = secret["data"]["release"].as_str().context("the Secret has no release")?.len() / 4 * 3;
+    assert!(size < 768 * 1024, "the release Secret has {size} bytes");
+    Ok(())
 }
 
 /// Checks that no pod has logged a warning or an error during the first start.

@@ -203,7 +203,7 @@ fn every_value_in_the_schema_has_a_default() -> Result<()> {
         |schema: &Value| schema["properties"].as_object().map(|all| all.keys().cloned().collect::<Vec<_>>());
     // `global` is set by parent charts.
     let names = described(&schema).context("the values schema has no properties")?;
-    let missing: Vec<_> = names.iter().filter(|name| values[name.as_str()].is_null() && *name != "global").collect();
+    let missing: Vec<_> = names.iter().filter(|name| values.get(name).is_none() && *name != "global").collect();
     assert!(missing.is_empty(), "values.yaml has no default for {missing:?}");
     for group in ["controller", "haproxy", "webhook", "certificates", "metrics", "networkPolicies", "ingressClass"] {
         let names = described(&schema["properties"][group]).context("the group has no properties")?;

@@ -398,6 +398,14 @@ spec:
     revision: '1'
   - name: ingress
     revision: '1'
+  - name: routing
+    revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
   - name: metrics
     revision: '1'
   plugins:

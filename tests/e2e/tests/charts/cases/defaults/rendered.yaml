@@ -443,6 +443,14 @@ spec:
     revision: '1'
   - name: ingress
     revision: '1'
+  - name: routing
+    revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
   - name: metrics
     revision: '1'
   plugins:
@@ -456,6 +464,34 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: annotation-routes
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: annotations
+  namespace: edge
+spec: see charts/libraries
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
@@ -496,6 +532,34 @@ metadata:
     app.kubernetes.io/version: 0.1.0
     helm.sh/chart: haptic-0.1.0
   name: metrics
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: route-policies
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: routing
   namespace: edge
 spec: see charts/libraries
 ---

@@ -519,6 +519,14 @@ spec:
     revision: '1'
   - name: ingress
     revision: '1'
+  - name: routing
+    revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
   - name: metrics
     revision: '1'
   plugins:
@@ -532,6 +540,40 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  annotations:
+    contact: edge@example.com
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+    team: edge
+  name: annotation-routes
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  annotations:
+    contact: edge@example.com
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+    team: edge
+  name: annotations
+  namespace: edge
+spec: see charts/libraries
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
@@ -581,6 +623,40 @@ metadata:
     helm.sh/chart: haptic-0.1.0
     team: edge
   name: metrics
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  annotations:
+    contact: edge@example.com
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+    team: edge
+  name: route-policies
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  annotations:
+    contact: edge@example.com
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+    team: edge
+  name: routing
   namespace: edge
 spec: see charts/libraries
 ---

@@ -268,6 +268,12 @@ spec:
     revision: '1'
   - name: routing
     revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
   - name: gateway
     revision: '1'
   - name: gateway-listeners
@@ -332,19 +338,5 @@ metadata:
     app.kubernetes.io/version: 0.1.0
     helm.sh/chart: haptic-0.1.0
   name: gateway-routes
-  namespace: edge
-spec: see charts/libraries
----
-apiVersion: haptic.rs/v1alpha1
-kind: HAProxyTemplateLibrary
-metadata:
-  labels:
-    app.kubernetes.io/component: controller
-    app.kubernetes.io/instance: haptic
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
-  name: routing
   namespace: edge
 spec: see charts/libraries

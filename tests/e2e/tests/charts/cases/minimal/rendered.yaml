@@ -306,9 +306,17 @@ spec:
 ---
 'not rendered: HAProxyPlugin edge error-file'
 ---
+'not rendered: HAProxyTemplateLibrary edge annotation-routes'
+---
+'not rendered: HAProxyTemplateLibrary edge annotations'
+---
 'not rendered: HAProxyTemplateLibrary edge ingress'
 ---
 'not rendered: HAProxyTemplateLibrary edge metrics'
+---
+'not rendered: HAProxyTemplateLibrary edge route-policies'
+---
+'not rendered: HAProxyTemplateLibrary edge routing'
 ---
 'not rendered: HAProxyTemplateLibrary edge ssl'
 ---

@@ -206,6 +206,14 @@ spec:
     revision: '1'
   - name: ingress
     revision: '1'
+  - name: routing
+    revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
   - name: tcp
     revision: '1'
   - name: metrics

@@ -1,0 +1,621 @@
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: haptic-edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.1.0
+rules:
+- apiGroups:
+  - admissionregistration.k8s.io
+  resources:
+  - validatingwebhookconfigurations
+  resourceNames:
+  - haptic-edge
+  verbs:
+  - get
+  - patch
+- apiGroups:
+  - apiextensions.k8s.io
+  resources:
+  - customresourcedefinitions
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - backendtlspolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - backendtlspolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - gatewayclasses/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - gatewayclasses
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - gateways/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - gateways
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - grpcroutes/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - grpcroutes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - listenersets/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - listenersets
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - referencegrants
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - tcproutes/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - tcproutes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - tlsroutes/status
+  verbs:
+  - patch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - tlsroutes
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingressclasses
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses/status
+  verbs:
+  - patch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - namespaces
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyPlugin
+metadata:
+  name: nginx
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.1.0
+spec:
+  module:
+    builtin:
+      name: nginx
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateConfig
+metadata:
+  name: haptic
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.1.0
+spec:
+  controller:
+    ingressStatus:
+      publishService:
+        name: haptic-haproxy
+    leaderElection:
+      leaseName: haptic-leader
+  credentialsSecretRef:
+    name: haptic-controller
+  extraContext:
+    gateway_controller: haptic.rs/gateway
+    gateway_ports:
+      count: 1000
+      first: 20000
+    gateway_services:
+      aliases: false
+      annotations: {}
+      enabled: true
+      external_traffic_policy: ''
+      labels: {}
+      selector:
+        app.kubernetes.io/component: haproxy
+        app.kubernetes.io/instance: haptic
+        app.kubernetes.io/name: haptic
+      type: LoadBalancer
+    http_port: 8080
+    https_port: 8443
+    ingress_controller: haptic.rs/ingress
+    metrics_port: 8404
+    public_https_port: 443
+  libraryRefs:
+  - name: base
+    revision: '1'
+  - name: ssl
+    revision: '1'
+  - name: ingress
+    revision: '1'
+  - name: routing
+    revision: '1'
+  - name: route-policies
+    revision: '1'
+  - name: annotation-routes
+    revision: '1'
+  - name: annotations
+    revision: '1'
+  - name: ingress-nginx
+    revision: '1'
+  - name: haproxytech
+    revision: '1'
+  - name: haproxy-ingress
+    revision: '1'
+  - name: gateway
+    revision: '1'
+  - name: gateway-listeners
+    revision: '1'
+  - name: gateway-routes
+    revision: '1'
+  - name: metrics
+    revision: '1'
+  plugins:
+  - name: error-file
+  - name: nginx
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: haproxy
+      app.kubernetes.io/instance: haptic
+      app.kubernetes.io/name: haptic
+  validators:
+  - files:
+    - general/*.http
+    plugin: error-file
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: gateway
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: gateway-listeners
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: gateway-routes
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: haproxy-ingress
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: haproxytech
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: ingress-nginx
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: haptic
+  namespace: edge
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.1.0
+rules:
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - create
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  resourceNames:
+  - haptic-leader
+  verbs:
+  - get
+  - update
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycfgs
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxycrtlistfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxygeneralfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxymapfiles
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxyplugins
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/finalizers
+  resourceNames:
+  - haptic
+  verbs:
+  - update
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs/status
+  resourceNames:
+  - haptic
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplateconfigs
+  resourceNames:
+  - haptic
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - haproxytemplatelibraries
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - pods
+  verbs:
+  - list
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-agent
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-authority
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-controller
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-retained
+  - haptic-retained-0
+  - haptic-retained-1
+  - haptic-retained-2
+  - haptic-retained-3
+  - haptic-retained-4
+  - haptic-retained-5
+  - haptic-retained-6
+  - haptic-retained-7
+  - haptic-retained-8
+  - haptic-retained-9
+  - haptic-retained-10
+  - haptic-retained-11
+  - haptic-retained-12
+  - haptic-retained-13
+  - haptic-retained-14
+  - haptic-retained-15
+  verbs:
+  - create
+  - get
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - haptic-webhook
+  verbs:
+  - get
+  - list
+  - update
+  - watch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  verbs:
+  - create
+  - delete
+  - get
+  - list
+  - patch
+- apiGroups:
+  - ''
+  resources:
+  - services
+  resourceNames:
+  - haptic-haproxy
+  verbs:
+  - get
