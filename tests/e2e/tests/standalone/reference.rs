@@ -1,6 +1,7 @@
 //! Generates the pages in `docs/reference` from the binary. `make generate` rewrites them.
 
 mod annotations;
+mod basic_annotations;
 mod cli;
 mod crds;
 mod functions;

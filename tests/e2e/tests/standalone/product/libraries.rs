@@ -1,6 +1,6 @@
 //! Reads and renders the bundled template libraries.
 
-use std::path::Path;
+use std::{collections::BTreeMap, path::Path};
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::ingress;
@@ -27,10 +27,19 @@ ports: [{name: http, port: 9000}]
 endpoints: [{addresses: [10.0.0.1]}]
 ";
 
-/// Returns the libraries of a checkout, sorted by file name.
+const LOAD_ORDER: &str = "base ssl ingress tcp routing route-policies annotation-routes annotations ingress-nginx \
+                          haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics";
+
+/// Returns the libraries of a checkout in load order.
 pub(crate) fn libraries(checkout: &Path) -> Result<Vec<Value>> {
     let parse = |path: &Path| serde_norway::from_str(&read(path)?).with_context(|| format!("parse {}", path.display()));
-    list(&checkout.join("charts/libraries"))?.iter().map(|path| parse(path)).collect()
+    let mut libraries = BTreeMap::new();
+    for path in list(&checkout.join("charts/libraries"))? {
+        let library: Value = parse(&path)?;
+        let position = LOAD_ORDER.split(' ').position(|name| library["metadata"]["name"] == name);
+        libraries.insert(position.with_context(|| format!("add {} to LOAD_ORDER", path.display()))?, library);
+    }
+    Ok(libraries.into_values().collect())
 }
 
 /// Returns the text of all templates in a library that make up haproxy.cfg.

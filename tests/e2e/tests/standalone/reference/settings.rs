@@ -1,16 +1,27 @@
 //! Generates `docs/reference/settings.md` from the libraries' `extraContextSchema`.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::{assert_listed, code, code_list, expect_page, table};
+use super::{assert_listed, code, code_list, expect_page, link, table};
 use crate::product::{libraries::libraries, root};
 
 const INTRODUCTION: &str = "\
 Set these under `spec.extraContext` of the `HAProxyTemplateConfig`, or under `config.extraContext` in the Helm chart. With the
 chart, use its own values for ports, HTTP/3 and TCP services. The load gate rejects a wrong value with its path, and the active
-configuration stays. [Traffic](../traffic.md) and [Ingress](../ingress.md) explain the features.
+configuration stays. [Traffic](../traffic.md) and [Ingress](../ingress.md) explain the features. The settings `annotation_forms` and
+`annotation_vocabularies` hold the tables of the [annotation reference](annotations.md).
 ";
+
+/// The settings that `docs/reference/annotations.md` shows.
+const TABLES: [&str; 2] = ["annotation_forms", "annotation_vocabularies"];
+
+fn settings(fields: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let fields = fields.as_object().into_iter().flatten();
+    fields.map(|(name, value)| (name.as_str(), value)).filter(|(name, _)| !TABLES.contains(name))
+}
 
 fn rows(name: &str, schema: &Value, default: &Value) -> Result<Vec<[String; 3]>> {
     if let Some(properties) = schema["properties"].as_object() {
@@ -22,25 +33,42 @@ fn rows(name: &str, schema: &Value, default: &Value) -> Result<Vec<[String; 3]>>
     if let Some(choices) = choices.into_iter().flatten().next() {
         meaning = format!("{meaning} Allowed: {}.", code_list(choices.iter().filter_map(Value::as_str)));
     }
-    let default = match default {
+    Ok(vec![[code(name), format_default(default), meaning]])
+}
+
+fn format_default(default: &Value) -> String {
+    match default {
         Value::String(text) if !text.is_empty() => code(text),
         Value::Array(items) if !items.is_empty() => code_list(items.iter().filter_map(Value::as_str)),
         other => code(&other.to_string()),
-    };
-    Ok(vec![[code(name), default, meaning]])
+    }
 }
 
 #[test]
 fn page_describes_every_setting() -> Result<()> {
     let mut page = INTRODUCTION.to_owned();
-    for library in libraries(&root())? {
+    let libraries = libraries(&root())?;
+    // The library that defines each setting, and its default there.
+    let mut origins: BTreeMap<&str, (String, String)> = BTreeMap::new();
+    for library in &libraries {
         let name = library["metadata"]["name"].as_str().context("the library has no name")?;
-        let Some(defaults) = library["spec"]["extraContext"].as_object() else { continue };
-        let schemas = library["spec"]["extraContextSchema"].as_object().context("the library has no schema")?;
-        assert_listed(name, schemas.keys().map(String::as_str), defaults.keys().map(String::as_str));
-        let rows = schemas.iter().map(|(name, schema)| rows(name, schema, &defaults[name]));
-        let rows = rows.collect::<Result<Vec<_>>>()?.concat();
-        page = format!("{page}\n## {name}\n{}", table(["Setting", "Default", "Meaning"], rows));
+        let (defaults, schemas) = (&library["spec"]["extraContext"], &library["spec"]["extraContextSchema"]);
+        let own = settings(defaults).map(|(setting, _)| setting).filter(|setting| !origins.contains_key(setting));
+        assert_listed(name, settings(schemas).map(|(setting, _)| setting), own);
+        let mut all = Vec::new();
+        for (setting, default) in settings(defaults) {
+            if let Some((origin, replaced)) = origins.get(setting) {
+                let meaning = format!("Replaces the default {replaced} of {origin}, for all routes.");
+                all.push([code(setting), format_default(default), meaning]);
+            }
+        }
+        for (setting, schema) in settings(schemas) {
+            all.extend(rows(setting, schema, &defaults[setting])?);
+            origins.insert(setting, (link(name), format_default(&defaults[setting])));
+        }
+        if !all.is_empty() {
+            page = format!("{page}\n## {name}\n{}", table(["Setting", "Default", "Meaning"], all));
+        }
     }
     expect_page("settings.md", "Library settings", &page)
 }
