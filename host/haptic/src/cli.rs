@@ -7,8 +7,8 @@ use clap_complete::Shell;
 
 use crate::{
     agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, doctor::DoctorOptions,
-    echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand, plugin::PluginCommand,
-    preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
+    echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand, migrate::MigrateOptions,
+    plugin::PluginCommand, preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
     request_test::SandboxCommand, run::RunOptions, validate::ValidateOptions,
     webhook_configuration::WebhookConfigurationOptions,
 };
@@ -47,6 +47,8 @@ pub(crate) enum Command {
     Explain(ExplainOptions),
     /// Test a configuration against existing cluster objects before installing it
     Preflight(PreflightOptions),
+    /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values
+    Migrate(MigrateOptions),
     /// Check this machine or an installation in a cluster, with a next step for each problem
     Doctor(DoctorOptions),
     /// List, print or export the bundled template libraries

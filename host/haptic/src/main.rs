@@ -15,6 +15,7 @@ mod explain;
 mod init;
 mod library;
 mod logging;
+mod migrate;
 mod offline;
 mod output;
 mod plugin;
@@ -87,6 +88,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Diff(options) => blocking(options.run()),
         Command::Explain(options) => options.run(),
         Command::Preflight(options) => options.run(),
+        Command::Migrate(options) => options.run(),
         Command::Crds(options) => options.run(),
         Command::Rbac(options) => options.run(),
         Command::WebhookConfiguration(options) => options.run(),

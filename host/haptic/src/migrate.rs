@@ -1,0 +1,135 @@
+//! `haptic migrate`.
+
+mod controller;
+mod hosts;
+mod input;
+mod render;
+mod report;
+mod selection;
+mod settings;
+mod text;
+mod vocabulary;
+
+use std::{path::PathBuf, process::ExitCode, time::Duration};
+
+use clap::{ArgGroup, Args, ValueEnum};
+use haptic_kubernetes::Access;
+
+use self::{
+    controller::Controller,
+    input::Input,
+    render::Preview,
+    report::{IngressReport, Report},
+    selection::Selection,
+    settings::Settings,
+    vocabulary::Vocabularies,
+};
+use crate::{exit, offline, output};
+
+/// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
+///
+/// This renders the Ingresses with the bundled libraries and the settings from ingress-nginx's ConfigMap and flags. It
+/// needs no configuration and no HAProxy, and writes nothing to the cluster.
+///
+/// To use a dump instead of a cluster, run `kubectl get
+/// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and pass
+/// `--resources all.yaml`. Only the Ingresses are required.
+///
+/// Exit codes: 0 = everything works or differs as reported, 1 = something is unsupported, closed or could not be
+/// checked, 2 = the command could not run.
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("objects").required(true).args(["resources", "kubeconfig"]))]
+pub(crate) struct MigrateOptions {
+    /// Directory or file of dumped objects, or `-` for standard input; can be repeated
+    #[arg(long, value_name = "PATH", num_args = 1..)]
+    resources: Vec<PathBuf>,
+    /// Read the objects from the cluster in this kubeconfig
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// Kubeconfig context [default: the current context]
+    #[arg(long, requires = "kubeconfig", value_name = "NAME")]
+    context: Option<String>,
+    /// Check only the Ingresses of this class; can be repeated [default: every class]
+    #[arg(long = "class", value_name = "NAME")]
+    classes: Vec<String>,
+    /// ConfigMap of ingress-nginx [default: found by the controller's flags, or by its labels or name]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
+    configmap: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Format {
+    /// The report, followed by the chart values
+    Text,
+    /// The same as one JSON object
+    Json,
+    /// Only the chart values
+    Values,
+}
+
+const CONNECT_TIMEOUT: Duration = Duration::from_mins(1);
+
+// === impl MigrateOptions ===
+
+impl MigrateOptions {
+    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        let input = self.read()?;
+        offline::print_findings(&input.findings);
+        let report = self.analyse(&input)?;
+        output::print(&match self.output {
+            Format::Text => text::report(&report)?,
+            Format::Json => text::json(&report)?,
+            Format::Values => text::values(&report)?,
+        });
+        if report.passes() {
+            return Ok(ExitCode::SUCCESS);
+        }
+        if matches!(self.output, Format::Values) {
+            output::print_error("error: something is unsupported or could not be checked; run with --output text");
+        }
+        Ok(ExitCode::from(exit::CHECK_FAILED))
+    }
+
+    fn read(&self) -> anyhow::Result<Input> {
+        let _progress = output::progress("reading the objects");
+        let Some(path) = self.kubeconfig.clone() else { return Input::from_dump(&self.resources) };
+        let access = Access::Kubeconfig { path, context: self.context.clone() };
+        let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(Input::from_cluster(&access, CONNECT_TIMEOUT, namespace))
+    }
+
+    fn analyse(&self, input: &Input) -> anyhow::Result<Report> {
+        let controller = Controller::find(input, &self.classes, self.configmap.as_deref())?;
+        let selection = Selection::new(input, &self.classes, &controller)?;
+        let vocabularies = Vocabularies::used_by(input, &selection, &controller);
+        let mut notes = report::missing_input(input, &controller, &vocabularies);
+        let mut settings = Settings::translate(input, &controller, &vocabularies);
+        let preview = Preview::new(input, &selection, &vocabularies)?;
+
+        if let Some(probe) = settings.probe() {
+            let findings = preview.render(&settings.context_without_annotations(), &[probe])?;
+            settings.apply_probe(&findings, &vocabularies);
+        }
+        settings.allow_passthrough(&selection, &controller, &vocabularies, &mut notes);
+        let ingresses: Vec<_> = selection.ingresses.iter().map(|ingress| ingress.object.clone()).collect();
+        let mut findings = preview.render(&settings.context(), &ingresses)?;
+        if settings.share_references(&findings, &controller, &mut notes) {
+            findings = preview.render(&settings.context(), &ingresses)?;
+        }
+        findings.extend(hosts::findings(&selection, &vocabularies));
+        findings.extend(settings.replaced_by_ingresses(&selection));
+
+        let (reports, mut findings) = IngressReport::all(&selection, findings, input, &vocabularies);
+        findings.extend(input.findings.iter().cloned());
+        let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
+        Ok(Report::new(controller, settings.reports, reports, &findings, notes, values))
+    }
+}
+
+fn namespaced_name(text: &str) -> Result<String, &'static str> {
+    input::split_name(text).map(|_| text.to_owned()).ok_or("expected NAMESPACE/NAME")
+}

@@ -1,0 +1,286 @@
+//! Combines the classes of keys and the findings of the render into a verdict for each Ingress.
+
+use std::collections::BTreeMap;
+
+use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{
+    controller::Controller,
+    input::Input,
+    selection::{Ingress, Selection},
+    vocabulary::{Class, KeyReport, Vocabularies},
+};
+
+/// The result of the command, and the layout of its JSON output.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Report {
+    /// The Deployment or DaemonSet of ingress-nginx.
+    pub(super) controller: Option<String>,
+    pub(super) config_map: Option<String>,
+    pub(super) ingresses: Vec<IngressReport>,
+    /// The keys of the ConfigMap and the flags of the controller.
+    pub(super) settings: Vec<KeyReport>,
+    /// The findings that belong to none of `ingresses`, such as those about skipped manifests.
+    pub(super) findings: Vec<FindingReport>,
+    pub(super) notes: Vec<String>,
+    pub(super) summary: Summary,
+    pub(super) values: Value,
+}
+
+#[derive(Serialize)]
+pub(super) struct IngressReport {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    pub(super) class: Option<String>,
+    pub(super) verdict: Verdict,
+    /// Whether routes answer 403 because their access control cannot be enforced.
+    pub(super) closed: bool,
+    pub(super) keys: Vec<KeyReport>,
+    pub(super) findings: Vec<FindingReport>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Verdict {
+    Works,
+    Differs,
+    Unsupported,
+}
+
+#[derive(Serialize)]
+pub(super) struct FindingReport {
+    pub(super) severity: Severity,
+    pub(super) reason: String,
+    pub(super) message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) hint: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Summary {
+    pub(super) ingresses: usize,
+    pub(super) works: usize,
+    pub(super) differs: usize,
+    pub(super) unsupported: usize,
+    pub(super) closed: usize,
+    /// The number of Ingresses with at least one key.
+    pub(super) annotated: usize,
+    pub(super) keys: usize,
+    pub(super) classes: Vec<ClassCount>,
+}
+
+#[derive(Serialize)]
+pub(super) struct ClassCount {
+    pub(super) class: Class,
+    /// The number of Ingresses whose worst key has this class.
+    pub(super) ingresses: usize,
+    pub(super) keys: usize,
+}
+
+const CLOSED: &str = "RouteClosed";
+const IGNORED: &str = "IgnoredAnnotation";
+pub(super) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
+
+// === impl Report ===
+
+impl Report {
+    pub(super) fn new(
+        controller: Controller,
+        settings: Vec<KeyReport>,
+        ingresses: Vec<IngressReport>,
+        findings: &[Finding],
+        notes: Vec<String>,
+        values: Value,
+    ) -> Self {
+        let located = |finding: &Finding| {
+            let mut report = FindingReport::new(finding);
+            report.message = Finding { hint: None, ..finding.clone() }.to_string();
+            // An Ingress that lost to another one of its name was not checked.
+            if finding.code == FindingCode::DuplicateObject && finding.object.as_ref().is_some_and(is_ingress) {
+                report.severity = Severity::Error;
+                report.hint = Some("check the two files separately".to_owned());
+            }
+            report
+        };
+        Self {
+            controller: controller.workload,
+            config_map: controller.config_map,
+            summary: Summary::new(&ingresses),
+            ingresses,
+            settings,
+            findings: findings.iter().map(located).collect(),
+            notes,
+            values,
+        }
+    }
+
+    pub(super) fn passes(&self) -> bool {
+        self.summary.unsupported == 0
+            && self.settings.iter().all(|setting| setting.class != Class::Unsupported)
+            && self.findings.iter().all(|finding| finding.severity != Severity::Error)
+    }
+}
+
+// === impl IngressReport ===
+
+impl IngressReport {
+    /// Returns a report for each Ingress, and the findings that belong to none of them.
+    pub(super) fn all(
+        selection: &Selection,
+        findings: Vec<Finding>,
+        input: &Input,
+        vocabularies: &Vocabularies,
+    ) -> (Vec<Self>, Vec<Finding>) {
+        let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
+        for finding in findings {
+            by_object.entry(finding.object.clone()).or_default().push(finding);
+        }
+        for findings in by_object.values_mut() {
+            remove_unchecked(findings, input, vocabularies);
+        }
+        let report = |ingress: &Ingress| {
+            let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
+            Self::new(ingress, findings, vocabularies)
+        };
+        let reports = selection.ingresses.iter().map(report).collect();
+        (reports, by_object.into_values().flatten().collect())
+    }
+
+    fn new(ingress: &Ingress, mut findings: Vec<Finding>, vocabularies: &Vocabularies) -> Self {
+        let annotations = &ingress.annotations;
+        let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
+        for key in &mut keys {
+            for finding in
+                findings.iter().filter(|finding| key_of(finding) == Some(key.key.as_str())).collect::<Vec<_>>()
+            {
+                if is_rejection(finding) && key.class != Class::Unsupported {
+                    (key.class, key.detail) = (Class::Unsupported, None);
+                } else if finding.reason() == IGNORED && matches!(key.class, Class::Supported | Class::Approximated) {
+                    (key.class, key.detail) = (Class::Skipped, Some(finding.message.clone()));
+                }
+            }
+        }
+        // The classes already show these.
+        findings.retain(|finding| finding.reason() != IGNORED);
+
+        let has_key = |class| keys.iter().any(|key| key.class == class);
+        let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
+        // ingress-nginx also gives a contested route to the older Ingress.
+        let is_error = |it: &Finding| it.severity == Severity::Error && it.code != FindingCode::RouteConflict;
+        let verdict = if closed || has_key(Class::Unsupported) || findings.iter().any(is_error) {
+            Verdict::Unsupported
+        } else if has_key(Class::Approximated) || !findings.is_empty() {
+            Verdict::Differs
+        } else {
+            Verdict::Works
+        };
+        Self {
+            namespace: ingress.object.namespace.to_string(),
+            name: ingress.object.name.to_string(),
+            class: ingress.class.clone(),
+            verdict,
+            closed,
+            keys,
+            findings: findings.iter().map(FindingReport::new).collect(),
+        }
+    }
+}
+
+/// Removes one object's findings about references to kinds that were not read, and a closure that has no other cause.
+fn remove_unchecked(findings: &mut Vec<Finding>, input: &Input, vocabularies: &Vocabularies) {
+    let is_unchecked = |finding: &Finding, kind: &str| {
+        input.is_unread(kind) && finding.code == FindingCode::UnresolvedReference && finding.message.contains(kind)
+    };
+    let closes = |finding: &Finding| key_of(finding).is_some_and(|key| vocabularies.restricts_access(key));
+    let unchecked: Vec<_> =
+        findings.extract_if(.., |it| is_unchecked(it, "Secret") || is_unchecked(it, "Service")).collect();
+    let is_cause = |it: &Finding| it.reason() != CLOSED && it.severity == Severity::Error && closes(it);
+    if unchecked.iter().any(closes) && !findings.iter().any(is_cause) {
+        findings.retain(|finding| finding.reason() != CLOSED);
+    }
+}
+
+/// Returns notes about the objects that could not be read.
+pub(super) fn missing_input(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Vec<String> {
+    let mut notes = Vec::new();
+    let unread: Vec<_> = ["Service", "Secret"].into_iter().filter(|kind| input.is_unread(kind)).collect();
+    if !unread.is_empty() {
+        notes.push(format!("{}s were not read, so references to them were not checked.", unread.join("s and ")));
+    }
+    if vocabularies.nginx_prefix().is_some() {
+        if controller.config_map.is_none() {
+            notes.push(format!(
+                "The ConfigMap {} was not found, so its defaults are assumed. Select it with --configmap.",
+                controller.get("--configmap").unwrap_or("of ingress-nginx")
+            ));
+        }
+        if controller.workload.is_none() {
+            notes
+                .push("The Deployment or DaemonSet of ingress-nginx was not found, so its flags were not read.".into());
+        }
+    }
+    if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
+        notes.push("The global settings of HAProxy ingress controllers are not translated.".to_owned());
+    }
+    notes
+}
+
+/// Returns the annotation that a finding names as its cause.
+pub(super) fn key_of(finding: &Finding) -> Option<&str> {
+    let (_, rest) = finding.message.split_once("annotation ")?;
+    let key = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"-_./".contains(it)).next()?;
+    key.contains('/').then_some(key)
+}
+
+/// Returns whether a finding means that its annotation is not applied, or only in part.
+pub(super) fn is_rejection(finding: &Finding) -> bool {
+    matches!(finding.reason(), "UnsupportedAnnotation" | "UntranslatedSnippet")
+        || (finding.severity == Severity::Error && finding.reason() != CLOSED)
+}
+
+/// Creates a finding that only this command reports.
+pub(super) fn finding(ingress: &Ingress, severity: Severity, reason: &str, message: String) -> Finding {
+    let finding = Finding::warning(FindingCode::TemplateWarning, message).about(Some(ingress.object.reference()));
+    Finding { severity, reason: Some(reason.into()), ..finding }
+}
+
+fn is_ingress(object: &ObjectRef) -> bool {
+    &*object.kind == "Ingress"
+}
+
+// === impl FindingReport ===
+
+impl FindingReport {
+    fn new(finding: &Finding) -> Self {
+        let (message, hint) = (finding.message.clone(), finding.hint.clone());
+        Self { severity: finding.severity, reason: finding.reason().to_owned(), message, hint }
+    }
+}
+
+// === impl Summary ===
+
+impl Summary {
+    fn new(ingresses: &[IngressReport]) -> Self {
+        let with = |verdict| ingresses.iter().filter(|ingress| ingress.verdict == verdict).count();
+        let keys = || ingresses.iter().flat_map(|ingress| &ingress.keys).map(|key| key.class);
+        let worst = || ingresses.iter().filter_map(|ingress| ingress.keys.iter().map(|key| key.class).max());
+        let count = |class| ClassCount {
+            class,
+            ingresses: worst().filter(|other| *other == class).count(),
+            keys: keys().filter(|other| *other == class).count(),
+        };
+        Self {
+            ingresses: ingresses.len(),
+            works: with(Verdict::Works),
+            differs: with(Verdict::Differs),
+            unsupported: with(Verdict::Unsupported),
+            closed: ingresses.iter().filter(|ingress| ingress.closed).count(),
+            annotated: worst().count(),
+            keys: keys().count(),
+            classes: Class::ALL.into_iter().map(count).collect(),
+        }
+    }
+}

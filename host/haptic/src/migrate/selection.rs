@@ -1,0 +1,164 @@
+//! Selects the Ingresses by class, and derives the chart values that serve them beside their current controller.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use anyhow::ensure;
+use haptic_store::RawObject;
+use serde_json::{Value, json};
+
+use super::{
+    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    input::{Input, is_name_character, items, texts},
+};
+
+pub(super) struct Selection {
+    /// Sorted by namespace and name.
+    pub(super) ingresses: Vec<Ingress>,
+    /// The existing IngressClasses by name.
+    classes: BTreeMap<String, IngressClass>,
+}
+
+pub(super) struct Ingress {
+    pub(super) object: Arc<RawObject>,
+    pub(super) class: Option<String>,
+    pub(super) annotations: BTreeMap<String, String>,
+    pub(super) spec: Value,
+}
+
+struct IngressClass {
+    controller: String,
+    is_default: bool,
+}
+
+pub(super) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
+
+// === impl Selection ===
+
+impl Selection {
+    /// Selects the Ingresses of the `wanted` classes, or all if there are none.
+    pub(super) fn new(input: &Input, wanted: &[String], controller: &Controller) -> anyhow::Result<Self> {
+        let classes = input.of_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
+        let ingresses = input.of_kind("Ingress").map(Ingress::read).collect();
+        let mut selection = Self { ingresses, classes: classes.collect() };
+        ensure!(!selection.ingresses.is_empty(), "found no Ingress; check --resources or --context");
+        let used = selection.class_names();
+        for class in wanted {
+            ensure!(
+                used.contains(class.as_str()) || selection.classes.contains_key(class),
+                "nothing has the class `{class}`; set --class to one of {used:?}"
+            );
+        }
+        if !wanted.is_empty() {
+            let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
+                || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
+            selection.ingresses.retain(|it| it.class.as_ref().map_or(takes_classless, |name| wanted.contains(name)));
+            ensure!(
+                !selection.ingresses.is_empty(),
+                "no Ingress has the class {}; correct --class",
+                wanted.join(" or ")
+            );
+        }
+        selection.ingresses.sort_by_key(|ingress| ingress.object.reference());
+        Ok(selection)
+    }
+
+    pub(super) fn class_names(&self) -> BTreeSet<&str> {
+        self.ingresses.iter().filter_map(|ingress| ingress.class.as_deref()).collect()
+    }
+
+    /// Returns whether a selected class belongs to ingress-nginx, by its controller or else by its name.
+    pub(super) fn has_nginx_class(&self) -> bool {
+        self.class_names().into_iter().any(|name| match self.classes.get(name) {
+            Some(class) => class.controller == DEFAULT_CONTROLLER_CLASS,
+            None => name == "nginx",
+        })
+    }
+
+    /// Returns the chart values that serve the most used class while its controller still runs. Adds a note about the
+    /// selected Ingresses that they do not cover.
+    pub(super) fn chart_values(&self, input: &Input, controller: &Controller, notes: &mut Vec<String>) -> Value {
+        let count = |name: Option<&str>| self.ingresses.iter().filter(|it| it.class.as_deref() == name).count();
+        let controller_of =
+            |name: &str| self.classes.get(name).map_or(controller.controller_class(), |it| it.controller.as_str());
+        let default = self.classes.iter().find(|(_, class)| class.is_default).map(|(name, _)| name.as_str());
+        let used = self.class_names();
+        let rank = |name: &&str| (controller_of(name) == controller.controller_class(), count(Some(*name)));
+        // The class annotation may hold text that no IngressClass can have as its name.
+        let names = used.iter().copied().filter(|name| name.chars().all(is_name_character));
+        let main = names.max_by_key(rank).or(default).unwrap_or(controller.class_name());
+        let is_served = |name: &str| self.classes.contains_key(name) && controller_of(name) == controller_of(main);
+
+        let are_classes_known = !input.is_unread("IngressClass");
+        let create = are_classes_known && !self.classes.contains_key(main);
+        let class = json!({ "create": create, "name": main, "controller": controller_of(main) });
+        let (mut extra, others): (Vec<&str>, Vec<&str>) =
+            used.iter().copied().filter(|name| *name != main).partition(|name| is_served(name));
+        if !are_classes_known {
+            notes.push(format!(
+                "IngressClasses were not read. The values assume that the IngressClass {main} exists, with the controller {}.",
+                controller_of(main)
+            ));
+        }
+        if !others.is_empty() {
+            notes.push(format!(
+                "The classes {} were checked together with {main}, but the values do not serve them. Check each with --class.",
+                others.join(", ")
+            ));
+        }
+        if default.is_some_and(is_served) {
+            extra.push("");
+        } else if count(None) > 0 {
+            notes.push(format!(
+                "haptic serves Ingresses without a class ({} here) only if {main} is the default IngressClass. Give them a \
+                 class, or annotate the IngressClass with {DEFAULT_CLASS_ANNOTATION}=true.",
+                count(None)
+            ));
+        }
+        // Until the traffic has moved, the Ingresses' status and admission belong to the old controller.
+        let mut webhook = json!({ "enabled": false });
+        if !extra.is_empty() {
+            webhook["extraIngressClasses"] = json!(extra);
+        }
+        json!({ "ingressClass": class, "ingressStatus": { "fromService": false }, "webhook": webhook })
+    }
+}
+
+// === impl Ingress ===
+
+impl Ingress {
+    /// Returns the host and the path object of every route. The host is empty if the rule has none.
+    pub(super) fn routes(&self) -> impl Iterator<Item = (&str, &Value)> {
+        items(&self.spec["rules"]).flat_map(|rule| {
+            items(&rule["http"]["paths"]).map(move |path| (rule["host"].as_str().unwrap_or_default(), path))
+        })
+    }
+
+    pub(super) fn uses(&self, service: &RawObject) -> bool {
+        let mut backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
+        self.object.namespace == service.namespace && backends.any(|it| it["service"]["name"] == *service.name)
+    }
+
+    fn read(object: &Arc<RawObject>) -> Self {
+        let mut value = object.value();
+        let annotations = texts(&value["metadata"]["annotations"]);
+        let field = value["spec"]["ingressClassName"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
+        let class = field.or_else(|| annotations.get("kubernetes.io/ingress.class").cloned());
+        let class = class.filter(|name| !name.is_empty());
+        Self { object: Arc::clone(object), class, annotations, spec: value["spec"].take() }
+    }
+}
+
+// === impl IngressClass ===
+
+impl IngressClass {
+    fn read(object: &RawObject) -> Self {
+        let value = object.value();
+        Self {
+            controller: value["spec"]["controller"].as_str().unwrap_or_default().to_owned(),
+            is_default: value["metadata"]["annotations"][DEFAULT_CLASS_ANNOTATION] == "true",
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Translates the ConfigMap and the flags of ingress-nginx into chart values, by the table in `settings/table.yaml`.
+
+mod form;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use haptic_model::{Finding, Severity};
+use haptic_pipeline::config::BundledLibrary;
+use haptic_store::RawObject;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use self::form::Form;
+use super::{
+    controller::Controller,
+    input::{Input, boolean, is_name_character, object, split_name},
+    report::{NOT_PERMITTED, finding, is_rejection, key_of},
+    selection::Selection,
+    vocabulary::{Class, KeyReport, Vocabularies},
+};
+
+/// The global settings for haptic, and the class of each original one.
+pub(super) struct Settings {
+    pub(super) reports: Vec<KeyReport>,
+    /// `extraContext`, without `default_annotations`.
+    context: Value,
+    annotations: BTreeMap<String, DefaultAnnotation>,
+}
+
+struct DefaultAnnotation {
+    text: String,
+    /// The original settings that the text comes from.
+    sources: Vec<String>,
+    /// Whether ingress-nginx applies the setting in addition to an Ingress's own annotation.
+    is_additive: bool,
+}
+
+/// A row of the table. `settings/table.yaml` describes the fields.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Row {
+    keys: Vec<String>,
+    #[serde(default)]
+    settings: Vec<String>,
+    annotation: Option<String>,
+    #[serde(default)]
+    form: Form,
+    #[serde(default)]
+    class: Class,
+    note: Option<String>,
+    #[serde(default)]
+    same: Vec<String>,
+    #[serde(default)]
+    additive: bool,
+}
+
+// === impl Settings ===
+
+impl Settings {
+    pub(super) fn translate(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Self {
+        let (table, schemas) = (table(), schemas());
+        let mut settings = Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new() };
+        // The keys of the ConfigMap come before the flags.
+        let mut keys: Vec<_> = controller.settings.iter().collect();
+        keys.sort_by_key(|(key, _)| key.starts_with("--"));
+        for (key, text) in keys {
+            let text = text.trim();
+            let report = match table.iter().find(|row| row.has(key)) {
+                None => KeyReport::new(key, Class::Unknown, Some("haptic does not know this setting.".to_owned())),
+                Some(row) if text.is_empty() || row.is_same(text) => KeyReport::new(key, Class::Supported, None),
+                Some(row) => {
+                    let value = row.form.convert(text, controller, input);
+                    let applied = value.and_then(|value| settings.apply(row, key, value, &schemas, vocabularies));
+                    applied.unwrap_or_else(|reason| KeyReport::new(key, Class::Unsupported, Some(reason)))
+                }
+            };
+            settings.reports.push(report);
+        }
+        settings
+    }
+
+    /// Returns an Ingress that has the default annotations as its own, so that a render validates them.
+    pub(super) fn probe(&self) -> Option<Arc<RawObject>> {
+        let backend = json!({ "service": { "name": "probe", "port": { "number": 80 } } });
+        let paths = json!([{ "path": "/", "pathType": "Prefix", "backend": backend }]);
+        let probe = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+            "metadata": { "name": "probe", "namespace": "haptic", "annotations": self.annotation_texts() },
+            "spec": { "rules": [{ "host": "probe.invalid", "http": { "paths": paths } }] },
+        });
+        object(&probe).filter(|_| !self.annotations.is_empty())
+    }
+
+    /// Marks the settings that the render of [`Self::probe`] rejected as unsupported.
+    pub(super) fn apply_probe(&mut self, findings: &[Finding], vocabularies: &Vocabularies) {
+        let is_reference = |finding: &Finding| matches!(finding.reason(), NOT_PERMITTED | "UnresolvedReference");
+        for finding in findings.iter().filter(|finding| is_rejection(finding) && !is_reference(finding)) {
+            let Some((key, annotation)) = key_of(finding).and_then(|key| Some((key, self.annotations.get(key)?)))
+            else {
+                continue;
+            };
+            // Without a restriction, the routes would be open. With the bad value, they are closed.
+            let is_kept = vocabularies.restricts_access(key);
+            for report in self.reports.iter_mut().filter(|report| annotation.sources.contains(&report.key)) {
+                let earlier = report.detail.take().filter(|_| report.class == Class::Unsupported);
+                report.detail = Some(earlier.map_or_else(String::new, |text| text + "; ") + &finding.message);
+                report.class = Class::Unsupported;
+                report.values.retain(|_| is_kept);
+            }
+            if !is_kept {
+                self.annotations.remove(key);
+            }
+        }
+    }
+
+    /// Enables TLS passthrough if an Ingress uses it.
+    pub(super) fn allow_passthrough(
+        &mut self,
+        selection: &Selection,
+        controller: &Controller,
+        vocabularies: &Vocabularies,
+        notes: &mut Vec<String>,
+    ) {
+        let mut annotations = selection.ingresses.iter().flat_map(|ingress| &ingress.annotations);
+        let is_on = |text: &str| boolean(text) == Some(true) || text.trim() == "on";
+        if annotations.any(|(key, text)| vocabularies.option(key) == Some("tls-passthrough") && is_on(text)) {
+            self.context["tls_passthrough"] = true.into();
+            if controller.workload.is_some() && controller.switch("--enable-ssl-passthrough") != Some(true) {
+                notes.push(
+                    "ingress-nginx runs without --enable-ssl-passthrough and ignores ssl-passthrough, but haptic applies \
+                     it. Remove the annotation to keep terminating TLS."
+                        .to_owned(),
+                );
+            }
+        }
+    }
+
+    /// Shares the Secrets and Services that annotations in other namespaces refer to. Returns whether there are any.
+    pub(super) fn share_references(
+        &mut self,
+        findings: &[Finding],
+        controller: &Controller,
+        notes: &mut Vec<String>,
+    ) -> bool {
+        let mut is_changed = false;
+        for (kind, setting) in [("Secret", "shared_secrets"), ("Service", "shared_services")] {
+            // The operator has already denied these references.
+            if kind == "Secret" && controller.switch("allow-cross-namespace-resources") == Some(false) {
+                continue;
+            }
+            let denied = findings.iter().filter(|finding| finding.reason() == NOT_PERMITTED);
+            let names: BTreeSet<_> = denied.filter_map(|finding| referenced(&finding.message, kind)).collect();
+            if !names.is_empty() {
+                self.context[setting] = json!(names);
+                notes.push(format!("Review {setting}: every namespace may use the {kind}s in it."));
+                is_changed = true;
+            }
+        }
+        is_changed
+    }
+
+    /// Reports the Ingresses whose own annotation replaces a global setting that ingress-nginx would add to it.
+    pub(super) fn replaced_by_ingresses(&self, selection: &Selection) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (key, annotation) in self.annotations.iter().filter(|(_, annotation)| annotation.is_additive) {
+            let message = format!(
+                "ingress-nginx applies {key} in addition to the global {}. With haptic it replaces the global setting",
+                annotation.sources.join(" and ")
+            );
+            let lacks_global = |text: &String| !text.contains(&annotation.text);
+            for ingress in selection.ingresses.iter().filter(|it| it.annotations.get(key).is_some_and(lacks_global)) {
+                let found = finding(ingress, Severity::Error, "GlobalSettingReplaced", message.clone());
+                findings.push(found.hint("add the text of the global setting to the annotation"));
+            }
+        }
+        findings
+    }
+
+    pub(super) fn context_without_annotations(&self) -> Value {
+        self.context.clone()
+    }
+
+    /// Returns `extraContext`.
+    pub(super) fn context(&self) -> Value {
+        let mut context = self.context.clone();
+        if !self.annotations.is_empty() {
+            context["default_annotations"] = self.annotation_texts();
+        }
+        context
+    }
+
+    /// Returns the chart values, followed by the entries of `others`.
+    pub(super) fn chart_values(&self, vocabularies: &Vocabularies, others: Value) -> Value {
+        let mut values = json!({ "libraries": vocabularies.libraries() });
+        for (name, value) in self.context().as_object().into_iter().flatten() {
+            if name == "tcp_services" {
+                values["haproxy"]["tcpServices"] = form::chart_tcp_services(value);
+            } else {
+                values["config"]["extraContext"][name] = value.clone();
+            }
+        }
+        for (name, value) in others.as_object().into_iter().flatten() {
+            values[name] = value.clone();
+        }
+        values
+    }
+
+    fn annotation_texts(&self) -> Value {
+        self.annotations.iter().map(|(key, annotation)| (key.clone(), annotation.text.clone())).collect()
+    }
+
+    /// Stores a converted value in the targets of its row. `Null` sets nothing.
+    fn apply(
+        &mut self,
+        row: &Row,
+        key: &str,
+        value: Value,
+        schemas: &Map<String, Value>,
+        vocabularies: &Vocabularies,
+    ) -> Result<KeyReport, String> {
+        let mut report = KeyReport::new(key, row.class, row.note.clone());
+        if value.is_null() {
+            return Ok(report);
+        }
+        for path in &row.settings {
+            let mut context = self.context.clone();
+            let slot = path.split('.').fold(&mut context, |parent, name| &mut parent[name]);
+            // Where two keys set one limit, the larger value wins.
+            if slot.as_u64() <= value.as_u64() {
+                slot.clone_from(&value);
+            }
+            let errors = haptic_api::settings::check(schemas, context.as_object().expect("the context is an object"));
+            if let Some(error) = errors.first() {
+                return Err(format!("haptic rejects the value: {}", error.message.trim_start_matches("spec.")));
+            }
+            self.context = context;
+            report.values.push(if path == "tcp_services" { "haproxy.tcpServices".to_owned() } else { path.clone() });
+        }
+        if let (Some(name), Value::String(text)) = (&row.annotation, value) {
+            let name = if name == "same" { key.trim_start_matches("global-") } else { name };
+            let prefix = vocabularies.nginx_prefix().filter(|_| !name.contains('/')).unwrap_or_default();
+            let target = format!("{prefix}{name}");
+            let classed = vocabularies.classify(&target, &[(target.clone(), text.clone())].into());
+            if let Some(classed) = classed.filter(|classed| classed.class > report.class) {
+                (report.class, report.detail) = (classed.class, classed.detail);
+            }
+            if matches!(report.class, Class::Supported | Class::Approximated) {
+                report.values.push(format!("default_annotations[{target}]"));
+                let empty = DefaultAnnotation { text: String::new(), sources: Vec::new(), is_additive: false };
+                let annotation = self.annotations.entry(target).or_insert(empty);
+                // Several keys can add to one list.
+                if annotation.text != text {
+                    let separator = if annotation.text.is_empty() { "" } else { "," };
+                    annotation.text = format!("{}{separator}{text}", annotation.text);
+                }
+                annotation.sources.push(key.to_owned());
+                annotation.is_additive |= row.additive;
+            }
+        }
+        Ok(report)
+    }
+}
+
+// === impl Row ===
+
+impl Row {
+    fn has(&self, key: &str) -> bool {
+        self.keys.iter().any(|pattern| pattern.strip_suffix('*').map_or(pattern == key, |start| key.starts_with(start)))
+    }
+
+    fn is_same(&self, text: &str) -> bool {
+        self.same.iter().any(|same| same == text || (boolean(same).is_some() && boolean(same) == boolean(text)))
+    }
+}
+
+fn table() -> Vec<Row> {
+    let document = haptic_api::yaml::read(include_str!("settings/table.yaml")).ok().and_then(|mut all| all.pop());
+    serde_json::from_value(document.expect("the table is YAML").into_value()).expect("the table has valid rows")
+}
+
+/// Returns the schemas of the settings that the table refers to.
+fn schemas() -> Map<String, Value> {
+    let libraries = ["base", "ssl", "tcp"].into_iter().filter_map(BundledLibrary::find);
+    let schemas = libraries.filter_map(|it| it.object().value()["spec"]["extraContextSchema"].as_object().cloned());
+    schemas.flatten().collect()
+}
+
+/// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
+fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
+    message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
+        let name = rest.split(|it| it != '/' && !is_name_character(it)).next()?.trim_end_matches('.');
+        split_name(name).map(|_| name)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_key_of_the_table_has_one_reachable_row_with_existing_targets() {
+        let (table, schemas) = (table(), schemas());
+        let keys_of = |library: &str, vocabulary: &str| {
+            let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
+            manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()
+        };
+        let (native, nginx) = (keys_of("annotations", "haptic"), keys_of("ingress-nginx", "ingress-nginx"));
+        for (index, row) in table.iter().enumerate() {
+            for key in &row.keys {
+                assert_eq!(table.iter().position(|other| other.has(key)), Some(index), "{key} is hidden");
+                assert!(row.class == Class::Supported || row.note.is_some(), "{key} has no note");
+                for path in &row.settings {
+                    let exists = |name| schemas.contains_key(name) || name == "annotation_vocabularies";
+                    assert!(path.split('.').next().is_some_and(exists), "{key}: {path}");
+                }
+                let entry = row.annotation.as_deref().map(|name| match name.strip_prefix("haptic.rs/") {
+                    Some(name) => &native[name],
+                    None if name == "same" => &nginx[key.trim_start_matches("global-")],
+                    None => &nginx[name],
+                });
+                assert!(entry.is_none_or(Value::is_object), "{key} names no annotation");
+            }
+        }
+    }
+}

@@ -1,0 +1,218 @@
+# The keys of ingress-nginx's ConfigMap and its flags. The first row that has a key applies.
+#
+#   keys        Names, or prefixes that end in `*`.
+#   settings    The paths in extraContext that get the value.
+#   annotation  The entry of default_annotations that gets it. A name without a prefix is one of ingress-nginx, and `same` is
+#               the key's own name without `global-`. If the library's table gives it a worse class, that one applies.
+#   form        The conversion of the text; see form.rs.
+#   class       As in the libraries' tables. Every class but `supported` needs a `note`.
+#   same        The texts with which haptic already behaves like ingress-nginx.
+#   additive    ingress-nginx applies the setting in addition to an Ingress's annotation, which replaces it in haptic.
+
+# Defaults for Ingresses
+- keys: [proxy-body-size, ssl-redirect, force-ssl-redirect, whitelist-source-range, allowlist-source-range,
+    denylist-source-range, custom-http-errors, load-balance, service-upstream, limit-rate, limit-rate-after,
+    proxy-cookie-path, proxy-cookie-domain, proxy-redirect-from, proxy-redirect-to, proxy-next-upstream,
+    proxy-next-upstream-tries, proxy-next-upstream-timeout, proxy-buffering, proxy-request-buffering, proxy-buffers-number,
+    proxy-busy-buffers-size, proxy-max-temp-file-size, client-body-buffer-size, proxy-http-version, preserve-trailing-slash,
+    disable-proxy-intercept-errors, upstream-hash-by, enable-modsecurity, modsecurity-snippet, enable-opentelemetry,
+    global-auth-url, global-auth-method, global-auth-signin, global-auth-signin-redirect-param, global-auth-response-headers,
+    global-auth-request-redirect, global-auth-snippet, global-auth-cache-key, global-auth-cache-duration,
+    global-auth-always-set-cookie]
+  annotation: same
+- {keys: [enable-owasp-modsecurity-crs], annotation: enable-owasp-core-rules}
+- {keys: [hsts, hsts-max-age, hsts-include-subdomains, hsts-preload], annotation: haptic.rs/hsts, form: hsts}
+- {keys: [add-headers], annotation: haptic.rs/response-headers, form: headers}
+- {keys: [proxy-set-headers], annotation: haptic.rs/request-headers, form: headers}
+- {keys: [hide-headers], annotation: haptic.rs/remove-response-headers}
+- {keys: [http-redirect-code], annotation: haptic.rs/https-redirect-code, same: ["308"]}
+- {keys: [location-snippet], annotation: configuration-snippet, additive: true}
+- {keys: [server-snippet], annotation: server-snippet, additive: true}
+- {keys: [block-cidrs], annotation: denylist-source-range, additive: true}
+- keys: [limit-req-status-code]
+  annotation: haptic.rs/limit-status
+  same: ["503"]
+  class: approximated
+  note: The status also applies to connection limits.
+- keys: [limit-conn-status-code]
+  same: ["503"]
+  class: approximated
+  note: Connection limits use the status of limit-req-status-code.
+- keys: [--default-backend-service]
+  annotation: default-backend
+  class: approximated
+  note: It serves error pages and the Services without ready endpoints. For requests that match no Ingress, create an Ingress
+    that has only a defaultBackend.
+
+# Clients and proxies
+- {keys: [use-forwarded-headers, enable-real-ip], settings: [trusted_proxies], form: proxies, same: ["false"]}
+- {keys: [use-proxy-protocol], settings: [proxy_protocol_sources], form: proxies, same: ["false"]}
+- {keys: [forwarded-for-header], settings: [client_address_header]}
+- keys: [proxy-real-ip-cidr]
+- keys: [compute-full-forwarded-for]
+  same: ["false"]
+  class: approximated
+  note: X-Forwarded-For holds only the client's address.
+- {keys: [generate-request-id], same: ["true"], class: approximated, note: Every request gets an X-Request-ID.}
+- keys: [proxy-add-original-uri-header]
+  same: ["false"]
+  class: unsupported
+  note: "Add `X-Original-URI: $request_uri` to haptic.rs/request-headers in default_annotations."
+- keys: [enable-underscores-in-headers]
+  same: ["true"]
+  class: approximated
+  note: Headers with underscores always reach the backend.
+- keys: [allow-backend-server-header]
+  same: ["true"]
+  class: approximated
+  note: The backend's Server header reaches the client, unless server_header replaces it.
+- {keys: [bind-address], class: approximated, note: "HAProxy listens on all addresses, or on the one in bind_address."}
+- {keys: [disable-ipv6, disable-ipv6-dns], class: no-effect, note: HAProxy listens on IPv6 if the kernel has it.}
+
+# Timeouts and sizes
+- {keys: [proxy-connect-timeout], settings: [connect_timeout], form: seconds}
+- keys: [proxy-read-timeout, proxy-send-timeout]
+  settings: [server_timeout, tunnel_timeout]
+  form: backend-timeout
+  class: approximated
+  note: HAProxy has one timeout for reading and sending, and uses the larger value.
+- {keys: [keep-alive], settings: [keep_alive_timeout], form: seconds}
+- {keys: [client-header-timeout], settings: [request_timeout], form: seconds}
+- {keys: [client-body-timeout], settings: [client_timeout], form: seconds}
+- {keys: [worker-shutdown-timeout], settings: [hard_stop_after]}
+- keys: [proxy-buffer-size, large-client-header-buffers]
+  settings: [max_header_bytes]
+  form: header-bytes
+  class: approximated
+  note: One limit applies to request and response headers. It is between 32 and 256 KiB.
+- {keys: [worker-processes], settings: [threads], form: threads}
+- keys: [max-worker-connections, max-worker-open-files]
+  class: no-effect
+  note: The connection limit follows the pod's memory limit, unless max_connections is set.
+- keys: [proxy-stream-*]
+  class: approximated
+  note: TCP services use tunnel_timeout, and retry a failed connection three times.
+
+# TLS
+- {keys: [--default-ssl-certificate], settings: [default_certificate], form: reference}
+- {keys: [--enable-ssl-passthrough], settings: [tls_passthrough], form: boolean, same: ["false"]}
+- keys: [ssl-protocols]
+  settings: [minimum_tls_version]
+  form: oldest-protocol
+  same: [TLSv1.2 TLSv1.3]
+  class: approximated
+  note: All later versions are accepted too.
+- {keys: [ssl-ciphers], settings: [tls_ciphers], form: ciphers}
+- keys: [ssl-reject-handshake]
+  settings: [fallback_certificate]
+  form: negated
+  same: ["false"]
+  class: approximated
+  note: Handshakes for unknown names succeed while default_certificate is set.
+- {keys: [use-http2], settings: [alpn], form: alpn}
+- {keys: [enable-ocsp], same: ["false"], class: unsupported, note: HAProxy staples no OCSP responses.}
+- {keys: [ssl-early-data], same: ["false"], class: no-effect, note: Early data is not accepted.}
+- keys: [ssl-ecdh-curve, ssl-dh-param, ssl-session-*, ssl-buffer-size, enable-dynamic-tls-records]
+  class: no-effect
+  note: HAProxy uses its own curves, DH parameters, session cache and record sizes.
+- {keys: [proxy-ssl-location-only], class: no-effect, note: Backend TLS settings always apply only to their own Ingress.}
+
+# Compression and logs
+- {keys: [use-gzip], settings: [compression.enabled], form: boolean, same: ["false"]}
+- {keys: [gzip-types], settings: [compression.types], form: media-types}
+- keys: [enable-brotli]
+  settings: [compression.enabled]
+  form: boolean
+  same: ["false"]
+  class: approximated
+  note: HAProxy compresses with gzip.
+- {keys: [gzip-*, brotli-*], class: no-effect, note: HAProxy's gzip compression has no such setting.}
+- {keys: [disable-access-log, disable-http-access-log], settings: [access_log.enabled], form: negated, same: ["false"]}
+- keys: [log-format-*, access-log-params, skip-access-log-urls, enable-access-log-for-default-backend, disable-stream-access-log]
+  class: approximated
+  note: The access log is JSON. The setting access_log selects its fields or another format.
+- keys: [access-log-path, http-access-log-path, stream-access-log-path, error-log-*, enable-syslog, syslog-*]
+  same: ["false"]
+  class: approximated
+  note: All logs go to the pod's standard output.
+- {keys: [enable-opentracing], same: ["false"], class: unsupported, note: HAProxy creates no spans. It passes trace headers on.}
+- keys: [opentelemetry-*, otlp-*, otel-*, opentracing-*, zipkin-*, jaeger-*, datadog-*]
+  class: no-effect
+  note: It only configures tracing.
+
+# Access control and custom code
+- keys: [block-user-agents, block-referers]
+  class: unsupported
+  note: These clients are not blocked. Add an `http-request deny` rule to the hook `frontend`.
+- keys: [no-auth-locations, no-tls-redirect-locations]
+  same: [/.well-known/acme-challenge]
+  class: unsupported
+  note: Give such paths an Ingress of their own, with enable-global-auth or ssl-redirect set to false.
+- keys: [main-snippet, http-snippet, stream-snippet, plugins]
+  class: unsupported
+  note: Rewrite it for HAProxy in config.templateSnippets.
+- {keys: [use-geoip, use-geoip2], same: ["false"], class: unsupported, note: There are no GeoIP variables.}
+- {keys: [limit-conn-zone-variable], same: [$binary_remote_addr], class: unsupported, note: Limits count by client address.}
+- {keys: [global-rate-limit-*], class: unsupported, note: Each HAProxy pod counts its own requests.}
+- {keys: [retry-non-idempotent], same: ["false"], class: approximated, note: Only idempotent requests are repeated.}
+- keys: [allow-snippet-annotations]
+  same: ["true"]
+  class: approximated
+  note: haptic always translates snippet annotations. They cannot add HAProxy configuration.
+- keys: [allow-cross-namespace-resources]
+  same: ["false"]
+  class: approximated
+  note: Other namespaces may use only the Secrets in shared_secrets.
+- keys: [annotations-risk-level, annotation-value-word-blocklist, strict-validate-path-type, global-allowed-response-headers,
+    --enable-annotation-validation]
+  class: no-effect
+  note: haptic validates every value by its form.
+
+# Internals of nginx
+- keys: [server-tokens, default-type, ignore-invalid-headers, client-header-buffer-size, keep-alive-requests, http2-*,
+    upstream-keepalive-*, map-hash-*, server-name-hash-*, proxy-headers-hash-*, variables-hash-*, lua-shared-dicts, reuse-port,
+    enable-multi-accept, enable-aio-write, enable-serial-reloads, worker-cpu-affinity, nginx-status-*, debug-connections,
+    proxy-protocol-header-timeout, grpc-buffer-size-kb, geoip2-*, relative-redirects, use-port-in-redirects,
+    enable-vts-status, metrics-per-undefined-host]
+  class: no-effect
+  note: It tunes nginx itself.
+
+# Other flags
+- keys: [--annotations-prefix]
+  settings: [annotation_vocabularies.ingress-nginx.prefixes]
+  form: prefix
+  same: [nginx.ingress.kubernetes.io]
+- {keys: [--tcp-services-configmap], settings: [tcp_services], form: tcp-services}
+- {keys: [--udp-services-configmap], form: udp-services}
+- keys: [--configmap, --controller-class, --ingress-class]
+- keys: [--watch-ingress-without-class]
+  same: ["false"]
+  class: approximated
+  note: Ingresses without a class are served if the IngressClass is the default one.
+- keys: [--ingress-class-by-name]
+  same: ["false"]
+  class: approximated
+  note: haptic serves the IngressClasses that have the controller name in ingressClass.controller.
+- keys: [--watch-namespace, --watch-namespace-selector]
+  class: unsupported
+  note: haptic would serve all namespaces. List the namespaces in config.watchedResources.
+- keys: [--disable-svc-external-name, --disable-catch-all]
+  same: ["false"]
+  class: unsupported
+  note: haptic would serve these Ingresses. Deny them with an admission policy.
+- {keys: [--enable-topology-aware-routing], same: ["false"], class: approximated, note: The endpoints of all zones get requests.}
+- keys: [--http-port, --https-port]
+  same: ["80", "443"]
+  class: approximated
+  note: Set the ports in haproxy.ports and haproxy.service.ports.
+- keys: [--publish-*, --update-status*, --report-node-internal-ip-address, --status-update-interval]
+  class: no-effect
+  note: The value ingressStatus configures the addresses of Ingresses.
+- keys: [--election-*, --disable-leader-election, --validating-webhook*, --disable-full-test, --enable-metrics, --metrics-*,
+    --report-status-classes, --monitor-*, --exclude-socket-metrics, --time-buckets, --length-buckets, --size-buckets,
+    --bucket-factor, --max-buckets, --health*, --profil*, --status-port, --stream-port, --default-server-port, --sync-*,
+    --disable-sync-events, --shutdown-grace-period, --post-shutdown-grace-period, --ssl-passthrough-proxy-port,
+    --dynamic-configuration-retries, --deep-inspect, --internal-logger-address, --maxmind-*, --apiserver-host,
+    --certificate-authority, --kubeconfig, --v, --logtostderr]
+  class: no-effect
+  note: It configures the process of ingress-nginx.

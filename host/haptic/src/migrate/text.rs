@@ -1,0 +1,116 @@
+//! Formats the report. No format passes control characters from the objects to the terminal.
+
+use haptic_model::Severity;
+
+use super::{
+    report::{FindingReport, IngressReport, Report, Summary, Verdict},
+    vocabulary::{Class, KeyReport},
+};
+
+pub(super) fn report(report: &Report) -> anyhow::Result<String> {
+    let mut lines: Vec<String> = report.ingresses.iter().flat_map(ingress).collect();
+    if !report.settings.is_empty() {
+        let config_map = report.config_map.as_ref().map(|name| format!("ConfigMap {name}"));
+        let sources: Vec<_> = config_map.into_iter().chain(report.controller.clone()).collect();
+        lines.extend(section(&format!("Settings of {}", sources.join(" and ")), report.settings.iter().flat_map(key)));
+    }
+    lines.extend(section("Other findings", report.findings.iter().flat_map(finding)));
+    lines.extend(section("Notes", report.notes.iter().map(|note| format!("  {note}"))));
+    lines.extend(summary(&report.summary));
+    lines.push("Chart values (--output values prints only these)".to_owned());
+    lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(|line| format!("  {line}")));
+    Ok(joined(&lines))
+}
+
+/// Formats the chart values, below a comment that lists the settings that they lack.
+pub(super) fn values(report: &Report) -> anyhow::Result<String> {
+    let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
+    let mut lines: Vec<_> = unsupported
+        .map(|it| format!("# Unsupported: {}. {}", it.key, it.detail.as_deref().unwrap_or_default()))
+        .chain(report.notes.iter().map(|note| format!("# {note}")))
+        .collect();
+    lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(str::to_owned));
+    Ok(joined(&lines))
+}
+
+pub(super) fn json(report: &Report) -> anyhow::Result<String> {
+    // JSON allows some control characters in strings, and the serializer does not escape those.
+    Ok(serde_json::to_string_pretty(report)?.lines().map(|line| printable(line) + "\n").collect())
+}
+
+/// Escapes the characters that could move the cursor or reorder a line, in the notation of JSON and YAML.
+pub(super) fn printable(text: &str) -> String {
+    text.chars().map(|it| if is_control(it) { format!("\\u{:04x}", u32::from(it)) } else { it.to_string() }).collect()
+}
+
+pub(super) fn is_control(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+fn joined(lines: &[String]) -> String {
+    lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+fn section(title: &str, body: impl Iterator<Item = String>) -> Vec<String> {
+    let body: Vec<_> = body.collect();
+    if body.is_empty() { body } else { [vec![title.to_owned()], body, vec![String::new()]].concat() }
+}
+
+fn ingress(ingress: &IngressReport) -> Vec<String> {
+    let verdict = match ingress.verdict {
+        Verdict::Works => "works",
+        Verdict::Differs => "differs",
+        Verdict::Unsupported if ingress.closed => "unsupported, closed with 403",
+        Verdict::Unsupported => "unsupported",
+    };
+    let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
+    lines.extend(ingress.keys.iter().flat_map(key).chain(ingress.findings.iter().flat_map(finding)));
+    lines.push(String::new());
+    lines
+}
+
+fn key(key: &KeyReport) -> Vec<String> {
+    let values = if key.values.is_empty() { String::new() } else { format!(" -> {}", key.values.join(", ")) };
+    let first = format!("  {:<13} {}{values}", key.class, key.key);
+    [first].into_iter().chain(key.detail.as_deref().map(continuation)).collect()
+}
+
+fn finding(finding: &FindingReport) -> Vec<String> {
+    let severity = if finding.severity == Severity::Error { "error" } else { "warning" };
+    let first = format!("  {severity:<13} {}: {}", finding.reason, finding.message);
+    let hint = finding.hint.as_ref().map(|hint| continuation(&format!("next step: {hint}")));
+    [first].into_iter().chain(hint).collect()
+}
+
+fn continuation(text: &str) -> String {
+    format!("{:18}{text}", "")
+}
+
+fn summary(summary: &Summary) -> Vec<String> {
+    let mut lines = vec![format!("Summary of {} Ingresses", summary.ingresses)];
+    for (label, count) in [("works", summary.works), ("differs", summary.differs), ("unsupported", summary.unsupported)]
+    {
+        lines.push(format!("  {label:<13}{}", share(count, summary.ingresses)));
+    }
+    lines.push(format!("    closed     {}", share(summary.closed, summary.ingresses)));
+    lines.push(String::new());
+    if summary.keys > 0 {
+        lines.push(format!(
+            "Classes of {} annotated Ingresses, each by its worst key, and of their {} keys",
+            summary.annotated, summary.keys
+        ));
+        lines.push(format!("{:15}{:>15}{:>15}", "", "Ingresses", "keys"));
+        for count in &summary.classes {
+            let (ingresses, keys) = (share(count.ingresses, summary.annotated), share(count.keys, summary.keys));
+            lines.push(format!("  {:<13}{ingresses}{keys}", count.class));
+        }
+        lines.push(String::new());
+    }
+    lines
+}
+
+/// Formats a count with its percentage, in 15 columns.
+fn share(count: usize, total: usize) -> String {
+    let permille = (count * 1000 + total / 2).checked_div(total).unwrap_or_default();
+    format!("{count:>7} {:>3}.{} %", permille / 10, permille % 10)
+}

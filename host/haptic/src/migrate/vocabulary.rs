@@ -1,0 +1,217 @@
+//! Classes annotation keys by the tables of the bundled libraries.
+
+use std::{collections::BTreeMap, fmt};
+
+use haptic_pipeline::config::BUNDLED_LIBRARIES;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    controller::Controller,
+    input::{Input, texts},
+    selection::Selection,
+};
+
+/// The vocabularies that the objects need, by rank.
+pub(super) struct Vocabularies(Vec<Vocabulary>);
+
+/// An entry of the setting `annotation_vocabularies`.
+#[derive(Deserialize)]
+struct Vocabulary {
+    #[serde(skip)]
+    library: &'static str,
+    rank: i64,
+    prefixes: Vec<String>,
+    #[serde(default)]
+    fallback_prefixes: Vec<String>,
+    keys: BTreeMap<String, Entry>,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    option: Option<String>,
+    #[serde(default)]
+    class: Class,
+    text: String,
+    difference: Option<String>,
+    #[serde(default)]
+    harmless: Vec<String>,
+    #[serde(default)]
+    access: bool,
+}
+
+/// The support for a key, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Class {
+    #[default]
+    Supported,
+    /// Another key of the Ingress takes precedence.
+    Skipped,
+    /// The original controller ignores the key too.
+    Unknown,
+    NoEffect,
+    Approximated,
+    Unsupported,
+}
+
+/// The class of an annotation or a global setting.
+#[derive(Clone, Serialize)]
+pub(super) struct KeyReport {
+    pub(super) key: String,
+    pub(super) class: Class,
+    /// The difference, or the reason for the class.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) detail: Option<String>,
+    /// The chart values that replace a global setting.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) values: Vec<String>,
+}
+
+const NGINX: &str = "ingress-nginx";
+const NATIVE: &str = "annotations";
+const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
+/// The ends of the prefixes of ingress controllers, for keys that no loaded library reads.
+const CONTROLLER_DOMAINS: [&str; 6] =
+    ["ingress.kubernetes.io", "haproxy.com", "nginx.org", "nginx.com", "konghq.com", "projectcontour.io"];
+
+// === impl Vocabularies ===
+
+impl Vocabularies {
+    pub(super) fn used_by(input: &Input, selection: &Selection, controller: &Controller) -> Self {
+        let mut keys: Vec<String> = selection.ingresses.iter().flat_map(|it| it.annotations.keys().cloned()).collect();
+        for service in input.of_kind("Service") {
+            if selection.ingresses.iter().any(|ingress| ingress.uses(service)) {
+                keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
+            }
+        }
+        let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
+        let (mut used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
+            vocabulary.library == NATIVE
+                || is_used(&vocabulary.prefixes)
+                || (vocabulary.library == NGINX && (controller.is_found() || selection.has_nginx_class()))
+        });
+        // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
+        if used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
+            used.extend(unused.into_iter().find(|vocabulary| is_used(&vocabulary.fallback_prefixes)));
+        }
+        Self(used)
+    }
+
+    /// Returns the chart value `libraries`.
+    pub(super) fn libraries(&self) -> Vec<&'static str> {
+        // Every other vocabulary loads the native one.
+        let needed = self.0.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.0.len() == 1);
+        ["base", "ssl", "ingress"].into_iter().chain(needed).collect()
+    }
+
+    /// Returns the prefix of ingress-nginx's keys, if its vocabulary is used.
+    pub(super) fn nginx_prefix(&self) -> Option<&str> {
+        self.0.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
+    }
+
+    /// Classes one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress controller.
+    pub(super) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
+        let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
+        let prefixes = || self.0.iter().flat_map(|vocabulary| &vocabulary.prefixes);
+        if let Some(name) = key.strip_prefix(LEGACY_PREFIX).filter(|_| prefixes().all(|it| it != LEGACY_PREFIX))
+            && let Some(twin) = prefixes().map(|it| format!("{it}{name}")).find(|it| annotations.contains_key(it))
+        {
+            return report(Class::Skipped, &format!("{twin} applies instead."));
+        }
+        let Some((_, entry)) = self.entry(key) else {
+            let domain = key.split_once('/')?.0;
+            return if prefixes().any(|prefix| key.starts_with(prefix)) {
+                report(Class::Unknown, "The controller of this prefix does not know the key either.")
+            } else if CONTROLLER_DOMAINS.iter().any(|end| domain.ends_with(end)) {
+                report(Class::Unknown, "No loaded library reads this key.")
+            } else {
+                None
+            };
+        };
+        let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
+        match entry.class {
+            Class::Supported => Some(KeyReport::new(key, Class::Supported, None)),
+            Class::Unsupported if entry.harmless.contains(&text) => {
+                report(Class::NoEffect, "This value leaves the feature off.")
+            }
+            class => report(class, &without_links(entry.difference.as_ref().unwrap_or(&entry.text))),
+        }
+    }
+
+    /// Returns the option that a key sets.
+    pub(super) fn option<'a>(&'a self, key: &'a str) -> Option<&'a str> {
+        self.entry(key).map(|(name, entry)| entry.option.as_deref().unwrap_or(name))
+    }
+
+    pub(super) fn restricts_access(&self, key: &str) -> bool {
+        self.entry(key).is_some_and(|(_, entry)| entry.access)
+    }
+
+    fn entry<'a>(&'a self, key: &'a str) -> Option<(&'a str, &'a Entry)> {
+        self.0.iter().find_map(|vocabulary| {
+            let name = strip(&vocabulary.prefixes, key).or_else(|| strip(&vocabulary.fallback_prefixes, key))?;
+            Some((name, vocabulary.keys.get(name)?))
+        })
+    }
+}
+
+fn bundled(controller: &Controller) -> Vec<Vocabulary> {
+    let mut all = Vec::new();
+    for library in BUNDLED_LIBRARIES.iter().filter(|library| library.text.contains("annotation_vocabularies:")) {
+        let manifest = library.object().value();
+        let tables = manifest["spec"]["extraContext"]["annotation_vocabularies"].as_object();
+        for table in tables.into_iter().flat_map(serde_json::Map::values) {
+            let mut vocabulary = Vocabulary::deserialize(table).expect("a bundled table is valid");
+            vocabulary.library = library.name;
+            if let Some(prefix) = controller.get("--annotations-prefix").filter(|_| library.name == NGINX) {
+                vocabulary.prefixes = vec![format!("{prefix}/")];
+            }
+            all.push(vocabulary);
+        }
+    }
+    all.sort_by_key(|vocabulary| vocabulary.rank);
+    all
+}
+
+fn strip<'a>(prefixes: &[String], key: &'a str) -> Option<&'a str> {
+    prefixes.iter().find_map(|prefix| key.strip_prefix(prefix.as_str()))
+}
+
+/// Replaces each Markdown link with its text.
+fn without_links(markdown: &str) -> String {
+    let parts =
+        markdown.split_once("](").and_then(|(head, tail)| Some((head.rsplit_once('[')?, tail.split_once(')')?)));
+    match parts {
+        Some(((before, text), (_, after))) => format!("{before}{text}{}", without_links(after)),
+        None => markdown.to_owned(),
+    }
+}
+
+// === impl KeyReport ===
+
+impl KeyReport {
+    pub(super) fn new(key: &str, class: Class, detail: Option<String>) -> Self {
+        Self { key: key.to_owned(), class, detail, values: Vec::new() }
+    }
+}
+
+// === impl Class ===
+
+impl Class {
+    /// The classes in the order of the summary.
+    pub(super) const ALL: [Self; 6] =
+        [Self::Supported, Self::Approximated, Self::NoEffect, Self::Unknown, Self::Skipped, Self::Unsupported];
+}
+
+impl fmt::Display for Class {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Supported => "supported",
+            Self::Skipped => "skipped",
+            Self::Unknown => "unknown",
+            Self::NoEffect => "no effect",
+            Self::Approximated => "approximated",
+            Self::Unsupported => "unsupported",
+        })
+    }
+}
