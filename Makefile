@@ -117,6 +117,10 @@ haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
 registry-tools: ## Build an OCI registry and cosign for the tests
 	tests/tools/install-registry-tools.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
+.PHONY: oauth2-proxy
+oauth2-proxy: ## Install oauth2-proxy for the tests of external authentication
+	tests/tools/install-oauth2-proxy.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
+
 .PHONY: cluster-tools
 cluster-tools: ## Build the test cluster from the Kubernetes Go modules
 	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
@@ -154,7 +158,7 @@ build-debug: plugins guests
 	$(CARGO) build --workspace --all-targets
 
 .PHONY: test-tools
-test-tools: test-prerequisites toolchain haproxies browser registry-tools cluster-tools helm-tools conformance-tools
+test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy cluster-tools helm-tools conformance-tools
 
 .PHONY: check
 check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, Node.js or browser

@@ -36,6 +36,8 @@ find_missing_packages() {
   need script bsdutils
   need curl curl
   need openssl openssl
+  need nginx nginx
+  [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
   [ "$level" != check ] || return 0
   need git git
   need strip binutils
@@ -50,17 +52,31 @@ find_missing_packages() {
   [ -x /usr/local/go/bin/go ] || need go golang-go ca-certificates
 }
 
+# Debian's nginx starts a service on port 80 and enables it, but the tests need only the program.
+install_without_nginx_service() (
+  policy=/usr/sbin/policy-rc.d
+  if [ ! -e "$policy" ]; then
+    trap 'rm -f "$policy"' EXIT
+    # shellcheck disable=SC2016
+    printf '%s\n' '#!/bin/sh' 'case " $* " in *" nginx "* | *" nginx.service "*) exit 101 ;; esac' >"$policy"
+    chmod +x "$policy"
+  fi
+  apt_install "$@" && update-rc.d nginx disable >/dev/null
+)
+
+apt_install() { DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install "$@" </dev/null >/dev/null; }
+
 # Skips packages that this release does not have, because one unknown name would fail the whole installation.
 install_available_packages() {
-  local package available=()
+  local package available=() install=apt_install
   apt-get -qq update </dev/null || echo "warning: apt-get update failed; using the existing package lists" >&2
   for package in "${packages[@]}"; do
     if [[ $(LC_ALL=C apt-cache policy "$package") =~ Candidate:\ [0-9] ]]; then available+=("$package"); fi
   done
   [ ${#available[@]} -gt 0 ] || return 0
   echo "installing ${available[*]}"
-  DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install "${available[@]}" </dev/null >/dev/null ||
-    echo "warning: apt-get install failed" >&2
+  if [[ " ${available[*]} " == *" nginx "* ]]; then install=install_without_nginx_service; fi
+  "$install" "${available[@]}" || echo "warning: apt-get install failed" >&2
 }
 
 find_missing_packages

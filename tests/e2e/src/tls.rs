@@ -56,20 +56,15 @@ pub async fn server_certificate(address: SocketAddr, identity: &Issued) -> Resul
     tokio::task::spawn_blocking(exchange).await.context("run a request")?.map(|(_, leaf)| leaf)
 }
 
-fn exchange(
-    address: SocketAddr,
-    name: ServerName<'static>,
-    enable_sni: bool,
-    identity: Option<&Issued>,
-    text: &str,
-) -> Result<(HttpResponse, CertificateDer<'static>)> {
+/// Returns a client configuration that accepts any server certificate and presents `identity`.
+pub fn client_config(identity: Option<&Issued>) -> Result<ClientConfig> {
     let provider = Arc::new(ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .context("choose TLS versions")?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)));
-    let mut config = match identity {
+    Ok(match identity {
         None => config.with_no_client_auth(),
         Some(pair) => {
             let certificate =
@@ -77,7 +72,17 @@ fn exchange(
             let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).context("parse the client key")?;
             config.with_client_auth_cert(vec![certificate], key).context("configure the client certificate")?
         }
-    };
+    })
+}
+
+fn exchange(
+    address: SocketAddr,
+    name: ServerName<'static>,
+    enable_sni: bool,
+    identity: Option<&Issued>,
+    text: &str,
+) -> Result<(HttpResponse, CertificateDer<'static>)> {
+    let mut config = client_config(identity)?;
     config.enable_sni = enable_sni;
     let tcp = TcpStream::connect_timeout(&address, TIMEOUT).with_context(|| format!("connect to {address}"))?;
     tcp.set_read_timeout(Some(TIMEOUT)).context("set the read timeout")?;

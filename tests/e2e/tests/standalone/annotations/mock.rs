@@ -1,0 +1,151 @@
+//! The mock backends and auth service. They record every complete request, and request headers control their responses.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result};
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::timeout,
+};
+
+use super::message::Message;
+
+/// The request header that links a recorded request to the client's request.
+pub(super) const ID_HEADER: &str = "mock-id";
+
+#[derive(Default)]
+pub(super) struct Mocks {
+    log: Log,
+    listeners: JoinSet<()>,
+}
+
+/// A request as a mock received it.
+#[derive(Clone)]
+pub(super) struct Seen {
+    pub(super) server: String,
+    pub(super) role: Role,
+    /// The request without its body.
+    pub(super) request: Message,
+    pub(super) body_bytes: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Backend,
+    Auth,
+    Mirror,
+}
+
+type Log = Arc<Mutex<Vec<Seen>>>;
+
+// === impl Mocks ===
+
+impl Mocks {
+    pub(super) async fn start(&mut self, name: &str, address: SocketAddr) -> Result<()> {
+        let listener = TcpListener::bind(address).await.with_context(|| format!("start {name} on {address}"))?;
+        let (name, log) = (name.to_owned(), self.log.clone());
+        self.listeners.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                while connections.try_join_next().is_some() {}
+                connections.spawn(serve(stream, name.clone(), log.clone()));
+            }
+        });
+        Ok(())
+    }
+
+    /// Returns the number of requests recorded so far.
+    pub(super) fn position(&self) -> usize {
+        self.log.lock().len()
+    }
+
+    /// Returns the requests after `position` that have this ID. A proxy may drop the client's headers, so a request
+    /// without an ID counts if it names the case's namespace.
+    pub(super) fn seen(&self, position: usize, id: &str, namespace: &str) -> Vec<Seen> {
+        let belongs = |seen: &&Seen| match seen.request.values(ID_HEADER).next() {
+            Some(found) => found == id,
+            None => format!("{:?}", seen.request).contains(namespace),
+        };
+        self.log.lock()[position..].iter().filter(belongs).cloned().collect()
+    }
+}
+
+async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
+    stream.set_nodelay(true)?;
+    let mut stream = BufReader::new(stream);
+    let role = match server.as_str() {
+        "auth" => Role::Auth,
+        "mirror" => Role::Mirror,
+        _ => Role::Backend,
+    };
+    loop {
+        let mut request = Message::read_head(&mut stream).await?;
+        request.read_body(&mut stream).await?;
+        let body_bytes = std::mem::take(&mut request.body).len();
+        let attempt = record(&log, Seen { server: server.clone(), role, request: request.clone(), body_bytes });
+        let prefix = match server.as_str() {
+            "auth" | "mirror" | "errors" => format!("{server}-mock-"),
+            _ => "mock-".to_owned(),
+        };
+        let header = |name: &str| request.header(&format!("{prefix}{name}"));
+        let obeys = header("only").is_none_or(|only| only == server)
+            && attempt <= header("times").map_or(Ok(usize::MAX), |times| times.parse())?;
+        let control = |name: &str| header(name).filter(|_| obeys);
+
+        if let Some(milliseconds) = control("delay") {
+            // Stays silent until the delay is over or the proxy gives up.
+            if timeout(Duration::from_millis(milliseconds.parse()?), stream.fill_buf()).await.is_ok() {
+                return Ok(());
+            }
+        }
+        if control("close").is_some() {
+            return Ok(());
+        }
+        let (status, mut headers) = if role == Role::Auth { authenticate(&request) } else { (200, Vec::new()) };
+        let status = control("status").map_or(Ok(status), |status| status.parse())?;
+        headers.extend(request.values(&format!("{prefix}header")).filter(|_| obeys).map(str::to_owned));
+        if !headers.iter().any(|line| line.to_ascii_lowercase().starts_with("content-type:")) {
+            headers.push("Content-Type: text/plain".to_owned());
+        }
+        let mut body = control("size").map_or(Ok(server.clone()), |size| size.parse().map(|size| "x".repeat(size)))?;
+        if matches!(status, 204 | 304) {
+            body.clear();
+        }
+        headers.extend([format!("X-Served-By: {server}"), format!("Content-Length: {}", body.len())]);
+        let body = if request.word(0) == "HEAD" { "" } else { &body };
+        stream
+            .write_all(format!("HTTP/1.1 {status} Mock\r\n{}\r\n\r\n{body}", headers.join("\r\n")).as_bytes())
+            .await?;
+        if request.word(2) == "HTTP/1.0" || request.header("connection").is_some_and(|value| value == "close") {
+            return Ok(());
+        }
+    }
+}
+
+/// Records a request, and returns how often mocks of its role have received it.
+fn record(log: &Log, seen: Seen) -> usize {
+    let mut log = log.lock();
+    let id = seen.request.values(ID_HEADER).next();
+    let earlier = log.iter().filter(|it| it.role == seen.role && it.request.values(ID_HEADER).next() == id).count();
+    log.push(seen);
+    earlier + 1
+}
+
+/// Returns the auth service's status and header lines for the user in the cookie `session` or in a bearer token.
+fn authenticate(request: &Message) -> (u16, Vec<String>) {
+    let mut cookies = request.values("cookie").flat_map(|line| line.split(';'));
+    let token = request.values("authorization").find_map(|value| value.strip_prefix("Bearer "));
+    let identity = |user: &str| vec![format!("X-User: {user}"), format!("X-Email: {user}@example.test")];
+    match cookies.find_map(|cookie| cookie.trim().strip_prefix("session=")).or(token) {
+        None => (401, vec!["WWW-Authenticate: Bearer realm=\"mock\"".to_owned()]),
+        Some("banned") => (403, Vec::new()),
+        Some("moved") => (302, vec!["Location: https://login.test/moved".to_owned()]),
+        Some("broken") => (500, Vec::new()),
+        Some("anonymous") => (200, Vec::new()),
+        Some("stale") => (200, [identity("stale"), vec!["Set-Cookie: session=fresh; Path=/".to_owned()]].concat()),
+        Some(user) => (200, identity(user)),
+    }
+}

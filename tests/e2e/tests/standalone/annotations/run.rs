@@ -1,0 +1,353 @@
+//! Runs the cases that share one haptic process.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fs,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use futures_util::{StreamExt as _, stream};
+use haptic_e2e::{HaproxyBuild, Haptic, RunOptions, is_alive};
+use serde_json::Value;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::{
+    case::{Case, OneOrMore, Source, text},
+    client::{Call, Cookies, Exchange, Proxy},
+    expect::{Expectation, differences},
+    manifests,
+    stage::Stage,
+    vocabulary::Key,
+};
+
+struct Run<'a> {
+    stage: Stage,
+    haptic: Haptic,
+    cases: Vec<Prepared<'a>>,
+    /// The plan that HAProxy runs.
+    plan: Value,
+}
+
+struct Prepared<'a> {
+    source: &'a Source,
+    case: Case,
+    objects: Vec<Value>,
+    /// The first step in which the objects have their annotations.
+    step: Step,
+}
+
+/// The cases that have their annotations. Each step includes those of the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    Plain,
+    WithoutReload,
+    All,
+}
+
+/// The state that the requests of one case share.
+#[derive(Default)]
+struct Session {
+    cookies: Cookies,
+    nginx_cookies: Cookies,
+    previous_backend: String,
+}
+
+type Files = BTreeMap<PathBuf, Vec<u8>>;
+
+const PARALLEL_CASES: usize = 16;
+const DEPLOY_TIMEOUT: Duration = Duration::from_mins(2);
+/// Limits the wait for a mirrored request, and the retries of a request with `wait`.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(50);
+/// Limits the lines of a log or a file in a failure message.
+const MAX_SHOWN_LINES: usize = 12;
+
+/// Returns one message for each failure.
+pub(super) async fn group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key]) -> Vec<String> {
+    let mut failures = Vec::new();
+    if let Err(error) = try_group(haproxy, sources, keys, &mut failures).await {
+        failures.push(format!("{} and {} other cases: {error:#}", sources[0].label, sources.len() - 1));
+    }
+    failures
+}
+
+async fn try_group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], failures: &mut Vec<String>) -> Result<()> {
+    let mut stage = Stage::open(haproxy).await?;
+    let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
+    let expanded = expanded.collect::<Result<Vec<_>>>()?;
+    stage.configure(&expanded[0].1)?;
+    stage.start_programs(&expanded).await?;
+    let reloading: BTreeSet<_> =
+        keys.iter().filter(|key| key.reload).flat_map(|key| &key.names).map(String::as_str).collect();
+    let mut cases = Vec::new();
+    for (source, case) in expanded {
+        let reloads = !haproxy.has_dynamic_backends() || case.reload || case.keys().any(|key| reloading.contains(key));
+        let step = if reloads { Step::All } else { Step::WithoutReload };
+        cases.push(Prepared { objects: manifests::objects(&stage, source, &case)?, source, case, step });
+    }
+    let first = if haproxy.has_dynamic_backends() { Step::Plain } else { Step::All };
+    write_manifests(&stage, &cases, first)?;
+    let haptic = Haptic::start(&stage.shop, haproxy, RunOptions::default())?;
+    let mut run = Run { stage, haptic, cases, plan: Value::Null };
+    let deployed = run.wait_for(first).await;
+    run.keep(haproxy)?;
+    deployed?;
+    if first == Step::All {
+        failures.extend(run.check(Step::All).await?);
+        return run.keep(haproxy);
+    }
+
+    let plain = run.haptic.file_set()?;
+    for step in [Step::WithoutReload, Step::All] {
+        if run.cases.iter().all(|case| case.step != step) {
+            continue;
+        }
+        let (reloads, lines) = (run.haptic.processes()?.reloads, run.haptic.lines().len());
+        run.deploy(step).await?;
+        if step == Step::WithoutReload && run.haptic.processes()?.reloads != reloads {
+            let reasons = &run.haptic.status("pods")?["local"]["reasons"];
+            let lines = shown(run.haptic.lines_with(lines, &["reload because"]));
+            failures.push(format!("{} or a case beside it caused a reload: {reasons}\n{lines}", sources[0].label));
+        }
+        failures.extend(run.check(step).await?);
+        run.keep(haproxy)?;
+    }
+    run.deploy(Step::Plain).await?;
+    failures.extend(changed_files(&plain, &run.haptic.file_set()?));
+    Ok(())
+}
+
+fn write_manifests(stage: &Stage, cases: &[Prepared], step: Step) -> Result<()> {
+    let mut objects = manifests::marker(stage, step.marker());
+    for case in cases {
+        let prepare = if case.step <= step { std::convert::identity } else { manifests::without_annotations };
+        objects.extend(case.objects.iter().cloned().map(prepare));
+    }
+    stage.shop.apply("cases", &objects)
+}
+
+// === impl Step ===
+
+impl Step {
+    fn marker(self) -> &'static str {
+        match self {
+            Self::Plain => "marker-plain",
+            Self::WithoutReload => "marker-without-reload",
+            Self::All => "marker-all",
+        }
+    }
+}
+
+// === impl Run ===
+
+impl Run<'_> {
+    async fn deploy(&mut self, step: Step) -> Result<()> {
+        write_manifests(&self.stage, &self.cases, step)?;
+        self.wait_for(step).await
+    }
+
+    /// Waits until HAProxy has validated and runs the step's plan, and the findings are those of the step.
+    async fn wait_for(&mut self, step: Step) -> Result<()> {
+        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let (config, pods) = (self.haptic.status("config")?, self.haptic.status("pods")?);
+            let (plan, pod) = (&config["observedPlan"], &pods["local"]);
+            let short_plan: String = text(plan).chars().take(12).collect();
+            let validated = &config["validated"];
+            if *plan != self.plan
+                && pod["outcome"] == "serving"
+                && pod["appliedPlan"] == *plan
+                && pod["runningPlan"] == *plan
+                && validated["status"] == "True"
+                && text(&validated["message"]).contains(&short_plan)
+                && self.haptic.status_text("objects").contains(step.marker())
+            {
+                self.plan = plan.clone();
+                return Ok(());
+            }
+            let is_rejected = !config["renderError"].is_null()
+                || !self.haptic.lines_with(0, &["waiting for a valid configuration"]).is_empty();
+            if is_rejected || !is_alive(self.haptic.pid()) || start.elapsed() > DEPLOY_TIMEOUT {
+                let lines = self.haptic.lines();
+                let tail = shown(lines[lines.len().saturating_sub(MAX_SHOWN_LINES)..].to_vec());
+                bail!("{} was not deployed:\n{config}\n{pods}\n{tail}", step.marker());
+            }
+        }
+    }
+
+    /// Checks the findings and requests of the cases that got their annotations in this step.
+    async fn check(&self, step: Step) -> Result<Vec<String>> {
+        let status = self.haptic.status("objects")?;
+        let objects = status.as_object().context("the status has no findings")?;
+        let mut failures = Vec::new();
+        let mut findings: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
+        for (object, found) in objects {
+            let namespace = object.split([' ', '/']).nth(1).unwrap_or_default();
+            let owns = |it: &&Prepared| it.source.namespace == namespace || it.source.other_namespace() == namespace;
+            let found = found.as_array().into_iter().flatten().map(|finding| Finding::new(object, finding));
+            match self.cases.iter().find(owns) {
+                Some(case) => findings.entry(&case.source.label).or_default().extend(found),
+                None if namespace == "marker" => {}
+                None => failures.extend(found.filter(|it| it.is_error).map(|it| format!("unexpected {}", it.line))),
+            }
+        }
+        let cases = self.cases.iter().filter(|case| case.step == step);
+        let findings = &findings;
+        let checks = cases.map(|prepared| async move {
+            let label = prepared.source.label.as_str();
+            let mut problems = check_findings(&prepared.case, findings.get(label).map_or(&[], Vec::as_slice));
+            match self.check_requests(prepared).await {
+                Ok(more) => problems.extend(more),
+                Err(error) => problems.push(format!("{error:#}")),
+            }
+            problems.into_iter().map(|problem| format!("{label}: {problem}")).collect::<Vec<_>>()
+        });
+        failures.extend(stream::iter(checks).buffer_unordered(PARALLEL_CASES).concat().await);
+        Ok(failures)
+    }
+
+    async fn check_requests(&self, prepared: &Prepared<'_>) -> Result<Vec<String>> {
+        let (mut problems, mut session) = (Vec::new(), Session::default());
+        let (default_host, default_paths) = (prepared.source.host(), ["/".to_owned()]);
+        for (index, request) in prepared.case.requests.iter().enumerate() {
+            ensure!(
+                request.differs.is_none() || (request.expect.is_some() && prepared.case.nginx.is_some()),
+                "request {}: `differs` needs `expect`, and `nginx` in the case",
+                index + 1
+            );
+            let host = request.host.as_deref().unwrap_or(&default_host);
+            for scheme in request.scheme.names() {
+                for path in request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice) {
+                    let call = Call { request, scheme, host, path, namespace: &prepared.source.namespace };
+                    let found = self.check_call(&prepared.case, &call, &mut session).await?;
+                    if !found.is_empty() {
+                        let (number, method) = (index + 1, call.method());
+                        problems.push(format!("request {number} ({scheme} {method} {path}): {}", found.join("; ")));
+                    }
+                }
+            }
+        }
+        Ok(problems)
+    }
+
+    async fn check_call(&self, case: &Case, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {
+        let (stage, request, default) = (&self.stage, call.request, Expectation::default());
+        let expectation = request.expect.as_ref().or(case.nginx.is_none().then_some(&default));
+        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut exchanges = self.send(call, stage.haptic(), &mut session.cookies).await;
+        let mut problems = loop {
+            let Some(expectation) = expectation else { break Vec::new() };
+            let problems = expectation.check(stage, call, &exchanges, &session.previous_backend);
+            let may_settle = request.wait || expectation.is_asynchronous();
+            if problems.is_empty() || !may_settle || start.elapsed() > SETTLE_TIMEOUT {
+                break problems;
+            }
+            ticks.tick().await;
+            if request.wait {
+                exchanges = self.send(call, stage.haptic(), &mut session.cookies).await;
+            }
+        };
+        session.previous_backend = exchanges.last().context("`repeat` is 0")?.served_by();
+        if case.nginx.is_some() {
+            let references = self.send(call, stage.nginx()?, &mut session.nginx_cookies).await;
+            let pairs = references.iter().zip(&exchanges);
+            let found: Vec<_> =
+                pairs.flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic)).collect();
+            match request.differs {
+                None => problems.extend(found),
+                Some(_) if found.is_empty() => problems.push("nginx behaves the same: remove `differs`".to_owned()),
+                Some(_) => {}
+            }
+        }
+        Ok(problems)
+    }
+
+    async fn send(&self, call: &Call<'_>, proxy: Proxy, cookies: &mut Cookies) -> Vec<Exchange> {
+        let concurrency = call.request.concurrency.unwrap_or(1);
+        let requests = (0..call.request.repeat.unwrap_or(concurrency)).map(|_| call.send(&self.stage, proxy, cookies));
+        let exchanges: Vec<_> = stream::iter(requests).buffered(concurrency).collect().await;
+        for exchange in &exchanges {
+            cookies.store(&exchange.response);
+        }
+        exchanges
+    }
+
+    /// Copies the manifests, rendered files and log to `HAPTIC_CASES_KEEP/VERSION`, if that variable is set.
+    fn keep(&self, haproxy: &HaproxyBuild) -> Result<()> {
+        let Some(root) = env::var_os("HAPTIC_CASES_KEEP") else { return Ok(()) };
+        let mut files = self.haptic.file_set().unwrap_or_default();
+        files.insert("haptic.log".into(), self.haptic.lines().join("\n").into());
+        files.insert("findings.yaml".into(), self.haptic.status_text("objects").into());
+        for name in ["config.yaml", "fixtures.yaml", "cases.yaml"] {
+            files.insert(Path::new("manifests").join(name), self.stage.shop.read(&format!("common/{name}"))?.into());
+        }
+        for (path, content) in files {
+            let path = Path::new(&root).join(haproxy.version).join(path);
+            fs::create_dir_all(path.parent().context("the file has no directory")?)?;
+            fs::write(path, content)?;
+        }
+        Ok(())
+    }
+}
+
+struct Finding {
+    reason: String,
+    is_error: bool,
+    /// The severity, reason, object, message and next step.
+    line: String,
+}
+
+// === impl Finding ===
+
+impl Finding {
+    fn new(object: &str, finding: &Value) -> Self {
+        let field = |name: &str| finding[name].as_str().unwrap_or_default();
+        let reason = finding["reason"].as_str().unwrap_or(field("code")).to_owned();
+        let line = format!("{} {reason} on {object}: {} ({})", field("severity"), field("message"), field("nextStep"));
+        Self { reason, is_error: field("severity") == "error", line }
+    }
+
+    /// Matches `REASON` or `REASON TEXT`. ` ... ` separates several texts.
+    fn matches(&self, pattern: &str) -> bool {
+        let (reason, texts) = pattern.split_once(' ').unwrap_or((pattern, ""));
+        self.reason == reason && texts.split(" ... ").all(|text| self.line.contains(text))
+    }
+}
+
+fn check_findings(case: &Case, findings: &[Finding]) -> Vec<String> {
+    let missing = case.findings.iter().filter(|pattern| !findings.iter().any(|finding| finding.matches(pattern)));
+    let mut problems: Vec<_> = missing.map(|pattern| format!("missing finding: {pattern}")).collect();
+    let is_incomplete = !problems.is_empty();
+    for finding in findings {
+        let is_in = |patterns: &[String]| patterns.iter().any(|pattern| finding.matches(pattern));
+        // A warning is shown if it may be the missing finding in other words.
+        if is_in(&case.forbidden_findings) || (!is_in(&case.findings) && (finding.is_error || is_incomplete)) {
+            problems.push(format!("unexpected {}", finding.line));
+        }
+    }
+    problems
+}
+
+/// Describes the files that differ after annotations were set and removed again.
+fn changed_files(before: &Files, after: &Files) -> Vec<String> {
+    let paths: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let describe = |path: &PathBuf| {
+        let [before, after] = [before, after].map(|files| {
+            let content = String::from_utf8_lossy(files.get(path).map_or(&[], Vec::as_slice));
+            content.lines().map(str::to_owned).collect::<BTreeSet<_>>()
+        });
+        let lines = shown(before.symmetric_difference(&after).cloned().collect());
+        format!("{} differs after the annotations were removed:\n{lines}", path.display())
+    };
+    paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(describe).collect()
+}
+
+fn shown(mut lines: Vec<String>) -> String {
+    lines.truncate(MAX_SHOWN_LINES);
+    lines.join("\n")
+}

@@ -1,0 +1,227 @@
+//! Everything around one haptic process: its configuration, the mocks, the certificates, nginx and oauth2-proxy.
+
+use std::{
+    collections::BTreeMap,
+    env,
+    fs::{self, File},
+    net::SocketAddr,
+    path::PathBuf,
+    process::Stdio,
+};
+
+use anyhow::{Context as _, Result, bail};
+use haptic_e2e::{Authority, CONFIG, HaproxyBuild, Issued, SLICES, Shop, Subject, Validity, eventually};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::{
+    net::TcpStream,
+    process::{Child, Command},
+};
+
+use super::{
+    case::{Case, Placeholders, Source, merge},
+    client::Proxy,
+    mock::Mocks,
+    repository,
+};
+
+pub(super) struct Stage {
+    pub(super) shop: Shop,
+    pub(super) fixtures: Fixtures,
+    pub(super) mocks: Mocks,
+    pub(super) placeholders: Placeholders,
+    server_ca: Authority,
+    client_certificates: BTreeMap<&'static str, Issued>,
+    /// Killed when they are dropped.
+    processes: Vec<Child>,
+    directory: TempDir,
+}
+
+/// The content of `fixtures/fixtures.yaml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Fixtures {
+    libraries: Vec<String>,
+    plugins: Vec<String>,
+    placeholders: BTreeMap<String, String>,
+    /// The last address octet of each mock.
+    mocks: BTreeMap<String, u8>,
+    pub(super) services: BTreeMap<String, ServiceFixture>,
+    config: Value,
+    objects: Vec<Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ServiceFixture {
+    pub(super) endpoints: Vec<u8>,
+    pub(super) cluster_ip: u8,
+    pub(super) port: u16,
+    pub(super) service_port: Option<u16>,
+}
+
+const MOCK_PORT: u16 = 9000;
+/// The last octet of nginx's address.
+const NGINX: u8 = 2;
+const BACKEND_NAME: &str = "backend.test";
+
+// === impl Stage ===
+
+impl Stage {
+    pub(super) async fn open(haproxy: &HaproxyBuild) -> Result<Self> {
+        let fixtures: Fixtures = serde_norway::from_str(&fixture("fixtures.yaml")?).context("read fixtures.yaml")?;
+        let (shop, directory) = (Shop::open().await?, tempfile::tempdir()?);
+        let (server_ca, client_ca) = (Authority::new("server-ca")?, Authority::new("client-ca")?);
+        let other_ca = Authority::new("other-ca")?;
+        let client = |name| Subject::controller().named(name);
+        let client_certificates = BTreeMap::from([
+            ("alice", client_ca.issue(&client("alice"))?),
+            ("bob", client_ca.issue(&client("bob"))?),
+            ("expired", client_ca.issue(&client("expired").valid(Validity::Expired))?),
+            ("stranger", other_ca.issue(&client("stranger"))?),
+        ]);
+        let backend = server_ca.issue(&Subject::agent().named(BACKEND_NAME))?;
+        fs::write(directory.path().join("backend.pem"), format!("{}{}", backend.certificate, backend.key))?;
+        fs::write(directory.path().join("client-ca.pem"), client_ca.pem())?;
+
+        let mut placeholders = Placeholders::default();
+        placeholders.set("net", shop.address(0).strip_suffix(".0").context("not an IPv4 address")?);
+        placeholders.set("files", &directory.path().display().to_string());
+        for (name, ca) in [("server_ca", &server_ca), ("client_ca", &client_ca), ("other_ca", &other_ca)] {
+            placeholders.set(name, ca.pem());
+        }
+        for (name, pair) in &client_certificates {
+            placeholders.set(&format!("{name}_crt"), &pair.certificate);
+            placeholders.set(&format!("{name}_key"), &pair.key);
+        }
+        for (name, value) in &fixtures.placeholders {
+            let value = placeholders.expand(value);
+            placeholders.set(name, &value);
+        }
+        let mut mocks = Mocks::default();
+        for (name, last) in &fixtures.mocks {
+            mocks.start(name, SocketAddr::new(shop.address(*last).parse()?, MOCK_PORT)).await?;
+        }
+        let processes = Vec::new();
+        let mut stage =
+            Self { shop, fixtures, mocks, placeholders, server_ca, client_certificates, processes, directory };
+        let mut command = Command::new(&haproxy.path);
+        command.args(["-db", "-f"]).arg(stage.write_fixture("backends.cfg", "")?);
+        stage.spawn("backends", command, "<auth_tls>").await?;
+        Ok(stage)
+    }
+
+    /// Replaces the shop's configuration and objects. Any case of a group has the group's settings.
+    pub(super) fn configure(&self, case: &Case) -> Result<()> {
+        let shop = &self.shop;
+        let mut libraries = self.fixtures.libraries.clone();
+        let library_file = |name: &str| shop.manifests().join(format!("common/libraries/{name}.yaml"));
+        libraries.retain(|name| !case.without.contains(name));
+        for entry in fs::read_dir(shop.manifests().join("common/libraries"))? {
+            let path = entry?.path();
+            if libraries.iter().all(|name| library_file(name) != path) {
+                fs::remove_file(path)?;
+            }
+        }
+        for path in ["common/plugins.yaml", "common/ingresses.yaml", "common/services.yaml", SLICES] {
+            shop.remove(path)?;
+        }
+        let mut plugins = self.fixtures.plugins.clone();
+        plugins.retain(|name| !case.without.contains(name));
+
+        let mut config = self.placeholders.expand_value(&self.fixtures.config);
+        config["spec"]["libraryRefs"] = libraries.iter().map(|name| json!({ "name": name, "revision": "1" })).collect();
+        config["spec"]["plugins"] = plugins.iter().map(|name| json!({ "name": name })).collect();
+        merge(&mut config["spec"]["extraContext"], &case.settings);
+        merge(&mut config["spec"], &case.config);
+        shop.write(CONFIG, &config.to_string())?;
+        let plugin = |name: &String| {
+            json!({
+                "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin",
+                "metadata": { "name": name, "namespace": "haptic" }, "spec": { "module": { "builtin": { "name": name } } },
+            })
+        };
+        let objects: Vec<_> = plugins.iter().map(plugin).chain(self.fixtures.objects.iter().cloned()).collect();
+        shop.apply("fixtures", &objects)
+    }
+
+    /// Starts the programs that these cases need.
+    pub(super) async fn start_programs(&mut self, cases: &[(&Source, Case)]) -> Result<()> {
+        let mut servers = String::new();
+        for (source, case) in cases {
+            let Some(directives) = &case.nginx else { continue };
+            servers.push_str(&format!("server {{\nserver_name {};\n<listen>\n{directives}\n}}\n", source.host()));
+            for (name, data) in &case.secrets {
+                let directory = self.directory.path().join(&source.namespace).join(name);
+                fs::create_dir_all(&directory)?;
+                data.iter().try_for_each(|(key, value)| fs::write(directory.join(key), value))?;
+            }
+        }
+        if !servers.is_empty() {
+            let debian = PathBuf::from("/usr/sbin/nginx");
+            let mut command = Command::new(if debian.exists() { debian } else { "nginx".into() });
+            command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
+            command.arg("-c").arg(self.write_fixture("nginx.conf", &servers)?);
+            self.spawn("nginx", command, &self.nginx()?.https.to_string()).await?;
+        }
+        if cases.iter().any(|(_, case)| case.oauth2_proxy) {
+            let home = PathBuf::from(env::var_os("HOME").unwrap_or_default());
+            let tools = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").map_or(home.join(".cache/haptic/go/bin"), Into::into);
+            self.write_fixture("oauth2-proxy.htpasswd", "")?;
+            let mut command = Command::new(tools.join("oauth2-proxy"));
+            command.env_clear().arg("--config").arg(self.write_fixture("oauth2-proxy.cfg", "")?);
+            self.spawn("oauth2-proxy", command, "<oauth2_proxy>").await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn haptic(&self) -> Proxy {
+        Proxy { http: self.shop.http(), https: self.shop.https() }
+    }
+
+    pub(super) fn nginx(&self) -> Result<Proxy> {
+        let (mut proxy, address) = (self.haptic(), self.shop.address(NGINX).parse()?);
+        proxy.http.set_ip(address);
+        proxy.https.set_ip(address);
+        Ok(proxy)
+    }
+
+    pub(super) fn client_certificate(&self, name: &str) -> Result<&Issued> {
+        self.client_certificates.get(name).with_context(|| format!("there is no client certificate {name}"))
+    }
+
+    pub(super) fn server_certificate(&self, host: &str) -> Result<Issued> {
+        Ok(self.server_ca.issue(&Subject::agent().named(host.to_owned().leak()))?)
+    }
+
+    /// Copies a file of `fixtures/` with its placeholders expanded, and returns the path of the copy.
+    fn write_fixture(&self, name: &str, servers: &str) -> Result<PathBuf> {
+        let path = self.directory.path().join(name);
+        fs::write(&path, self.placeholders.expand(&fixture(name)?.replace("<servers>", servers)))?;
+        Ok(path)
+    }
+
+    /// Starts a program in the foreground, and waits until it listens on `address`.
+    async fn spawn(&mut self, name: &str, mut command: Command, address: &str) -> Result<()> {
+        let address: SocketAddr = self.placeholders.expand(address).parse()?;
+        let log_path = self.directory.path().join(format!("{name}.log"));
+        let log = File::create(&log_path)?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
+        let mut child = command.spawn().with_context(|| format!("start {name}; `make test-tools` installs it"))?;
+        let description = format!("{name} on {address}");
+        let exit = eventually(&description, async || match child.try_wait() {
+            Ok(None) => TcpStream::connect(address).await.is_ok().then_some(None),
+            exit => Some(Some(exit)),
+        });
+        if let Some(exit) = exit.await {
+            bail!("{name} exited with {exit:?}:\n{}", fs::read_to_string(log_path)?);
+        }
+        self.processes.push(child);
+        Ok(())
+    }
+}
+
+fn fixture(name: &str) -> Result<String> {
+    fs::read_to_string(repository("tests/annotations/fixtures").join(name)).with_context(|| format!("read {name}"))
+}

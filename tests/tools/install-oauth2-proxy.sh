@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Installs ROOT/bin/oauth2-proxy for the tests of external authentication. With micromamba it takes conda-forge's static
+# build, which needs seconds. Otherwise it builds the Go module.
+#
+# usage: install-oauth2-proxy.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+#
+# A version that is already installed is kept.
+set -euo pipefail
+
+ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
+PACKAGE=oauth2-proxy=7.15.1
+MODULE=github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6
+GO_MINOR=26
+
+# shellcheck source=tests/tools/go.sh
+. "$(dirname "${BASH_SOURCE[0]}")/go.sh"
+
+say() { printf 'oauth2-proxy: %s\n' "$*"; }
+fail() { printf 'oauth2-proxy: error: %s\n' "$*" >&2; exit 1; }
+
+mkdir -p "$ROOT/bin"
+ROOT=$(cd "$ROOT" && pwd)
+# The packaged binary does not report its version.
+STAMP=$ROOT/oauth2-proxy.version
+if [ -x "$ROOT/bin/oauth2-proxy" ] && [ "$(cat "$STAMP" 2>/dev/null)" = "$PACKAGE $MODULE" ]; then
+  say "already installed"
+  exit
+fi
+
+staging=$(mktemp -d "$ROOT/.oauth2-proxy-XXXXXX")
+trap 'rm -rf "$staging"' EXIT
+if command -v micromamba >/dev/null &&
+  micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$PACKAGE" </dev/null; then
+  mv -f "$staging/env/bin/oauth2-proxy" "$ROOT/bin/oauth2-proxy"
+  say "installed $PACKAGE from conda-forge"
+else
+  GO=
+  find_go
+  go_program oauth2-proxy "$MODULE"
+fi
+echo "$PACKAGE $MODULE" >"$STAMP"
