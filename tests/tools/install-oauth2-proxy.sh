@@ -31,7 +31,9 @@ staging=$(mktemp -d "$ROOT/.oauth2-proxy-XXXXXX")
 trap 'rm -rf "$staging"' EXIT
 if command -v micromamba >/dev/null &&
   micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$PACKAGE" </dev/null; then
-  mv -f "$staging/env/bin/oauth2-proxy" "$ROOT/bin/oauth2-proxy"
+  # The file is a hard link into micromamba's cache, so it is copied first.
+  cp "$staging/env/bin/oauth2-proxy" "$staging/oauth2-proxy"
+  mv -f "$staging/oauth2-proxy" "$ROOT/bin/oauth2-proxy"
   say "installed $PACKAGE from conda-forge"
 else
   GO=
