@@ -2,6 +2,7 @@
 
 mod case;
 mod client;
+mod dns;
 mod expect;
 mod manifests;
 mod message;

@@ -34,6 +34,7 @@ pub(super) struct Case {
     pub(super) reload: bool,
     pub(super) findings: Vec<String>,
     pub(super) forbidden_findings: Vec<String>,
+    pub(super) access_log: Option<Value>,
     pub(super) nginx: Option<String>,
     pub(super) compare: ComparedHeaders,
     pub(super) requests: Vec<Request>,

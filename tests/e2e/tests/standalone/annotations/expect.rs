@@ -249,7 +249,7 @@ impl Count {
     }
 }
 
-fn is_match(matcher: &Value, actual: Option<&str>) -> Result<bool, regex::Error> {
+pub(super) fn is_match(matcher: &Value, actual: Option<&str>) -> Result<bool, regex::Error> {
     match matcher {
         Value::Null => return Ok(actual.is_none()),
         Value::Array(all) => return all.iter().try_fold(true, |met, one| Ok(met && is_match(one, actual)?)),

@@ -1,17 +1,22 @@
 //! The mock backends and auth service. They record every complete request, and request headers control their responses.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, UdpSocket},
     task::JoinSet,
     time::timeout,
 };
 
-use super::message::Message;
+use super::{dns, message::Message};
 
 /// The request header that links a recorded request to the client's request.
 pub(super) const ID_HEADER: &str = "mock-id";
@@ -54,6 +59,12 @@ impl Mocks {
                 connections.spawn(serve(stream, name.clone(), log.clone()));
             }
         });
+        Ok(())
+    }
+
+    pub(super) async fn start_dns(&mut self, address: SocketAddr, zones: BTreeMap<String, Ipv4Addr>) -> Result<()> {
+        let socket = UdpSocket::bind(address).await.with_context(|| format!("start the name server on {address}"))?;
+        self.listeners.spawn(dns::serve(socket, zones));
         Ok(())
     }
 
@@ -111,10 +122,11 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
             headers.push("Content-Type: text/plain".to_owned());
         }
         let mut body = control("size").map_or(Ok(server.clone()), |size| size.parse().map(|size| "x".repeat(size)))?;
-        if matches!(status, 204 | 304) {
+        if matches!(status, 101 | 204 | 304) {
             body.clear();
         }
-        headers.extend([format!("X-Served-By: {server}"), format!("Content-Length: {}", body.len())]);
+        headers.push(format!("X-Served-By: {server}"));
+        headers.extend((status != 101).then(|| format!("Content-Length: {}", body.len())));
         let body = if request.word(0) == "HEAD" { "" } else { &body };
         stream
             .write_all(format!("HTTP/1.1 {status} Mock\r\n{}\r\n\r\n{body}", headers.join("\r\n")).as_bytes())

@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{
     case::{Case, OneOrMore, Source, text},
     client::{Call, Cookies, Exchange, Proxy},
-    expect::{Expectation, differences},
+    expect::{Expectation, differences, is_match},
     manifests,
     stage::Stage,
     vocabulary::Key,
@@ -231,7 +231,24 @@ impl Run<'_> {
                 }
             }
         }
+        if let Some(matcher) = &prepared.case.access_log {
+            problems.extend(self.check_access_log(&default_host, matcher).await?);
+        }
         Ok(problems)
+    }
+
+    async fn check_access_log(&self, host: &str, matcher: &Value) -> Result<Option<String>> {
+        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        loop {
+            ticks.tick().await;
+            let lines = self.haptic.lines_with(0, &[host, "request_id"]);
+            if is_match(matcher, Some(&lines.join("\n")))? {
+                return Ok(None);
+            }
+            if start.elapsed() > SETTLE_TIMEOUT {
+                return Ok(Some(format!("access log: expected {matcher}, got:\n{}", shown(lines))));
+            }
+        }
     }
 
     async fn check_call(&self, case: &Case, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {

@@ -47,6 +47,8 @@ pub(super) struct Fixtures {
     placeholders: BTreeMap<String, String>,
     /// The last address octet of each mock.
     mocks: BTreeMap<String, u8>,
+    /// The last address octet of the names in each DNS zone.
+    zones: BTreeMap<String, u8>,
     pub(super) services: BTreeMap<String, ServiceFixture>,
     config: Value,
     objects: Vec<Value>,
@@ -103,6 +105,8 @@ impl Stage {
         for (name, last) in &fixtures.mocks {
             mocks.start(name, SocketAddr::new(shop.address(*last).parse()?, MOCK_PORT)).await?;
         }
+        let zones = fixtures.zones.iter().map(|(zone, last)| Ok((zone.clone(), shop.address(*last).parse()?)));
+        mocks.start_dns(placeholders.expand("<dns>").parse()?, zones.collect::<Result<_>>()?).await?;
         let processes = Vec::new();
         let mut stage =
             Self { shop, fixtures, mocks, placeholders, server_ca, client_certificates, processes, directory };
