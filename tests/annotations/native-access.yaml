@@ -1,0 +1,240 @@
+# Native annotations for access control.
+prefix: haptic.rs/
+defaults:
+  # These libraries would apply their own defaults.
+  without: [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+anchors:
+  users: &users {users: {auth: "alice:<apr1>\ncarol:<sha1>\n"}}
+  ca: &ca {ca: {ca.crt: <client_ca>}}
+  fallback: &fallback {paths: [/], service: other}
+  session: &session {Cookie: session=alice}
+cases:
+  - name: address-lists
+    annotations: {allow-list: "<net>.8/29, 2001:db8::/32", deny-list: <net>.9}
+    paths: [/admin]
+    ingresses:
+      - {paths: [/denied], annotations: {deny-list: <net>.96/28}}
+      - *fallback
+    requests:
+      - {path: [/admin, /admin/a, //admin, /x/../admin, /%61dmin, /denied], scheme: both, expect: 403}
+      - {path: /admin, headers: {X-Forwarded-For: <net>.8, X-Real-IP: <net>.8}, expect: 403}
+      - {path: [/admin, /denied], source: 8, scheme: both, expect: {backend: app}}
+      - {path: /admin, source: 15, expect: {backend: app}}
+      - {path: /admin, source: 16, expect: 403}
+      - {path: /admin, source: 9, expect: 403}
+      - {path: /, expect: {backend: other}}
+
+  - name: default-backend-is-protected
+    annotations: {allow-list: <net>.7}
+    paths: [/a]
+    spec: {defaultBackend: {service: {name: other, port: {name: http}}}}
+    requests:
+      - {path: [/a, /b], scheme: both, expect: 403}
+      - {path: /b, source: 7, expect: {backend: other}}
+
+  - name: default-backend-is-closed
+    annotations: {allow-list: nonsense}
+    paths: [/a]
+    spec: {defaultBackend: {service: {name: other, port: {name: http}}}}
+    findings: [InvalidValue haptic.rs/allow-list, RouteClosed]
+    requests:
+      - {path: [/a, /b], scheme: both, expect: 403}
+
+  - name: basic-auth
+    annotations: {basic-auth-secret: users, basic-auth-realm: Staff only}
+    secrets: *users
+    requests:
+      - {scheme: both, expect: {status: 401, headers: {www-authenticate: '~^Basic realm="Staff only"'}}}
+      - {user: "alice:secret", scheme: both, expect: {saw: {headers: {authorization: null}}}}
+      - {user: "carol:secret"}
+      - {user: "alice:wrong", expect: 401}
+      - {user: "carol:", expect: 401}
+      - {user: "alice:<apr1>", expect: 401}
+      - {user: "nobody:secret", expect: 401}
+      - {headers: {Authorization: Basic !!!}, expect: 401}
+
+  - name: basic-auth-with-crypt
+    annotations: {basic-auth-secret: users}
+    secrets: {users: {auth: "bob:<bcrypt>\ndave:<sha512>\n"}}
+    reload: true
+    requests:
+      - {user: "bob:secret", scheme: both}
+      - {user: "dave:secret"}
+      - {user: "bob:wrong", expect: 401}
+      - {user: "dave:wrong", expect: 401}
+
+  - name: basic-auth-map
+    annotations: {basic-auth-secret: users, basic-auth-format: map}
+    secrets: {users: {alice: <apr1>}, <other_namespace>/users: {auth: "bob:<apr1>"}}
+    ingresses:
+      - {namespace: <other_namespace>, paths: [/tenant], annotations: {basic-auth-secret: users, basic-auth-format: htpasswd}}
+    requests:
+      - {user: "alice:secret", scheme: both}
+      - {user: "bob:secret", expect: 401}
+      - {path: /tenant, user: "bob:secret"}
+      - {path: /tenant, user: "alice:secret", expect: 401}
+
+  - name: unusable-secrets
+    secrets: {wrong-key: {users: "alice:<apr1>"}, no-ca: {tls.crt: <client_ca>}}
+    ingresses:
+      - {paths: [/missing], annotations: {basic-auth-secret: missing}}
+      - {paths: [/wrong-key], annotations: {basic-auth-secret: wrong-key}}
+      - {paths: [/missing-ca], tls: true, annotations: {client-ca-secret: missing}}
+      - {paths: [/no-ca], tls: true, annotations: {client-ca-secret: no-ca}}
+      - *fallback
+    findings: [UnresolvedReference ingress-1 ... missing, RouteClosed ingress-1, RouteClosed ingress-2, RouteClosed ingress-3, RouteClosed ingress-4]
+    requests:
+      - {path: [/missing, /wrong-key, /missing-ca, /no-ca], user: "alice:secret", certificate: alice, scheme: both, expect: 403}
+      - {path: /, scheme: both, expect: {backend: other}}
+
+  - name: secrets-of-another-namespace
+    secrets: {<other_namespace>/users: {auth: "alice:<apr1>"}, <other_namespace>/ca: {ca.crt: <client_ca>}, users: {auth: "alice:<apr1>"}}
+    ingresses:
+      - {paths: [/password], annotations: {basic-auth-secret: <other_namespace>/users}}
+      - {paths: [/certificate], tls: true, annotations: {client-ca-secret: <other_namespace>/ca}}
+      - {paths: [/own], annotations: {basic-auth-secret: <namespace>/users}}
+      - *fallback
+    findings: [ReferenceNotPermitted Secret <other_namespace>/users, ReferenceNotPermitted Secret <other_namespace>/ca, RouteClosed]
+    requests:
+      - {path: [/password, /certificate], user: "alice:secret", certificate: alice, scheme: both, expect: 403}
+      - {path: /own, user: "alice:secret", expect: {backend: app}}
+
+  - name: auth-url
+    annotations: {auth-url: "http://<auth>/verify?host=$host", auth-response-headers: "X-User, X-Email"}
+    requests:
+      - {scheme: both, expect: {status: 401, headers: {www-authenticate: Bearer realm="mock"}}}
+      - path: /a?x=1
+        body: 100
+        headers: {Cookie: session=alice, X-User: [root, admin], X-Original-URL: "http://forged/", X-Original-Method: GET}
+        expect:
+          saw: {method: POST, body: 100, headers: {x-user: alice, x-email: alice@example.test}}
+          auth: {method: GET, path: "/verify?host=<host>", body: 0, headers: {x-original-url: "~^http://<host>.*/a\\?x=1$", x-original-method: POST}}
+      - {scheme: https, http2: true, body: 200000, chunked: true, headers: *session, expect: {saw: {body: 200000}}}
+      - {headers: {Cookie: session=anonymous, X-User: root}, expect: {saw: {headers: {x-user: null}}}}
+      - {headers: {Cookie: session=banned}, expect: 403}
+      - {headers: {Cookie: session=moved}, expect: &failed {status: 500, backend: none}}
+      - {headers: {Cookie: session=broken}, expect: *failed}
+      - {headers: {Cookie: session=alice, Auth-Mock-Close: "1"}, expect: *failed}
+
+  - name: auth-url-with-tls
+    annotations: {auth-url: "https://<auth_tls>/verify", auth-method: POST, auth-request-headers: "X-Wanted: $request_method $uri"}
+    requests:
+      - {path: /a, headers: {Cookie: session=alice, X-Wanted: forged}, expect: {auth: {method: POST, headers: {x-wanted: GET /a, mock-tls: "~TLS"}}}}
+      - {headers: *session, expect: {saw: {headers: {x-wanted: null, x-user: null}}}}
+      - {expect: 401}
+
+  - name: auth-service-is-unreachable
+    annotations: {auth-url: "http://<dead>/verify", auth-signin: /login}
+    requests:
+      - {headers: *session, scheme: both, expect: *failed}
+
+  - name: auth-signin
+    annotations: {auth-url: "http://<auth>/verify", auth-signin: "https://login.test/start"}
+    ingresses:
+      - {paths: [/custom], annotations: {auth-url: "http://<auth>/verify", auth-signin: "https://login.test/?app=1", auth-signin-parameter: next}}
+    requests:
+      - path: /a?x=1&y=2
+        scheme: both
+        expect: {status: 302, backend: none, headers: {location: "~^https://login.test/start\\?rd=http[^&]*<host>[^&]*a%3Fx%3D1%26y%3D2$"}}
+      - {path: /custom, expect: {status: 302, headers: {location: "~^https://login.test/\\?app=1&next=http[^&]*custom$"}}}
+      - {headers: {Cookie: session=banned}, expect: 403}
+      - {headers: *session, expect: {backend: app}}
+
+  - name: auth-cookies
+    annotations: {auth-url: "http://<auth>/verify"}
+    ingresses:
+      - {paths: [/always], annotations: {auth-url: "http://<auth>/verify", auth-always-set-cookie: true}}
+    requests:
+      - {path: [/, /always], headers: {Cookie: session=stale}, expect: {headers: {set-cookie: session=fresh; Path=/}}}
+      - {headers: &failing {Cookie: session=stale, Mock-Status: 500}, expect: {status: 500, headers: {set-cookie: null}}}
+      - {path: /always, headers: *failing, expect: {status: 500, headers: {set-cookie: session=fresh; Path=/}}}
+
+  - name: default-auth-without-a-default
+    annotations: {default-auth: true}
+    ingresses:
+      - {paths: [/public], annotations: {default-auth: false}}
+    findings: [RouteClosed ingress-1, UnresolvedReference default authentication]
+    requests:
+      - {scheme: both, expect: 403}
+      - {path: /public}
+
+  - name: satisfy
+    annotations: &protection {satisfy: all, allow-list: <net>.7, basic-auth-secret: users, auth-url: "http://<auth>/verify", auth-response-headers: X-User}
+    secrets: *users
+    ingresses:
+      - {paths: [/any], annotations: {<<: *protection, satisfy: any}}
+      - {paths: [/only-list], annotations: {satisfy: any, allow-list: <net>.7}}
+    requests:
+      - {source: 7, user: "alice:secret", headers: *session}
+      - {user: "alice:secret", headers: *session, expect: 403}
+      - {source: 7, headers: *session, expect: 401}
+      - {source: 7, user: "alice:secret", expect: 401}
+      - {path: /any, source: 7, headers: {X-User: root}, expect: {saw: {headers: {x-user: null}}}}
+      - {path: /any, user: "alice:secret", headers: {X-User: root}, expect: {saw: {headers: {x-user: null}}}}
+      - {path: /any, headers: *session, expect: {saw: {headers: {x-user: alice}}}}
+      - {path: /any, scheme: both, expect: 401}
+      - {path: /only-list, expect: 403}
+
+  - name: client-certificate
+    tls: true
+    annotations: {client-ca-secret: ca}
+    secrets: *ca
+    ingresses:
+      - {paths: [/optional], tls: true, annotations: {client-ca-secret: ca, client-certificate: optional, client-pass-certificate: true}}
+      - {paths: [/off], tls: true, annotations: {client-ca-secret: ca, client-certificate: "off"}}
+      - {paths: [/plain]}
+    requests:
+      - scheme: https
+        certificate: alice
+        headers: &forged {ssl-client-cert: forged, ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=root}
+        expect: {saw: {headers: {ssl-client-cert: null, ssl-client-subject-dn: "~CN=alice"}}}
+      - {scheme: both, headers: *forged, expect: &no-certificate {status: 400, backend: none}}
+      - {scheme: https, certificate: stranger, expect: &rejected {status: {0: [0, 1], 400: [0, 1], 403: [0, 1], 421: [0, 1]}, backend: none}}
+      - {scheme: https, certificate: expired, expect: *rejected}
+      - {scheme: https, sni: "", certificate: alice, expect: *rejected}
+      - {scheme: https, path: /optional, certificate: bob, expect: {saw: {headers: {ssl-client-cert: "~^-----BEGIN%20CERTIFICATE-----%0A"}}}}
+      - scheme: both
+        path: /optional
+        headers: *forged
+        expect: {saw: {headers: {ssl-client-cert: null, ssl-client-verify: "!~SUCCESS", ssl-client-subject-dn: null}}}
+      - {scheme: both, path: [/off, /plain]}
+
+  - name: client-certificate-from-another-host
+    tls: true
+    annotations: {client-ca-secret: ca}
+    secrets: {ca: {ca.crt: <client_ca>}, <other_namespace>/ca: {ca.crt: <other_ca>}}
+    ingresses:
+      - {namespace: <other_namespace>, host: tenant.<host>, tls: true, service: other, annotations: {client-ca-secret: ca}}
+    requests:
+      - {scheme: https, host: tenant.<host>, certificate: stranger, expect: {backend: other}}
+      - {scheme: https, sni: tenant.<host>, certificate: stranger, expect: *rejected}
+
+  - name: client-ca-of-another-tenant
+    tls: true
+    age: 1
+    annotations: {client-ca-secret: ca}
+    secrets: {ca: {ca.crt: <client_ca>}, <other_namespace>/ca: {ca.crt: <other_ca>}}
+    ingresses:
+      - {namespace: <other_namespace>, paths: [/tenant], tls: true, service: other, annotations: {client-ca-secret: ca}}
+    findings: [RouteConflict ingress-2]
+    requests:
+      - {scheme: https, certificate: alice, expect: {backend: app}}
+      - {scheme: https, certificate: stranger, expect: *rejected}
+      - {scheme: https, path: /tenant, certificate: alice, expect: *rejected}
+
+  - name: client-subject-and-error-page
+    tls: true
+    annotations: {client-ca-secret: ca, client-subject-pattern: CN=alice, client-error-page: "https://help.test/certificates"}
+    secrets: *ca
+    requests:
+      - {scheme: https, certificate: alice, expect: {backend: app}}
+      - {scheme: https, certificate: bob, expect: 403}
+      - {scheme: https, expect: {status: 302, headers: {location: "https://help.test/certificates"}, backend: none}}
+
+  - name: client-certificate-without-a-ca
+    ingresses:
+      - {paths: [/required], tls: true, annotations: {client-certificate: required}}
+      - {paths: [/subject], tls: true, annotations: {client-subject-pattern: CN=alice}}
+    findings: [InvalidValue names no CA, RouteClosed ingress-1, RouteClosed ingress-2]
+    requests:
+      - {path: [/required, /subject], scheme: both, certificate: alice, expect: 403}

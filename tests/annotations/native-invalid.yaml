@@ -1,0 +1,129 @@
+# Invalid values of native annotations.
+prefix: haptic.rs/
+defaults:
+  # These libraries would apply their own defaults.
+  without: [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+cases:
+  - name: skipped-keys
+    annotations:
+      use-regex: maybe
+      path-type: glob
+      replace-prefix: relative
+      replace-path: "( /a"
+      host-aliases: not a host
+      redirect: https://example.test/$unknown
+      app-root: /
+      https-redirect-port: 70000
+      upstream-host: "a\nb"
+      request-headers: no colon
+      remove-response-headers: a:b
+      max-body-size: 10 MB
+      rate-limit: 10 per second
+      connection-limit: -1
+      limit-status: 200
+      limit-exempt: 10.0.0.0/33
+      response-timeout: "30"
+      connect-timeout: 0s
+      retries: 101
+      affinity-cookie-path: /a; Domain=evil.test
+      error-statuses: "200"
+      fallback-service: a/b/c
+      mirror-url: ftp://example.test/
+      response-headers: "X-Valid: applied"
+    findings:
+      - InvalidValue haptic.rs/use-regex ... maybe ... true or false
+      - InvalidValue haptic.rs/path-type ... glob ... prefix
+      - InvalidValue haptic.rs/replace-prefix ... relative ... a path
+      - InvalidValue haptic.rs/replace-path
+      - InvalidValue haptic.rs/host-aliases
+      - InvalidValue haptic.rs/redirect ... unknown
+      - InvalidValue haptic.rs/app-root
+      - InvalidValue haptic.rs/https-redirect-port ... 65535
+      - InvalidValue haptic.rs/upstream-host
+      - InvalidValue haptic.rs/request-headers
+      - InvalidValue haptic.rs/remove-response-headers
+      - InvalidValue haptic.rs/max-body-size ... 10 MB ... 8m
+      - InvalidValue haptic.rs/rate-limit
+      - InvalidValue haptic.rs/connection-limit
+      - InvalidValue haptic.rs/limit-status
+      - InvalidValue haptic.rs/limit-exempt
+      - InvalidValue haptic.rs/response-timeout
+      - InvalidValue haptic.rs/connect-timeout
+      - InvalidValue haptic.rs/retries
+      - InvalidValue haptic.rs/affinity-cookie-path
+      - InvalidValue haptic.rs/error-statuses
+      - InvalidValue haptic.rs/fallback-service
+      - InvalidValue haptic.rs/mirror-url
+    forbidden_findings: [RouteClosed]
+    requests:
+      - {path: [/, /a], scheme: both, expect: {saw: {headers: {host: "~^<host>"}}, headers: {x-valid: applied}}}
+
+  - name: unknown-key
+    annotations: {max-body-sise: 1}
+    findings: [InvalidValue warning ... haptic.rs/max-body-sise]
+    requests:
+      - {body: 100}
+
+  - name: access-keys-close-their-routes
+    secrets: {users: {auth: "alice:<apr1>"}, ca: {ca.crt: <client_ca>}}
+    ingresses:
+      - {paths: [/a], annotations: {allow-list: "<client>, 10.0.0.256"}}
+      - {paths: [/b], annotations: {allow-list: ""}}
+      - {paths: [/c], annotations: {deny-list: example.test}}
+      - {paths: [/d], annotations: {basic-auth-secret: Not A Name}}
+      - {paths: [/e], annotations: {basic-auth-secret: users, basic-auth-format: digest}}
+      - {paths: [/f], annotations: {auth-url: login.test/verify}}
+      - {paths: [/g], annotations: {auth-url: &url "http://<auth>/verify", auth-method: FETCH}}
+      - {paths: [/h], annotations: {auth-url: *url, auth-request-headers: no colon}}
+      - {paths: [/i], annotations: {auth-url: *url, auth-response-headers: "X-User: root"}}
+      - {paths: [/j], annotations: {default-auth: perhaps}}
+      - {paths: [/k], annotations: {allow-list: <client>, satisfy: some}}
+      - {paths: [/l], annotations: {client-ca-secret: a/b/c}}
+      - {paths: [/m], annotations: {client-ca-secret: ca, client-certificate: never}}
+      - {paths: [/n], annotations: {client-ca-secret: ca, client-subject-pattern: (}}
+      - {paths: [/o], annotations: {client-address-header: X Client}}
+      - {paths: [/p], annotations: {cors: true, cors-origins: app.example}}
+      - {paths: [/q], annotations: {cors: true, cors-origin-pattern: "["}}
+      - {paths: ["/r[0-9]"], annotations: {use-regex: true, allow-list: nonsense}}
+      - {namespace: <other_namespace>, service: other}
+    findings:
+      - RouteClosed
+      - InvalidValue haptic.rs/allow-list
+      - InvalidValue haptic.rs/deny-list
+      - InvalidValue haptic.rs/basic-auth-secret
+      - InvalidValue haptic.rs/basic-auth-format
+      - InvalidValue haptic.rs/auth-url
+      - InvalidValue haptic.rs/auth-method
+      - InvalidValue haptic.rs/auth-request-headers
+      - InvalidValue haptic.rs/auth-response-headers
+      - InvalidValue haptic.rs/default-auth
+      - InvalidValue haptic.rs/satisfy
+      - InvalidValue haptic.rs/client-ca-secret
+      - InvalidValue haptic.rs/client-certificate
+      - InvalidValue haptic.rs/client-subject-pattern
+      - InvalidValue haptic.rs/client-address-header
+      - InvalidValue haptic.rs/cors-origins
+      - InvalidValue haptic.rs/cors-origin-pattern
+    requests:
+      - path: [/a, /b, /c, /d, /e, /f, /g, /h, /i, /j, /k, /l, /m, /n, /o, /p, /q, /r1]
+        scheme: both
+        user: alice:secret
+        headers: {Cookie: session=alice}
+        expect: 403
+      - {path: /z, scheme: both, expect: {backend: other}}
+
+  # Such a value fails the whole Ingress. Its paths must not fall through to the unprotected one.
+  - name: basic-keys-on-protected-routes
+    ingresses:
+      - {paths: [/a], annotations: {allow-list: <net>.7, load-balance: heavy}}
+      - {paths: [/b], annotations: {auth-url: *url, timeout-server: soon}}
+      - {paths: [/c], annotations: {allow-list: <net>.7, hsts: forever}}
+      - {paths: [/d], annotations: {allow-list: <net>.7, backend-protocol: gopher}}
+      - {paths: [/e], annotations: {allow-list: <net>.7, backend-snippet: retries 1}}
+      - {paths: [/f], annotations: {allow-list: <net>.7, tls-passthrough: true}}
+      - {paths: [/g], annotations: {allow-list: <net>.7, request-header: "a\nb"}}
+      - {paths: [/]}
+    findings: [RouteClosed, InvalidValue haptic.rs/load-balance, InvalidValue, UnsafeValue ingress-5, UnsafeValue ingress-7]
+    requests:
+      - {path: [/a, /b, /c, /d, /e, /f, /g], scheme: both, expect: 403}
+      - {path: /z}
