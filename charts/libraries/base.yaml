@@ -463,13 +463,14 @@ spec:
         http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
+        {{ hook("routing-path") }}
         http-request set-var(txn.key) var(txn.host),concat(,txn.path)
         {{ lookup("var(txn.host)") }}
         http-request set-var(txn.parent) var(txn.host),field(2,.,0) if !{ var(txn.backend) -m found }
         http-request set-var(txn.wildcard) str(*.),concat(,txn.parent) if !{ var(txn.backend) -m found }
         http-request set-var(txn.key) var(txn.wildcard),concat(,txn.path) if !{ var(txn.backend) -m found }
         {{ lookup("var(txn.wildcard)") }}
-        http-request set-var(txn.key) path if !{ var(txn.backend) -m found }
+        http-request set-var(txn.key) var(txn.path) if !{ var(txn.backend) -m found }
         {{ lookup("str(*)") }}
         {{ hook("routed") }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
@@ -479,8 +480,8 @@ spec:
         {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
         {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
         http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
-          {#- A listener of the route tables has its own ports, and its routes declare their redirects. #}
-          {%- if https_redirect %} !{ var(txn.listener) -m found }{% endif +%}
+          {#- A listener of the route tables has its own ports, and its routes declare their redirects, as the filter `https` does. #}
+          {%- if https_redirect %} !{ var(txn.listener) -m found } !{ var(txn.filters),param(https) -m found }{% endif +%}
     routed/30-hsts:
       template: |
         {% if hsts %}

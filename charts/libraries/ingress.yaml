@@ -83,22 +83,30 @@ spec:
           {% endif %}
     units/50-ingress:
       template: |
-        {% set classes = resources.ingressclasses.list() | selectattr("spec.controller", "eq", ingress_controller) | list %}
-        {% set names = classes | map(attribute="metadata.name") | list %}
-        {% set ns = namespace(default=false) %}
-        {% for class in classes if class | dig("metadata", "annotations", "ingressclass.kubernetes.io/is-default-class") == "true" %}
-          {% set ns.default = true %}
-        {% endfor %}
-        {{ render_each("ingress", resources.ingresses.select("spec.ingressClassName", names)) }}
-        {# Without the field, the older annotation names the class. Without either, the default class applies. #}
-        {{ render_each("ingress",
-            resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"], names + ([none, ""] if ns.default else []))
-            | rejectattr("spec.ingressClassName") | list) }}
+        {% from "ingress-classes" import each_ingress %}
+        {{ each_ingress("ingress") }}
+    # `each_ingress(snippet, field)` renders a snippet for every Ingress of haptic's classes, or only for those that have a field.
+    ingress-classes:
+      template: |
+        {% macro each_ingress(snippet, field=none) %}
+          {% set classes = resources.ingressclasses.list() | selectattr("spec.controller", "eq", ingress_controller) | list %}
+          {% set names = classes | map(attribute="metadata.name") | list %}
+          {% set ns = namespace(default=false) %}
+          {% for class in classes if class | dig("metadata", "annotations", "ingressclass.kubernetes.io/is-default-class") == "true" %}
+            {% set ns.default = true %}
+          {% endfor %}
+          {# Without the field, the older annotation names the class. Without either, the default class applies. #}
+          {% for ingresses in [resources.ingresses.select("spec.ingressClassName", names),
+              resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"], names + ([none, ""] if ns.default else []))
+              | rejectattr("spec.ingressClassName") | list] %}
+        {{ render_each(snippet, ingresses | selectattr(field) | list if field else ingresses) }}
+          {% endfor %}
+        {% endmacro %}
     # Reports annotations that have no effect, and sets `state.closed` if one of them restricts access. A library that
     # implements annotations prints their keys in a snippet of the hook `handled-annotations`.
     ingress-unhandled-annotations:
       template: |
-        {% set handled = hook("handled-annotations") | split | list %}
+        {% set handled = hook("handled-annotations") | split | list + (state.handled | default([])) %}
         {% set known = ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check", "https-redirect",
             "hsts", "backend-protocol", "backend-ca-secret", "backend-client-secret", "backend-server-name", "tls-passthrough"] %}
         {% set found = namespace(access=[], foreign=[], unknown=[]) %}
@@ -127,7 +135,11 @@ spec:
               {% set found.foreign = found.foreign + [key] %}
             {% endif %}
           {% elif key is startingwith("haptic.rs/") and key[10:] not in known %}
-            {% set found.unknown = found.unknown + [key] %}
+            {% if value | string | trim and key | regex_match("/(?:allow-list|deny-list|auth-url|basic-auth-secret|client-ca-secret)$") %}
+              {% set found.access = found.access + [key] %}
+            {% else %}
+              {% set found.unknown = found.unknown + [key] %}
+            {% endif %}
           {% endif %}
         {% endfor %}
         {% if found.access and unenforced_access_control == "serve" %}
@@ -141,11 +153,12 @@ spec:
         {% endif %}
         {% if found.foreign %}
           {{ warn("annotations of another ingress controller have no effect: " ~ found.foreign | sort | join(", "),
-              hint="remove them, or use the haptic.rs/ annotations") }}
+              hint="load the library for that controller, or remove them") }}
         {% endif %}
         {% if found.unknown %}
           {{ warn("unknown annotations have no effect: " ~ found.unknown | sort | join(", "), reason="InvalidValue",
-              hint="use one of haptic.rs/" ~ known | join(", ")) }}
+              hint="docs/reference/annotations.md lists the keys" if annotation_vocabularies is defined
+                else "load the library annotations, or use one of haptic.rs/" ~ known | join(", ")) }}
         {% endif %}
     # The certificates of an Ingress. A bad Secret affects only its own entry of spec.tls.
     ingress-tls:
@@ -176,7 +189,11 @@ spec:
                       secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
                       keep_last=true) %}
                   {# Without any host, the names in the certificate apply. #}
-                  {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
+                  {% if state | dig("options") is none %}
+                    {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
+                  {% else %}
+                    {% with visible = [pem, hosts, spec, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
+                  {% endif %}
                 {% endif %}
               {% endcall %}
             {% endif %}
@@ -190,7 +207,10 @@ spec:
         {% set spec = item.spec %}
         {% set annotations = item | dig("metadata", "annotations") or {} %}
         {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
-        {% set state = namespace(closed=false, declared=[], policy={}) %}
+        {% set state = namespace(closed=false, declared=[], policy={}, options=none, handled=[], extra_hosts={}) %}
+        {% if annotation_vocabularies is defined %}
+          {% include "annotated-options" %}
+        {% endif %}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}
           {% include "ingress-policy" %}
@@ -202,6 +222,16 @@ spec:
         {% from "ingress-backend" import declare %}
         {% from "ingress-path" import route %}
 
+        {% include "ingress-rules" if state.options is none else "annotated-ingress" %}
+        {% if tls_passthrough is defined and tls_passthrough and not state.options | dig("canary") %}
+          {% include "ingress-passthrough" %}
+        {% endif %}
+        {% if spec | dig("tls") and not state.policy | dig("passthrough") and not state.options | dig("canary") %}
+          {% include "ingress-tls" %}
+        {% endif %}
+    # Declares the routes of an Ingress without options.
+    ingress-rules:
+      template: |
         {% set default_backend %}
         {% if spec | dig("defaultBackend") %}
           {% call try_part(field="spec.defaultBackend") %}
@@ -232,12 +262,6 @@ spec:
             {% endif %}
           {% endif %}
         {% endfor %}
-        {% if tls_passthrough is defined and tls_passthrough %}
-          {% include "ingress-passthrough" %}
-        {% endif %}
-        {% if spec | dig("tls") and not state.policy | dig("passthrough") %}
-          {% include "ingress-tls" %}
-        {% endif %}
     # Reads the haptic.rs/ annotations into `balance`, `check` and `settings`, the body of every backend of the Ingress.
     ingress-annotations:
       template: |
@@ -337,7 +361,7 @@ spec:
               {% endif %}
               {% set name = name_of(paths[0].backend) | trim ~ ":tls" %}
               {% call backend(name, from="haptic-tcp", mode="tcp", balance=balance, hash_type="consistent" if balance == "source" else none) %}
-                {{ servers(paths[0].backend.service, mode="tcp") }}
+                {{ servers(paths[0].backend.service, mode="tcp", options=state.server_options | default({})) }}
               {% endcall %}
               {{ map_entry("tls-hosts.map", key=rule.host, value=name) }}
             {% endcall %}
@@ -370,6 +394,7 @@ spec:
       template: |
         {% macro endpoint_servers(ref, service, service_port, options={}) %}
           {% set slices = resources.endpointslices.fetch(namespace_name, ref.name) %}
+          {% set options = dict({"check": check}, **options) %}
           {% if slices | length > 1 %}
             {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
             {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
@@ -395,13 +420,13 @@ spec:
                   {% set name = shortened(name) %}
                 {% endif %}
                 {% if ready %}
-                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true, **options) }}
+                  {{ server(name, address, port.port, weight=server_weight, merge=true, **options) }}
                 {% elif terminating and serving and not seen.ready %}
                   {# No endpoint is ready, so terminating endpoints that still serve keep getting traffic. #}
-                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true, **options) }}
+                  {{ server(name, address, port.port, weight=server_weight, merge=true, **options) }}
                 {% elif terminating %}
                   {# Drains the endpoint: open connections finish, and it gets no new ones. #}
-                  {{ server(name, address, port.port, weight=server_weight, check=check, merge=true, disabled=true, **options) }}
+                  {{ server(name, address, port.port, weight=server_weight, merge=true, disabled=true, **options) }}
                 {% endif %}
               {% endfor %}
             {% endfor %}
@@ -417,13 +442,14 @@ spec:
         {% if protocol in ["https", "h2", "grpcs"] %}
           {% set name = policy | dig("server_name") or target.server_name %}
           {% set files = namespace(ca=none, client=none, missing=false) %}
-          {% for key, field in [["ca", "ca.crt"], ["client", "tls.crt"]] if key in policy %}
-            {% set secret = resources.secrets.get_single(namespace_name, policy[key]) if resources.secrets is defined else none %}
+          {% for key, field in [["ca", policy | dig("ca_key") or "ca.crt"], ["client", "tls.crt"]] if key in policy %}
+            {% set reference = policy[key] if "/" in policy[key] else namespace_name ~ "/" ~ policy[key] %}
+            {% set secret = resources.secrets.get_single(*reference.split("/")) if resources.secrets is defined else none %}
             {% set pem = secret | dig("stringData", field) or ((secret | dig("data", field) or "") | b64decode) %}
-            {% set file_name = namespace_name ~ "_" ~ policy[key] ~ "_" ~ key ~ ".pem" %}
+            {% set file_name = reference | replace("/", "_") ~ "_" ~ key ~ ("_tls" if key == "ca" and field != "ca.crt" else "") ~ ".pem" %}
             {% if not pem %}
               {% set files.missing = true %}
-              {{ warn("Secret " ~ namespace_name ~ "/" ~ policy[key] ~ " does not exist or has no " ~ field, reason="UnresolvedReference",
+              {{ warn("Secret " ~ reference ~ " does not exist or has no " ~ field, reason="UnresolvedReference",
                   hint="create the Secret and load the library ssl; until then clients get 503") }}
             {% elif key == "ca" %}
               {% set files.ca = ca_file(file_name, pem) %}
@@ -432,7 +458,7 @@ spec:
                   secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode), keep_last=true) %}
             {% endif %}
           {% endfor %}
-          {% set target.options = none if files.missing else {"ssl": true, "sni": "str(" ~ name ~ ")", "check_sni": name if check else none,
+          {% set target.options = none if files.missing else {"ssl": true, "sni": "str(" ~ name ~ ")", "check_sni": name if check or target.keywords | dig("check") else none,
               "alpn": "http/1.1" if protocol == "https" else "h2", "proto": none if protocol == "https" else "h2",
               "verify": "required" if files.ca else "none", "ca_file": files.ca, "verifyhost": name if files.ca else none,
               "crt": files.client} %}
@@ -470,7 +496,7 @@ spec:
           http-request set-dst var(req.address)
           {{ server(target.name, "0.0.0.0", target.number, weight=server_weight, **target.options) }}
         {% endif %}
-    # `servers(ref)` resolves a reference to a Service port and declares its servers.
+    # `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`.
     ingress-service:
       template: |
         {% macro no_port(ref, wanted) %}
@@ -481,14 +507,18 @@ spec:
         {# An include inside a macro sees only the variables that the macro names. #}
         {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check) %}
           {% include "ingress-protocol" %}
+          {% set target.options = none if target.options is none else dict(target.keywords, **target.options) %}
           {% if target.options is not none and external %}
+            {% set target.options = dict(target.options, check=none) %}
             {% include "ingress-external-name" %}
+          {% elif target.options is not none and target.address %}
+            {{ server(target.name, target.address, target.number, weight=server_weight, **target.options) }}
           {% elif target.options is not none %}
             {{ endpoint_servers(ref, service, target.port, target.options) }}
           {% endif %}
         {% endmacro %}
 
-        {% macro servers(ref, mode="http", options={}) %}
+        {% macro servers(ref, mode="http", options={}, address=none) %}
           {% set service = resources.services.get_single(namespace_name, ref.name) %}
           {% set wanted = ref | dig("port", "name") or ref | dig("port", "number") %}
           {% set matching = namespace(port=none) %}
@@ -507,10 +537,10 @@ spec:
           {% elif external and mode == "tcp" %}
             {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " is an ExternalName, which works only for HTTP",
                 reason="UnresolvedReference", hint="use a Service with endpoints") }}
-          {% elif not (external or state.policy or matching.port | dig("appProtocol")) or mode == "tcp" %}
+          {% elif not (external or address or state.policy or matching.port | dig("appProtocol")) or mode == "tcp" %}
             {{ endpoint_servers(ref, service, matching.port, options) }}
           {% else %}
-            {% set target = namespace(name=ref.name, port=matching.port, number=number, options={},
+            {% set target = namespace(name=ref.name, port=matching.port, number=number, options={}, keywords=options, address=address,
                 server_name=(service | dig("spec", "externalName") or "") | lower | regex_replace("\\.$", "") if external
                   else ref.name ~ "." ~ namespace_name ~ ".svc") %}
             {{ protocol_and_servers(ref, service, target, external) }}
@@ -574,7 +604,7 @@ spec:
     ingress-prefix-matches-by-element:
       description: The prefix /foo matches /foo and /foo/x. A trailing slash in the rule is ignored.
       # Pinned, so that the operator's settings cannot fail the library's own tests.
-      extraContext: {ingress_controller: haptic.rs/ingress}
+      extraContext: {ingress_controller: haptic.rs/ingress, default_annotations: false}
       fixtures: &shop
         ingressclasses:
           - {metadata: {name: haptic-test}, spec: {controller: haptic.rs/ingress}}
@@ -596,9 +626,10 @@ spec:
                       - {path: /foo/, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}
                       - {path: /bar, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}
       assertions:
-        - {type: equals, target: "map:path-prefix-exact.map", expected: "test.example/foo shop_web_web_http\n"}
-        - {type: equals, target: "map:path-prefix.map", expected: "test.example/foo/ shop_web_web_http\n"}
-        - {type: equals, target: "map:path-exact.map", expected: "test.example/bar shop_web_web_80\n"}
+        # The defaults of an annotation library follow the backend as filters.
+        - {type: contains, target: "map:path-prefix-exact.map", pattern: "\\Atest\\.example/foo shop_web_web_http(?:\\|.*)?\\n\\z"}
+        - {type: contains, target: "map:path-prefix.map", pattern: "\\Atest\\.example/foo/ shop_web_web_http(?:\\|.*)?\\n\\z"}
+        - {type: contains, target: "map:path-exact.map", pattern: "\\Atest\\.example/bar shop_web_web_80(?:\\|.*)?\\n\\z"}
         - {type: match_count, pattern: "backend shop_web_web_.*\\n  server web-a 192\\.0\\.2\\.1:8080 weight", expected: "2"}
     ingress-renders-the-same-twice:
       extraContext: {ingress_controller: haptic.rs/ingress}

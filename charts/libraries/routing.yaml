@@ -6,6 +6,7 @@ metadata:
 spec:
   revision: "1"
   templateSnippets:
+    annotation-parts/routing: {template: routing}
     # HAProxy warns unless this is set before a script loads. The value is its default, and later snippets may change it.
     global/00-routing:
       template: |
@@ -21,7 +22,7 @@ spec:
     routing-macros:
       template: |
         {# Sets `out.target` to a backend with its filters. `route` names the route in logs. #}
-        {% macro route_target(out, backend, route, filters={}) %}
+        {% macro route_target(out, backend, route, filters={}, policy={}) %}
           {% set out.parameters = [] %}
           {% for name, value in filters | items if value is not none %}
             {% if name in ["request_headers", "response_headers"] %}
@@ -34,6 +35,13 @@ spec:
               {% set out.parameters = out.parameters + [name ~ "=" ~ value | string | url_encode(safe="/:")] %}
             {% endif %}
           {% endfor %}
+          {% set out.parts = {} %}
+          {% for name, value in policy | items if value %}
+            {% set out.parts = dict(out.parts, **{name: value}) %}
+          {% endfor %}
+          {% if out.parts %}
+            {% set out.parameters = out.parameters + ["policy=" ~ out.parts | tojson | string | url_encode(safe='{}[]:,"/$()=?')] %}
+          {% endif %}
           {% set out.target = backend | url_encode(safe=":") ~ "|" ~ route | url_encode(safe="/")
               ~ ("|" ~ out.parameters | join("&") if out.parameters else "") %}
         {% endmacro %}
@@ -392,13 +400,13 @@ spec:
           end)
         end
 
-        local function allows_origin(allowed, origin)
+        local function allows_origin(allowed, origin, wildcard)
           for item in allowed:gmatch("[^,]+") do
             local pattern = decode(item)
             local before, after = pattern:match("^(.*)%*(.*)$")
             if pattern == "*" or pattern == origin then return true end
             if before and origin:sub(1, before:len()) == before and origin:sub(origin:len() - after:len() + 1) == after
-                and origin:sub(before:len() + 1, -after:len() - 1):match("^[%w._-]+$") then
+                and origin:sub(before:len() + 1, -after:len() - 1):match(wildcard) then
               return true
             end
           end
@@ -412,17 +420,29 @@ spec:
           return (list:gsub(",", ", "))
         end
 
+        local function matches_origin(pattern, origin)
+          local compiled, regex = Regex.new("(*LIMIT_MATCH=20000)" .. decode(pattern), true)
+          return compiled and regex:exec(origin)
+        end
+
+        -- Without a mode, this follows Gateway API. With one, `*` is sent as it is, a wildcard stands for one label, and every
+        -- response has all headers. In the mode `options`, any OPTIONS request counts as a preflight, and in `pass` none does.
         core.register_action("cors_request", { "http-req" }, function(txn)
-          local origin, lines = txn.f:req_fhdr("origin"), {}
+          local origin, mode, allowed, lines = txn.f:req_fhdr("origin"), parameter(txn, "cors_mode"), parameter(txn, "cors"), {}
           local function add(name, value)
             if value and value ~= "" then table.insert(lines, "access-control-" .. name .. ":" .. value) end
           end
-          local preflight = origin and txn.f:method() == "OPTIONS" and txn.f:req_fhdr("access-control-request-method")
-          if origin and allows_origin(parameter(txn, "cors"), origin:lower()) then
-            add("allow-origin", origin)
+          local pattern = parameter(txn, "cors_pattern")
+          local granted = mode and ("," .. allowed .. ","):find(",%2A,", 1, true) and "*"
+            or origin and allows_origin(allowed, origin:lower(), mode and "^[%w_-]+$" or "^[%w._-]+$") and origin
+            or origin and pattern and matches_origin(pattern, origin) and origin
+          local preflight = txn.f:method() == "OPTIONS"
+            and (mode == "options" and granted or not mode and origin and txn.f:req_fhdr("access-control-request-method"))
+          if granted then
+            add("allow-origin", granted)
             add("allow-credentials", parameter(txn, "cors_credentials"))
             add("expose-headers", (decode(parameter(txn, "cors_expose") or ""):gsub(",", ", ")))
-            if preflight then
+            if preflight or mode then
               add("allow-methods", allowed_list(txn, "cors_methods", "access-control-request-method"))
               add("allow-headers", allowed_list(txn, "cors_headers", "access-control-request-headers"))
               add("max-age", parameter(txn, "cors_max_age"))
@@ -439,6 +459,7 @@ spec:
             txn.http:res_del_header("access-control-" .. name)
           end
           for name, value in txn:get_var("txn.cors_headers"):gmatch("([^:\n]+):([^\n]*)") do
+            if name ~= "vary" then txn.http:res_del_header(name) end
             txn.http:res_add_header(name, value)
           end
         end)
@@ -458,16 +479,19 @@ spec:
           return (txn.sf:req_ver():sub(1, 1) == "1" or BODILESS_METHODS[txn.f:method()]) and "" or nil
         end
 
-        local function send_copy(txn, backend, body)
+        -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route.
+        local function send_copy(txn, backend, body, host, path, remote)
           local headers = {}
           for name, values in pairs(txn.http:req_get_headers()) do
             headers[name] = table.move(values, 0, rawlen(values), 1, {})
           end
           for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
+          if host and headers["x-haptic-copy"] then return end
+          if host then headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { "1" } end
           -- The client has few methods, so the receiving frontend restores the real one.
           headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
           local request = {
-            url = "http://127.0.0.1" .. txn.sf:pathq(), dst = MIRROR_SOCKET, timeout = MIRROR_TIMEOUT_MS,
+            url = "http://127.0.0.1" .. (path or txn.sf:pathq()), dst = MIRROR_SOCKET, timeout = MIRROR_TIMEOUT_MS,
             headers = headers, body = body ~= "" and body or nil,
           }
           mirrors_in_flight = mirrors_in_flight + 1
@@ -481,11 +505,12 @@ spec:
         end
 
         core.register_action("mirror", { "http-req" }, function(txn)
-          local body = whole_body(txn)
+          local host, path, remote, with_body = (txn:get_var("txn.mirror_to") or ""):match("^(.*)\n(.*)\n(.*)\n(.*)$")
+          local body = with_body == "" and "" or whole_body(txn)
           if not body then return end
           for per_million, backend in decode(parameter(txn, "mirror")):gmatch("(%d+):([^,]+)") do
             if mirrors_in_flight < MAX_MIRRORS_IN_FLIGHT and math.random(1000000) <= tonumber(per_million) then
-              send_copy(txn, backend, body)
+              send_copy(txn, backend, body, host, path, remote)
             end
           end
         end)

@@ -30,8 +30,8 @@ use crate::{
 /// about one instruction or 64 bytes, so the limit is about 1 GB of text. A unit of the ingress library uses about a
 /// thousand.
 pub(crate) const FUEL: u64 = 16_000_000;
-/// The maximum depth of nested includes and macro calls.
-const RECURSION_LIMIT: usize = 64;
+/// The maximum depth of nesting. An include counts as 10, and a macro call as about 6.
+const RECURSION_LIMIT: usize = 160;
 /// The built-ins that a key of `extraContext` hides, because configurations older than they are may use these names.
 const HIDEABLE: [&str; 7] =
     [http::GLOBAL, "emit", "collected", "collected_keys", "certificate_error", "certificate_names", "ca_error"];
