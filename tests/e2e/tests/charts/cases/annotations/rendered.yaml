@@ -284,6 +284,8 @@ spec:
     revision: '1'
   - name: route-policies
     revision: '1'
+  - name: route-access
+    revision: '1'
   - name: annotation-routes
     revision: '1'
   - name: annotations

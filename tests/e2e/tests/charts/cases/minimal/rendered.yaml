@@ -314,6 +314,8 @@ spec:
 ---
 'not rendered: HAProxyTemplateLibrary edge metrics'
 ---
+'not rendered: HAProxyTemplateLibrary edge route-access'
+---
 'not rendered: HAProxyTemplateLibrary edge route-policies'
 ---
 'not rendered: HAProxyTemplateLibrary edge routing'
