@@ -3,6 +3,7 @@
 mod controller;
 mod hosts;
 mod input;
+mod placeholders;
 mod render;
 mod report;
 mod selection;
@@ -77,8 +78,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_mins(1);
 impl MigrateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let input = self.read()?;
-        offline::print_findings(&input.findings);
-        let report = self.analyse(&input)?;
+        let report = self.analyse(&input);
+        // The other formats include these findings.
+        if report.is_err() || matches!(self.output, Format::Values) {
+            offline::print_findings(&input.findings);
+        }
+        let report = report?;
         output::print(&match self.output {
             Format::Text => text::report(&report)?,
             Format::Json => text::json(&report)?,
@@ -108,7 +113,7 @@ impl MigrateOptions {
         let vocabularies = Vocabularies::used_by(input, &selection, &controller);
         let mut notes = report::missing_input(input, &controller, &vocabularies);
         let mut settings = Settings::translate(input, &controller, &vocabularies);
-        let preview = Preview::new(input, &selection, &vocabularies)?;
+        let mut preview = Preview::new(input, &selection, &vocabularies)?;
 
         if let Some(probe) = settings.probe() {
             let findings = preview.render(&settings.context_without_annotations(), &[probe])?;
@@ -117,13 +122,14 @@ impl MigrateOptions {
         settings.allow_passthrough(&selection, &controller, &vocabularies, &mut notes);
         let ingresses: Vec<_> = selection.ingresses.iter().map(|ingress| ingress.object.clone()).collect();
         let mut findings = preview.render(&settings.context(), &ingresses)?;
-        if settings.share_references(&findings, &controller, &mut notes) {
+        // A route that was closed for one reference may have further ones.
+        while settings.share_references(&findings, &controller, &mut notes) {
             findings = preview.render(&settings.context(), &ingresses)?;
         }
         findings.extend(hosts::findings(&selection, &vocabularies));
         findings.extend(settings.replaced_by_ingresses(&selection));
 
-        let (reports, mut findings) = IngressReport::all(&selection, findings, input, &vocabularies);
+        let (reports, mut findings) = IngressReport::all(&selection, findings, &vocabularies);
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
         Ok(Report::new(controller, settings.reports, reports, &findings, notes, values))

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     input::{Input, object},
+    placeholders::Placeholders,
     selection::{DEFAULT_CLASS_ANNOTATION, Selection},
     text::printable,
     vocabulary::Vocabularies,
@@ -26,6 +27,7 @@ pub(super) struct Preview {
     libraries: Vec<&'static str>,
     plugins: Vec<&'static str>,
     objects: Vec<Arc<RawObject>>,
+    placeholders: Placeholders,
     loader: PluginLoader,
 }
 
@@ -46,14 +48,25 @@ impl Preview {
             libraries: vocabularies.libraries(),
             plugins: vocabularies.nginx_prefix().map(|_| "nginx").into_iter().collect(),
             objects: classes.chain(referenced).collect(),
+            placeholders: Placeholders::new(input)?,
             loader: offline::plugin_loader()?,
         })
     }
 
     /// Returns the findings of a render with `context` as `extraContext`.
-    pub(super) fn render(&self, context: &Value, ingresses: &[Arc<RawObject>]) -> anyhow::Result<Vec<Finding>> {
+    pub(super) fn render(&mut self, context: &Value, ingresses: &[Arc<RawObject>]) -> anyhow::Result<Vec<Finding>> {
+        loop {
+            let mut findings = self.render_once(context, ingresses)?;
+            if !self.placeholders.absorb(&mut findings) {
+                return Ok(findings);
+            }
+        }
+    }
+
+    fn render_once(&self, context: &Value, ingresses: &[Arc<RawObject>]) -> anyhow::Result<Vec<Finding>> {
         let candidate = self.configuration(context).candidate().map_err(failed)?;
-        let objects = self.objects.iter().chain(ingresses).cloned().map(RawChange::Upsert).collect();
+        let objects = self.objects.iter().chain(ingresses).cloned().chain(self.placeholders.objects());
+        let objects = objects.map(RawChange::Upsert).collect();
         let prepared = Loaded { objects, candidate, findings: Vec::new() }.prepare(&self.loader).map_err(failed)?;
         let _progress = output::progress("rendering");
         let (snapshot, mut memo) = (prepared.store.snapshot(), Memo::default());

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     controller::Controller,
-    input::Input,
+    input::{Input, is_name_character, split_name},
     selection::{Ingress, Selection},
     vocabulary::{Class, KeyReport, Vocabularies},
 };
@@ -80,8 +80,9 @@ pub(super) struct ClassCount {
     pub(super) keys: usize,
 }
 
-const CLOSED: &str = "RouteClosed";
-const IGNORED: &str = "IgnoredAnnotation";
+pub(super) const CLOSED: &str = "RouteClosed";
+/// The starts of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
+const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
 pub(super) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
 
 // === impl Report ===
@@ -131,15 +132,11 @@ impl IngressReport {
     pub(super) fn all(
         selection: &Selection,
         findings: Vec<Finding>,
-        input: &Input,
         vocabularies: &Vocabularies,
     ) -> (Vec<Self>, Vec<Finding>) {
         let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
         for finding in findings {
             by_object.entry(finding.object.clone()).or_default().push(finding);
-        }
-        for findings in by_object.values_mut() {
-            remove_unchecked(findings, input, vocabularies);
         }
         let report = |ingress: &Ingress| {
             let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
@@ -152,24 +149,17 @@ impl IngressReport {
     fn new(ingress: &Ingress, mut findings: Vec<Finding>, vocabularies: &Vocabularies) -> Self {
         let annotations = &ingress.annotations;
         let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
-        for key in &mut keys {
-            for finding in
-                findings.iter().filter(|finding| key_of(finding) == Some(key.key.as_str())).collect::<Vec<_>>()
-            {
-                if is_rejection(finding) && key.class != Class::Unsupported {
-                    (key.class, key.detail) = (Class::Unsupported, None);
-                } else if finding.reason() == IGNORED && matches!(key.class, Class::Supported | Class::Approximated) {
-                    (key.class, key.detail) = (Class::Skipped, Some(finding.message.clone()));
-                }
+        for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
+            if findings.iter().any(|finding| key_of(finding) == Some(&*key.key) && is_rejection(finding)) {
+                (key.class, key.detail) = (Class::Unsupported, None);
             }
         }
-        // The classes already show these.
-        findings.retain(|finding| finding.reason() != IGNORED);
+        findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
 
         let has_key = |class| keys.iter().any(|key| key.class == class);
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
         // ingress-nginx also gives a contested route to the older Ingress.
-        let is_error = |it: &Finding| it.severity == Severity::Error && it.code != FindingCode::RouteConflict;
+        let is_error = |it: &Finding| is_rejection(it) && it.code != FindingCode::RouteConflict;
         let verdict = if closed || has_key(Class::Unsupported) || findings.iter().any(is_error) {
             Verdict::Unsupported
         } else if has_key(Class::Approximated) || !findings.is_empty() {
@@ -186,20 +176,6 @@ impl IngressReport {
             keys,
             findings: findings.iter().map(FindingReport::new).collect(),
         }
-    }
-}
-
-/// Removes one object's findings about references to kinds that were not read, and a closure that has no other cause.
-fn remove_unchecked(findings: &mut Vec<Finding>, input: &Input, vocabularies: &Vocabularies) {
-    let is_unchecked = |finding: &Finding, kind: &str| {
-        input.is_unread(kind) && finding.code == FindingCode::UnresolvedReference && finding.message.contains(kind)
-    };
-    let closes = |finding: &Finding| key_of(finding).is_some_and(|key| vocabularies.restricts_access(key));
-    let unchecked: Vec<_> =
-        findings.extract_if(.., |it| is_unchecked(it, "Secret") || is_unchecked(it, "Service")).collect();
-    let is_cause = |it: &Finding| it.reason() != CLOSED && it.severity == Severity::Error && closes(it);
-    if unchecked.iter().any(closes) && !findings.iter().any(is_cause) {
-        findings.retain(|finding| finding.reason() != CLOSED);
     }
 }
 
@@ -235,10 +211,17 @@ pub(super) fn key_of(finding: &Finding) -> Option<&str> {
     key.contains('/').then_some(key)
 }
 
-/// Returns whether a finding means that its annotation is not applied, or only in part.
+/// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
+pub(super) fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
+    message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
+        let name = rest.split(|it| it != '/' && !is_name_character(it)).next()?.trim_end_matches('.');
+        split_name(name).map(|_| name)
+    })
+}
+
+/// Returns whether a finding means that its cause is not applied, or only in part.
 pub(super) fn is_rejection(finding: &Finding) -> bool {
-    matches!(finding.reason(), "UnsupportedAnnotation" | "UntranslatedSnippet")
-        || (finding.severity == Severity::Error && finding.reason() != CLOSED)
+    matches!(finding.reason(), "UnsupportedAnnotation" | "UntranslatedSnippet") || finding.severity == Severity::Error
 }
 
 /// Creates a finding that only this command reports.

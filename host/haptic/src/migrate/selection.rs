@@ -136,9 +136,10 @@ impl Ingress {
         })
     }
 
-    pub(super) fn uses(&self, service: &RawObject) -> bool {
-        let mut backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
-        self.object.namespace == service.namespace && backends.any(|it| it["service"]["name"] == *service.name)
+    /// Returns the namespace and name of every backend's Service.
+    pub(super) fn services(&self) -> impl Iterator<Item = (&str, &str)> {
+        let backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
+        backends.filter_map(|backend| Some((&*self.object.namespace, backend["service"]["name"].as_str()?)))
     }
 
     fn read(object: &Arc<RawObject>) -> Self {

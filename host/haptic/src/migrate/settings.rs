@@ -16,8 +16,8 @@ use serde_json::{Map, Value, json};
 use self::form::Form;
 use super::{
     controller::Controller,
-    input::{Input, boolean, is_name_character, object, split_name},
-    report::{NOT_PERMITTED, finding, is_rejection, key_of},
+    input::{Input, boolean, items, object},
+    report::{NOT_PERMITTED, finding, is_rejection, key_of, referenced},
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
 };
@@ -28,6 +28,9 @@ pub(super) struct Settings {
     /// `extraContext`, without `default_annotations`.
     context: Value,
     annotations: BTreeMap<String, DefaultAnnotation>,
+    /// Invalid default annotations that restrict access. Without them the routes would be open, so they stay in the
+    /// chart values, which the load gate then rejects.
+    blocking: BTreeMap<String, String>,
 }
 
 struct DefaultAnnotation {
@@ -62,7 +65,8 @@ struct Row {
 impl Settings {
     pub(super) fn translate(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Self {
         let (table, schemas) = (table(), schemas());
-        let mut settings = Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new() };
+        let mut settings =
+            Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new(), blocking: BTreeMap::new() };
         // The keys of the ConfigMap come before the flags.
         let mut keys: Vec<_> = controller.settings.iter().collect();
         keys.sort_by_key(|(key, _)| key.starts_with("--"));
@@ -96,22 +100,22 @@ impl Settings {
 
     /// Marks the settings that the render of [`Self::probe`] rejected as unsupported.
     pub(super) fn apply_probe(&mut self, findings: &[Finding], vocabularies: &Vocabularies) {
-        let is_reference = |finding: &Finding| matches!(finding.reason(), NOT_PERMITTED | "UnresolvedReference");
-        for finding in findings.iter().filter(|finding| is_rejection(finding) && !is_reference(finding)) {
-            let Some((key, annotation)) = key_of(finding).and_then(|key| Some((key, self.annotations.get(key)?)))
-            else {
-                continue;
-            };
-            // Without a restriction, the routes would be open. With the bad value, they are closed.
-            let is_kept = vocabularies.restricts_access(key);
-            for report in self.reports.iter_mut().filter(|report| annotation.sources.contains(&report.key)) {
-                let earlier = report.detail.take().filter(|_| report.class == Class::Unsupported);
-                report.detail = Some(earlier.map_or_else(String::new, |text| text + "; ") + &finding.message);
-                report.class = Class::Unsupported;
-                report.values.retain(|_| is_kept);
+        let rejections = || findings.iter().filter(|finding| is_rejection(finding));
+        for (key, annotation) in std::mem::take(&mut self.annotations) {
+            let found: Vec<_> = rejections().filter(|finding| key_of(finding) == Some(&*key)).collect();
+            let is_invalid = found.iter().any(|finding| finding.severity == Severity::Error);
+            let is_blocking = is_invalid && vocabularies.restricts_access(&key);
+            let mut reasons: Vec<_> = found.iter().map(|finding| finding.message.as_str()).collect();
+            reasons.extend(is_blocking.then_some("haptic rejects the values until you correct it"));
+            for report in self.reports.iter_mut().filter(|it| !found.is_empty() && annotation.sources.contains(&it.key))
+            {
+                (report.class, report.detail) = (Class::Unsupported, Some(reasons.join("; ")));
+                report.values.retain(|_| is_blocking || !is_invalid);
             }
-            if !is_kept {
-                self.annotations.remove(key);
+            if is_blocking {
+                self.blocking.insert(key, annotation.text);
+            } else if !is_invalid {
+                self.annotations.insert(key, annotation);
             }
         }
     }
@@ -124,9 +128,11 @@ impl Settings {
         vocabularies: &Vocabularies,
         notes: &mut Vec<String>,
     ) {
-        let mut annotations = selection.ingresses.iter().flat_map(|ingress| &ingress.annotations);
         let is_on = |text: &str| boolean(text) == Some(true) || text.trim() == "on";
-        if annotations.any(|(key, text)| vocabularies.option(key) == Some("tls-passthrough") && is_on(text)) {
+        let passes_through = |all: &BTreeMap<String, String>| {
+            all.iter().any(|(key, text)| vocabularies.option(key, all) == Some("tls-passthrough") && is_on(text))
+        };
+        if selection.ingresses.iter().any(|ingress| passes_through(&ingress.annotations)) {
             self.context["tls_passthrough"] = true.into();
             if controller.workload.is_some() && controller.switch("--enable-ssl-passthrough") != Some(true) {
                 notes.push(
@@ -138,7 +144,7 @@ impl Settings {
         }
     }
 
-    /// Shares the Secrets and Services that annotations in other namespaces refer to. Returns whether there are any.
+    /// Shares the Secrets and Services that annotations in other namespaces refer to. Returns whether any is new.
     pub(super) fn share_references(
         &mut self,
         findings: &[Finding],
@@ -152,10 +158,12 @@ impl Settings {
                 continue;
             }
             let denied = findings.iter().filter(|finding| finding.reason() == NOT_PERMITTED);
-            let names: BTreeSet<_> = denied.filter_map(|finding| referenced(&finding.message, kind)).collect();
-            if !names.is_empty() {
+            let mut names: BTreeSet<_> = items(&self.context[setting]).filter_map(Value::as_str).collect();
+            let before = names.len();
+            names.extend(denied.filter_map(|finding| referenced(&finding.message, kind)));
+            if names.len() > before {
                 self.context[setting] = json!(names);
-                notes.push(format!("Review {setting}: every namespace may use the {kind}s in it."));
+                notes.extend((before == 0).then(|| format!("Review {setting}: every namespace may use its {kind}s.")));
                 is_changed = true;
             }
         }
@@ -201,6 +209,9 @@ impl Settings {
             } else {
                 values["config"]["extraContext"][name] = value.clone();
             }
+        }
+        for (key, text) in &self.blocking {
+            values["config"]["extraContext"]["default_annotations"][key] = text.as_str().into();
         }
         for (name, value) in others.as_object().into_iter().flatten() {
             values[name] = value.clone();
@@ -286,14 +297,6 @@ fn schemas() -> Map<String, Value> {
     let libraries = ["base", "ssl", "tcp"].into_iter().filter_map(BundledLibrary::find);
     let schemas = libraries.filter_map(|it| it.object().value()["spec"]["extraContextSchema"].as_object().cloned());
     schemas.flatten().collect()
-}
-
-/// Returns the `NAMESPACE/NAME` that follows `kind` in a message.
-fn referenced<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
-    message.split(&format!("{kind} ")).skip(1).find_map(|rest| {
-        let name = rest.split(|it| it != '/' && !is_name_character(it)).next()?.trim_end_matches('.');
-        split_name(name).map(|_| name)
-    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Classes annotation keys by the tables of the bundled libraries.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use haptic_pipeline::config::BUNDLED_LIBRARIES;
 use serde::{Deserialize, Serialize};
@@ -8,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     controller::Controller,
     input::{Input, texts},
-    selection::Selection,
+    selection::{Ingress, Selection},
 };
 
 /// The vocabularies that the objects need, by rank.
@@ -79,10 +82,9 @@ const CONTROLLER_DOMAINS: [&str; 6] =
 impl Vocabularies {
     pub(super) fn used_by(input: &Input, selection: &Selection, controller: &Controller) -> Self {
         let mut keys: Vec<String> = selection.ingresses.iter().flat_map(|it| it.annotations.keys().cloned()).collect();
-        for service in input.of_kind("Service") {
-            if selection.ingresses.iter().any(|ingress| ingress.uses(service)) {
-                keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
-            }
+        let backends: BTreeSet<_> = selection.ingresses.iter().flat_map(Ingress::services).collect();
+        for service in input.of_kind("Service").filter(|it| backends.contains(&(&*it.namespace, &*it.name))) {
+            keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
         let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
         let (mut used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
@@ -92,7 +94,8 @@ impl Vocabularies {
         });
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
         if used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
-            used.extend(unused.into_iter().find(|vocabulary| is_used(&vocabulary.fallback_prefixes)));
+            let library = fallback(&unused, keys.iter()).map(|vocabulary| vocabulary.library);
+            used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.library) == library));
         }
         Self(used)
     }
@@ -118,7 +121,7 @@ impl Vocabularies {
         {
             return report(Class::Skipped, &format!("{twin} applies instead."));
         }
-        let Some((_, entry)) = self.entry(key) else {
+        let Some((vocabulary, entry)) = self.entry(key, annotations) else {
             let domain = key.split_once('/')?.0;
             return if prefixes().any(|prefix| key.starts_with(prefix)) {
                 report(Class::Unknown, "The controller of this prefix does not know the key either.")
@@ -129,30 +132,50 @@ impl Vocabularies {
             };
         };
         let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
+        let wins = |other: &&String| {
+            self.entry(other, annotations).is_some_and(|(it, _)| it.rank < vocabulary.rank)
+                && self.option(other, annotations) == self.option(key, annotations)
+        };
+        if let Some(winner) = annotations.keys().find(wins).filter(|_| entry.class != Class::Unsupported) {
+            return report(Class::Skipped, &format!("{winner} applies instead."));
+        }
         match entry.class {
             Class::Supported => Some(KeyReport::new(key, Class::Supported, None)),
-            Class::Unsupported if entry.harmless.contains(&text) => {
+            Class::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
                 report(Class::NoEffect, "This value leaves the feature off.")
             }
             class => report(class, &without_links(entry.difference.as_ref().unwrap_or(&entry.text))),
         }
     }
 
-    /// Returns the option that a key sets.
-    pub(super) fn option<'a>(&'a self, key: &'a str) -> Option<&'a str> {
-        self.entry(key).map(|(name, entry)| entry.option.as_deref().unwrap_or(name))
+    /// Returns the option that one of `annotations` sets.
+    pub(super) fn option<'a>(&'a self, key: &'a str, annotations: &BTreeMap<String, String>) -> Option<&'a str> {
+        self.entry(key, annotations)?.1.option.as_deref().or(key.rsplit('/').next())
     }
 
     pub(super) fn restricts_access(&self, key: &str) -> bool {
-        self.entry(key).is_some_and(|(_, entry)| entry.access)
+        self.entry(key, &BTreeMap::new()).is_some_and(|(_, entry)| entry.access)
     }
 
-    fn entry<'a>(&'a self, key: &'a str) -> Option<(&'a str, &'a Entry)> {
-        self.0.iter().find_map(|vocabulary| {
-            let name = strip(&vocabulary.prefixes, key).or_else(|| strip(&vocabulary.fallback_prefixes, key))?;
-            Some((name, vocabulary.keys.get(name)?))
-        })
+    fn entry(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<(&Vocabulary, &Entry)> {
+        let main = self.0.iter().find_map(|vocabulary| Some((vocabulary, strip(&vocabulary.prefixes, key)?)));
+        let (vocabulary, name) = main.or_else(|| {
+            let vocabulary = fallback(&self.0, annotations.keys())?;
+            Some((vocabulary, strip(&vocabulary.fallback_prefixes, key)?))
+        })?;
+        Some((vocabulary, vocabulary.keys.get(name)?))
     }
+}
+
+/// Returns the vocabulary that reads the keys under a fallback prefix: the first of those that know most of them.
+fn fallback<'a, 'k>(all: &'a [Vocabulary], keys: impl Iterator<Item = &'k String> + Clone) -> Option<&'a Vocabulary> {
+    let known = |it: &&Vocabulary| {
+        keys.clone()
+            .filter_map(|key| strip(&it.fallback_prefixes, key))
+            .filter(|name| it.keys.contains_key(*name))
+            .count()
+    };
+    all.iter().rev().max_by_key(known).filter(|vocabulary| known(vocabulary) > 0)
 }
 
 fn bundled(controller: &Controller) -> Vec<Vocabulary> {
