@@ -12,6 +12,7 @@ mod library_guide;
 mod lifecycle;
 mod many;
 mod metrics;
+mod migrate;
 mod on_demand;
 mod outage;
 mod parts;

@@ -1,6 +1,7 @@
 //! End-to-end tests that need only the `haptic` binary and HAProxy: standalone mode, the agent and the commands.
 
 mod agent_service;
+mod annotations;
 mod authoring;
 mod changes;
 mod commands;
@@ -18,6 +19,7 @@ mod last_good;
 mod latency;
 mod library_guide;
 mod manifests;
+mod migrate;
 mod model;
 mod observability;
 mod order;
