@@ -7,6 +7,7 @@ mod expect;
 mod manifests;
 mod message;
 mod mock;
+mod resumption;
 mod run;
 mod stage;
 mod vocabulary;

@@ -11,7 +11,8 @@ use std::{
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_e2e::{Curl, tls};
-use rustls::pki_types::ServerName;
+use parking_lot::Mutex;
+use rustls::{ClientConfig, HandshakeKind, client::Resumption, pki_types::ServerName};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tokio::{
@@ -26,6 +27,7 @@ use super::{
     expect::Expectation,
     message::Message,
     mock::{ID_HEADER, Role, Seen},
+    resumption::LatestTicket,
     stage::Stage,
 };
 
@@ -45,6 +47,7 @@ pub(super) struct Request {
     http2: bool,
     source: Option<u8>,
     certificate: Option<String>,
+    resume: bool,
     cookies: bool,
     pub(super) repeat: Option<usize>,
     pub(super) concurrency: Option<usize>,
@@ -97,9 +100,14 @@ pub(super) struct Exchange {
     namespace: String,
 }
 
-/// The latest value of each cookie that a case has received.
+/// The state that a case's client keeps between requests.
 #[derive(Default)]
-pub(super) struct Cookies(BTreeMap<String, String>);
+pub(super) struct Client {
+    /// The latest value of each cookie.
+    cookies: BTreeMap<String, String>,
+    /// The configuration of the latest full handshake, with its session ticket.
+    tls: Mutex<Option<Arc<ClientConfig>>>,
+}
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const CHUNK_BYTES: usize = 8000;
@@ -125,14 +133,14 @@ impl Call<'_> {
         self.request.method.as_deref().unwrap_or(if self.request.body.is_some() { "POST" } else { "GET" })
     }
 
-    pub(super) async fn send(&self, stage: &Stage, proxy: Proxy, cookies: &Cookies) -> Exchange {
+    pub(super) async fn send(&self, stage: &Stage, proxy: Proxy, client: &Client) -> Exchange {
         let (id, log_position, start) = (fastrand::u64(..).to_string(), stage.mocks.position(), Instant::now());
         let address = if self.scheme == "https" { proxy.https } else { proxy.http };
-        let headers = self.header_lines(&id, cookies);
+        let headers = self.header_lines(&id, client);
         let result = if self.request.http2 {
             self.send_http2(stage, address, &headers).await
         } else {
-            timeout(TIMEOUT, self.send_http1(stage, address, headers)).await.context("no response").flatten()
+            timeout(TIMEOUT, self.send_http1(stage, client, address, headers)).await.context("no response").flatten()
         };
         let (status, response) = match result {
             Ok(response) => (response.word(1).parse().unwrap_or_default(), response),
@@ -141,7 +149,7 @@ impl Call<'_> {
         Exchange { status, response, elapsed: start.elapsed(), id, log_position, namespace: self.namespace.to_owned() }
     }
 
-    fn header_lines(&self, id: &str, cookies: &Cookies) -> Vec<String> {
+    fn header_lines(&self, id: &str, client: &Client) -> Vec<String> {
         let mut lines = vec![format!("Host: {}", self.host), format!("{ID_HEADER}: {id}")];
         for (name, value) in &self.request.headers {
             let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
@@ -151,7 +159,7 @@ impl Call<'_> {
             lines.push(format!("Authorization: Basic {}", STANDARD.encode(user)));
         }
         if self.request.cookies {
-            let pairs: Vec<_> = cookies.0.iter().map(|(name, value)| format!("{name}={value}")).collect();
+            let pairs: Vec<_> = client.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
             lines.push(format!("Cookie: {}", pairs.join("; ")));
         }
         if self.request.chunked {
@@ -175,7 +183,13 @@ impl Call<'_> {
         self.request.sni.as_deref().unwrap_or_else(|| self.host.split(':').next().unwrap_or_default())
     }
 
-    async fn send_http1(&self, stage: &Stage, address: SocketAddr, mut headers: Vec<String>) -> Result<Message> {
+    async fn send_http1(
+        &self,
+        stage: &Stage,
+        client: &Client,
+        address: SocketAddr,
+        mut headers: Vec<String>,
+    ) -> Result<Message> {
         let mut body = self.body();
         if self.request.chunked {
             let plain = body.unwrap_or_default();
@@ -194,11 +208,24 @@ impl Call<'_> {
         if self.scheme == "http" {
             return self.exchange(stream, &bytes).await;
         }
+        let config = self.tls_config(stage, client)?;
+        let name = ServerName::try_from(if config.enable_sni { self.server_name() } else { "unused" }.to_owned())?;
+        let stream = TlsConnector::from(config).connect(name, stream).await?;
+        let resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
+        let mut response = self.exchange(stream, &bytes).await?;
+        response.headers.push(("mock-resumed".to_owned(), resumed.to_string()));
+        Ok(response)
+    }
+
+    fn tls_config(&self, stage: &Stage, client: &Client) -> Result<Arc<ClientConfig>> {
+        if self.request.resume {
+            return client.tls.lock().clone().context("`resume` needs an earlier HTTPS request");
+        }
         let identity = self.request.certificate.as_deref().map(|name| stage.client_certificate(name)).transpose()?;
         let mut config = tls::client_config(identity)?;
         config.enable_sni = !self.server_name().is_empty();
-        let name = ServerName::try_from(if config.enable_sni { self.server_name() } else { "unused" }.to_owned())?;
-        self.exchange(TlsConnector::from(Arc::new(config)).connect(name, stream).await?, &bytes).await
+        config.resumption = Resumption::store(Arc::new(LatestTicket::default()));
+        Ok(client.tls.lock().insert(Arc::new(config)).clone())
     }
 
     /// Reads while it writes, because a proxy may reject a request before its body is complete.
@@ -274,11 +301,11 @@ impl Exchange {
     }
 }
 
-// === impl Cookies ===
+// === impl Client ===
 
-impl Cookies {
-    pub(super) fn store(&mut self, response: &Message) {
+impl Client {
+    pub(super) fn store_cookies(&mut self, response: &Message) {
         let pairs = response.values("set-cookie").filter_map(|line| line.split(';').next()?.split_once('='));
-        self.0.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        self.cookies.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
     }
 }

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
-    net::{TcpListener, TcpStream, UdpSocket},
+    net::{TcpListener, TcpSocket, TcpStream, UdpSocket},
     task::JoinSet,
     time::timeout,
 };
@@ -25,6 +25,7 @@ pub(super) const ID_HEADER: &str = "mock-id";
 pub(super) struct Mocks {
     log: Log,
     listeners: JoinSet<()>,
+    unresponsive: Option<(TcpListener, Vec<TcpStream>)>,
 }
 
 /// A request as a mock received it.
@@ -59,6 +60,17 @@ impl Mocks {
                 connections.spawn(serve(stream, name.clone(), log.clone()));
             }
         });
+        Ok(())
+    }
+
+    /// Fills the backlog of a listener that never accepts, so that further connection attempts time out.
+    pub(super) async fn start_unresponsive(&mut self, address: SocketAddr) -> Result<()> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(address)?;
+        let listener = socket.listen(1)?;
+        // Linux queues one connection more than the backlog.
+        let queued = vec![TcpStream::connect(address).await?, TcpStream::connect(address).await?];
+        self.unresponsive = Some((listener, queued));
         Ok(())
     }
 

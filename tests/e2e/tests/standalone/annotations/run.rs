@@ -15,7 +15,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     case::{Case, OneOrMore, Source, text},
-    client::{Call, Cookies, Exchange, Proxy},
+    client::{Call, Client, Exchange, Proxy},
     expect::{Expectation, differences, is_match},
     manifests,
     stage::Stage,
@@ -49,8 +49,8 @@ enum Step {
 /// The state that the requests of one case share.
 #[derive(Default)]
 struct Session {
-    cookies: Cookies,
-    nginx_cookies: Cookies,
+    client: Client,
+    nginx_client: Client,
     previous_backend: String,
 }
 
@@ -256,7 +256,7 @@ impl Run<'_> {
         let expectation = request.expect.as_ref().or(case.nginx.is_none().then_some(&default));
         let (start, mut ticks) = (Instant::now(), interval(POLL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut exchanges = self.send(call, stage.haptic(), &mut session.cookies).await;
+        let mut exchanges = self.send(call, stage.haptic(), &mut session.client).await;
         let mut problems = loop {
             let Some(expectation) = expectation else { break Vec::new() };
             let problems = expectation.check(stage, call, &exchanges, &session.previous_backend);
@@ -266,12 +266,12 @@ impl Run<'_> {
             }
             ticks.tick().await;
             if request.wait {
-                exchanges = self.send(call, stage.haptic(), &mut session.cookies).await;
+                exchanges = self.send(call, stage.haptic(), &mut session.client).await;
             }
         };
         session.previous_backend = exchanges.last().context("`repeat` is 0")?.served_by();
         if case.nginx.is_some() {
-            let references = self.send(call, stage.nginx()?, &mut session.nginx_cookies).await;
+            let references = self.send(call, stage.nginx()?, &mut session.nginx_client).await;
             let pairs = references.iter().zip(&exchanges);
             let found: Vec<_> =
                 pairs.flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic)).collect();
@@ -284,12 +284,12 @@ impl Run<'_> {
         Ok(problems)
     }
 
-    async fn send(&self, call: &Call<'_>, proxy: Proxy, cookies: &mut Cookies) -> Vec<Exchange> {
+    async fn send(&self, call: &Call<'_>, proxy: Proxy, client: &mut Client) -> Vec<Exchange> {
         let concurrency = call.request.concurrency.unwrap_or(1);
-        let requests = (0..call.request.repeat.unwrap_or(concurrency)).map(|_| call.send(&self.stage, proxy, cookies));
+        let requests = (0..call.request.repeat.unwrap_or(concurrency)).map(|_| call.send(&self.stage, proxy, client));
         let exchanges: Vec<_> = stream::iter(requests).buffered(concurrency).collect().await;
         for exchange in &exchanges {
-            cookies.store(&exchange.response);
+            client.store_cookies(&exchange.response);
         }
         exchanges
     }

@@ -105,6 +105,7 @@ impl Stage {
         for (name, last) in &fixtures.mocks {
             mocks.start(name, SocketAddr::new(shop.address(*last).parse()?, MOCK_PORT)).await?;
         }
+        mocks.start_unresponsive(placeholders.expand("<unresponsive>").parse()?).await?;
         let zones = fixtures.zones.iter().map(|(zone, last)| Ok((zone.clone(), shop.address(*last).parse()?)));
         mocks.start_dns(placeholders.expand("<dns>").parse()?, zones.collect::<Result<_>>()?).await?;
         let processes = Vec::new();
