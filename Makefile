@@ -266,6 +266,14 @@ bench-kubernetes: haproxies cluster-tools build-bench ## Benchmark startup, endp
 bench-admission: haproxies cluster-tools build-bench ## Benchmark the admission webhook in a cluster
 	$(BENCH) admission
 
+.PHONY: wrk
+wrk:
+	@command -v wrk >/dev/null || { echo "error: wrk is missing: install the Debian package wrk or its equivalent" >&2; exit 1; }
+
+.PHONY: bench-requests
+bench-requests: wrk haproxies build-debug ## Benchmark HAProxy's CPU time per request, in ROUNDS rounds
+	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench requests $(ROUNDS)
+
 .PHONY: fmt
 fmt: toolchain ## Format all code
 	$(CARGO) fmt --all

@@ -9,6 +9,7 @@
 //! - `gateway [ROUTES]`: HTTPRoutes against Ingresses, in standalone mode.
 //! - `kubernetes [ROUTES]`: a real cluster. Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
 //! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 2,000 and 10,000 routes by default.
+//! - `requests [ROUNDS [REQUESTS]]`: HAProxy's CPU time per request. Requires wrk. A debug build is enough.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod admission;
@@ -18,6 +19,7 @@ mod live;
 mod plugins;
 mod pod_network;
 mod render;
+mod requests;
 mod stats;
 
 use std::{
@@ -49,11 +51,12 @@ fn main() -> Result<()> {
             return plugins::idle::child(Path::new(modules), Path::new(cache), Path::new(haptic));
         }
         [] | ["plugins" | "admission", ..] | ["kubernetes" | "gateway"] => ROUTES,
+        ["requests", ..] => requests::ROUTES,
         [name @ ("kubernetes" | "gateway"), number, ..] => {
             number.parse().with_context(|| format!("the argument after `{name}` must be a number of routes"))?
         }
         [number, ..] => number.parse().context(
-            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes` or `admission`",
+            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission` or `requests`",
         )?,
     };
     let env_path = |name: &str| env::var_os(name).map(PathBuf::from).with_context(|| format!("{name} is not set"));
@@ -69,6 +72,10 @@ fn main() -> Result<()> {
     };
     let routes = if arguments.first() == Some(&"admission") { String::new() } else { format!(", {routes} routes") };
     print_heading(&subject, &routes);
+    if let Some((&"requests", numbers)) = arguments.split_first() {
+        return requests::measure(&subject, numbers);
+    }
+    println!("{:<62} {:>10} {:>10} {:>10} {:>6}", "", "median", "p99", "target", "n");
     if let Some((&"plugins", section)) = arguments.split_first() {
         return plugins::measure(&subject, section.first().copied());
     }
@@ -94,5 +101,4 @@ fn print_heading(subject: &Subject, routes: &str) {
     let cores = processors.lines().filter(|line| line.starts_with("processor")).count();
     println!("haptic {}, HAProxy {}, wasmtime 48", env!("CARGO_PKG_VERSION"), subject.haproxy.version);
     println!("{cores} cores, {}{routes}", model.map_or("unknown processor", |(_, model)| model));
-    println!("{:<62} {:>10} {:>10} {:>10} {:>6}", "", "median", "p99", "target", "n");
 }
