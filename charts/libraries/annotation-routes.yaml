@@ -69,13 +69,29 @@ spec:
         {% set hosts = rules | map("dig", "host") | select | unique | list %}
         {% if options.get("canary") %}
           {% set protection = namespace(options={}) %}
-          {% for name in result.summary.own if name | regex_match("-list$|-block$|^(?:basic-auth-secret|auth-url|client-ca-secret|client-subject-pattern)$") %}
+          {% for name in result.summary.own if name | regex_match("-list$|-block$|^(?:basic-auth-secret|auth-url|default-auth|client-(?:ca-secret|certificate|subject-pattern))$") %}
             {% set protection.options = dict(protection.options, **{name: options[name]}) %}
           {% endfor %}
-          {% for rule in rules if not result.closed %}
+          {% if protection.options %}
+            {% set protection.options = dict(protection.options, satisfy=options.get("satisfy", "all")) %}
+          {% endif %}
+          {% if "client-ca-secret" in protection.options %}
+            {% set protection.options = dict({"client-certificate": "required"}, **protection.options) %}
+          {% endif %}
+          {% set annotations, state = item.metadata.annotations, namespace(closed=result.closed, handled=result.handled) %}
+          {% include "ingress-unhandled-annotations" %}
+          {% from "annotated-references" import find_service_keys %}
+          {% for rule in rules if not state.closed %}
             {% for path in rule | dig("http", "paths") or [] if path | dig("backend", "service") %}
-              {{ emit("ingress-hosts", key=[namespace_name, rule | dig("host") or ""], value={"canary": item.metadata.name, "options": options,
-                  "protection": protection.options, "path": path | dig("path") or "/", "service": path.backend.service}) }}
+              {% set out = namespace() %}
+              {{ find_service_keys(out, path.backend.service.name) }}
+              {% if out.restricts %}
+                {{ warn("the canary gets no requests, because Service " ~ path.backend.service.name ~ " has its own access control",
+                    reason="UnsupportedAnnotation", hint="move those annotations to the main Ingress") }}
+              {% else %}
+                {{ emit("ingress-hosts", key=[namespace_name, rule | dig("host") or ""], value={"canary": item.metadata.name, "options": options,
+                    "protection": protection.options, "path": path | dig("path") or "/", "service": path.backend.service}) }}
+              {% endif %}
             {% endfor %}
           {% endfor %}
         {% else %}
@@ -99,21 +115,33 @@ spec:
     # Macros that resolve references. They return their results in the namespace `out`, and report why they have none.
     annotated-references:
       template: |
-        {% macro permit(out, kind, reference) %}
+        {# A reference is the operator's own if `option` has its default value. #}
+        {% macro permit(out, kind, reference, option) %}
           {% set owner = reference.partition("/")[0] %}
           {% set shared = shared_secrets if kind == "Secret" else shared_services + (["*"] if external_names.cross_namespace else []) %}
-          {% set defaults = (collected("annotation-defaults") | first).values() | select("string") | list if owner != namespace_name else [] %}
           {% set out.permitted = owner == namespace_name or "*" in shared or reference in shared or owner ~ "/*" in shared
-              or (out | dig("given") or reference) in defaults %}
+              or (collected("annotation-defaults") | first).get(option) == (out | dig("given") or reference) %}
           {% if not out.permitted %}
             {{ warn("an annotation refers to " ~ kind ~ " " ~ reference ~ " in another namespace", reason="ReferenceNotPermitted",
                 severity="error", hint="use one in the namespace of the Ingress, or add it to the setting shared_" ~ kind | lower ~ "s") }}
           {% endif %}
         {% endmacro %}
 
+        {# Sets `out.annotations` to the keys of a Service that a table reads, and `out.restricts` if one is for access control. #}
+        {% macro find_service_keys(out, service) %}
+          {% set out.annotations, out.restricts = {}, false %}
+          {% for full, value in (resources.services.get_single(namespace_name, service) | dig("metadata", "annotations") or {}) | items %}
+            {% set prefix, _, name = full.rpartition("/") %}
+            {% for vocabulary in annotation_vocabularies.values() if vocabulary["keys"] | dig(name, "service")
+                and prefix ~ "/" in vocabulary.prefixes + (vocabulary | dig("fallback_prefixes") or []) %}
+              {% set out.annotations, out.restricts = dict(out.annotations, **{full: value}), out.restricts or vocabulary["keys"] | dig(name, "access") %}
+            {% endfor %}
+          {% endfor %}
+        {% endmacro %}
+
         {# Sets `out.data` to the Secret's keys with their text, or to none. #}
-        {% macro read_secret(out, reference) %}
-          {{ permit(out, "Secret", reference) }}
+        {% macro read_secret(out, reference, option) %}
+          {{ permit(out, "Secret", reference, option) }}
           {% set secret = resources.secrets.get_single(*reference.split("/")) if out.permitted and resources.secrets is defined else none %}
           {% set out.data = dict(secret | dig("stringData") or {}) if secret else none %}
           {% for key, value in (secret | dig("data") or {}) | items if key not in out.data %}
@@ -126,7 +154,7 @@ spec:
 
         {# Sets `out.ca` to PEM text or to none, and `out.crl` likewise. #}
         {% macro read_client_ca(out, reference) %}
-          {{ read_secret(out, reference) }}
+          {{ read_secret(out, reference, "client-ca-secret") }}
           {% set out.ca, out.crl = out.data | dig("ca.crt"), out.data | dig("ca.crl") %}
           {% set problem = out.ca | ca_error or ("ca.crl is not PEM" if out.crl and "-----END X509 CRL-----" not in out.crl else none) %}
           {% if out.data is not none and problem %}
@@ -137,9 +165,9 @@ spec:
         {% endmacro %}
 
         {# Sets `out.backend` to a backend for NAMESPACE/NAME[:PORT] that all Ingresses share, or to none. #}
-        {% macro share_service(out, reference, protocol="http") %}
+        {% macro share_service(out, reference, option, protocol="http") %}
           {% set name, _, wanted = reference.partition(":") %}
-          {{ permit(out, "Service", name) }}
+          {{ permit(out, "Service", name, option) }}
           {% set service = resources.services.get_single(*name.split("/")) if out.permitted else none %}
           {% set out.backend = none %}
           {% for port in service | dig("spec", "ports") or [] if port | dig("protocol") in [none, "TCP"] %}
@@ -169,16 +197,16 @@ spec:
           {% set out.given, out.permitted, out.backend, out.destination = url, true, none, none %}
           {% if not authority or port < 1 or port > 65535 %}
             {% set out.permitted = false %}
-            {{ warn("the " ~ option ~ " `" ~ url ~ "` is invalid; expected http:// or https://, then a DNS name, an address or $host, and a path",
+            {{ warn("the " ~ option ~ " `" ~ url | regex_replace("//[^/]*@", "//***@") ~ "` is invalid; expected http:// or https://, then a DNS name, an address or $host, and a path",
                 reason="InvalidValue", severity="error", hint="fix the annotation") }}
           {% elif name == "$host" and ("" in hosts or hosts | map("regex_match", "\\.(?:svc|pod)" ~ domain ~ "|" ~ domain[:-2] ~ "$") | max) %}
             {% set out.permitted = false %}
             {{ warn("the " ~ option ~ " uses $host, but the Ingress has a rule without a host or for a name inside the cluster",
                 reason="InvalidValue", severity="error", hint="write the host name into the URL; otherwise clients could choose the server") }}
           {% elif service and name | regex_match("^[^.]+(?:\\.[^.]+(?:\\.svc" ~ domain ~ ")?)?$") %}
-            {{ share_service(out, service.split(".") | reverse | join("/") ~ ":" ~ port, scheme) }}
+            {{ share_service(out, service.split(".") | reverse | join("/") ~ ":" ~ port, option, scheme) }}
           {% elif service %}
-            {{ permit(out, "Service", service.split(".") | reverse | join("/")) }}
+            {{ permit(out, "Service", service.split(".") | reverse | join("/"), option) }}
           {% endif %}
           {% if out.permitted %}
             {% set address = "127.0.0.1" if name == "localhost" else name if name | regex_match("^[0-9.]+$|:") else none %}
@@ -201,16 +229,6 @@ spec:
           {% include "ingress-retries" %}
           {{ servers({"name": item[1], "port": {"number": item[2]}}) }}
         {% endcall %}
-    # The hashes that only crypt(3) can verify. Their user names are digests, which credentials.map refers to.
-    units/61-passwords:
-      template: |
-        {% if collected_keys("password-hashes") %}
-        userlist haptic-passwords
-        {{ render_each("annotation-password", collected_keys("password-hashes")) }}
-        {% endif %}
-    annotation-password:
-      template: |
-        user {{ item[0] }} password {{ collected("password-hashes", item[0]) | first | literal }}
     # Sets `state.options` unless the Ingress is plain, and `state.closed`. The snippet `ingress` calls it first.
     annotated-options:
       template: |
@@ -239,8 +257,18 @@ spec:
           {% endif %}
         {% endfor %}
         {% set options = state.options or {} %}
-        {% set protected = options.get("default-auth") or options.get("client-certificate") in ["required", "optional"]
+        {% set state.protected = options.get("default-auth") or options.get("client-certificate") in ["required", "optional"]
             or options | map("regex_match", "^(?:allow|deny)-list$|-block$|^(?:basic-auth-secret|auth-url|client-ca-secret|client-subject-pattern)$") | select | list %}
+        {% if annotation_vocabularies | length > 1 %}
+          {% from "annotated-references" import find_service_keys %}
+          {% for rule in (spec | dig("rules") or []) + [{"http": {"paths": [{"backend": spec | dig("defaultBackend")}]}}] %}
+            {% for name in (rule | dig("http", "paths") or []) | map("dig", "backend", "service", "name") | select %}
+              {{ find_service_keys(found, name) }}
+              {% set state.protected = state.protected or found.restricts %}
+            {% endfor %}
+          {% endfor %}
+        {% endif %}
+        {% set protected = state.protected %}
         {% if protected and not state.closed and annotations | select("startingwith", "haptic.rs/") | list %}
           {# An error in these snippets would skip the Ingress, and its requests would reach the routes of another. #}
           {% call try_part(field="metadata.annotations") %}
@@ -280,7 +308,7 @@ spec:
           {% include "annotated-canary" %}
         {% else %}
           {% set first_host = hosts | select | first | default(none) %}
-          {% set ingress = namespace(aliases=[], claimed=[], closed=false) %}
+          {% set ingress = namespace(aliases=[], claimed=[], roots=[], closed=false) %}
           {% for alias in options.get("host-aliases") or [] if first_host and alias not in hosts %}
             {% if not collected_keys("ingress-host-names", namespace_name, alias, "rule") %}
               {% set ingress.aliases = ingress.aliases + [alias] %}
@@ -292,6 +320,9 @@ spec:
           {% include "annotated-policy" %}
           {% include "annotated-rules" %}
           {% include "annotated-hosts" %}
+          {% for host in hosts + ingress.aliases if (state.protected or shared.closed) and (not host or host | regex_match(host_pattern)) %}
+            {{ map_entry("decoded-hosts.map", key=host or "*", value="true") }}
+          {% endfor %}
           {% if shared.closed or ingress.closed %}
             {{ warn("routes are closed with 403, because their access control cannot be enforced", reason="RouteClosed",
                 hint="fix the other findings of this Ingress") }}
@@ -345,117 +376,6 @@ spec:
         {% if spec | dig("defaultBackend") %}
           {{ warn("spec.defaultBackend of a canary has no effect", reason="IgnoredAnnotation", hint="use a rule") }}
         {% endif %}
-    # Adds the access control to `shared.policy`, or sets `shared.closed`.
-    annotated-access:
-      template: |
-        {% set out, lists = namespace(), namespace(rules=[]) %}
-        {% for action in ["deny", "allow"] if options.get(action ~ "-list") %}
-          {% set lists.rules = lists.rules + [[action, options[action ~ "-list"] | join(",")]] + ([["deny", "all"]] if action == "allow" else []) %}
-        {% endfor %}
-        {% set shared.policy = {"addresses": lists.rules | list, "satisfy_any": options.get("satisfy") == "any",
-            "address_header": options.get("client-address-header"), "server": options.get("server-block"), "location": options.get("location-block")} %}
-        {% for option in ["backend-ca-secret", "backend-client-secret"] if "/" in options.get(option, "") %}
-          {{ permit(out, "Secret", options[option]) }}
-          {% set shared.closed = shared.closed or not out.permitted %}
-        {% endfor %}
-        {% if "backend-directives" in options %}
-          {% set accepted %}
-            {% call try_part(field="the annotation with HAProxy directives") %}{{ options["backend-directives"] | raw is string }}{% endcall %}
-          {% endset %}
-          {% set shared.directives = accepted | trim != "" %}
-          {% set shared.closed = shared.closed or not shared.directives and unenforced_access_control == "close"
-              and options["backend-directives"] | regex_match("\\b(?:deny|reject|tarpit|silent-drop|auth|return|redirect|lua)\\b") %}
-        {% endif %}
-        {% if "basic-auth-secret" in options %}
-          {% include "annotated-passwords" %}
-        {% endif %}
-
-        {% if "auth-url" in options %}
-          {% if "auth-service" in options %}
-            {{ share_service(out, options["auth-service"], options["auth-url"] | regex_search("^https?") or "http") }}
-            {% set out.destination = {"host": options["auth-url"] | regex_search("://([^/?]*)"), "backend": out.backend,
-                "path": options["auth-url"] | regex_replace("^[^/]*//[^/?]*", "")} if out.backend else none %}
-          {% else %}
-            {{ locate(out, "authentication URL", options["auth-url"], hosts) }}
-          {% endif %}
-          {% set signin, parameter = options.get("auth-signin"), options.get("auth-signin-parameter", "rd") %}
-          {% if signin and parameter and not signin | regex_match("[?&]" ~ parameter | replace(".", "\\.") ~ "=") %}
-            {% set signin = signin ~ ("&" if "?" in signin else "?") ~ parameter ~ "=$scheme://$http_host$escaped_request_uri" %}
-          {% endif %}
-          {% set shared.policy = dict(shared.policy, auth={"destination": out.destination, "method": options.get("auth-method"), "signin": signin,
-              "copy": options.get("auth-response-headers"), "request": options.get("auth-request-headers"), "block": options.get("auth-block"),
-              "always_set_cookie": options.get("auth-always-set-cookie"), "redirects": options.get("auth-redirects"),
-              "fail_any": options.get("auth-fail-any"), "exempt": options.get("auth-exempt-path")}) %}
-          {% set shared.closed = shared.closed or out.destination is none %}
-          {% set shared.backends = shared.backends + [out.backend] %}
-        {% elif options.get("default-auth") and unenforced_access_control == "close" %}
-          {% set shared.closed = true %}
-          {{ warn("the Ingress asks for the default authentication, but there is none", reason="UnresolvedReference",
-              hint="set an auth-url in the setting default_annotations, or remove the annotation") }}
-        {% endif %}
-
-        {% set mode = options.get("client-certificate", "required" if "client-ca-secret" in options or "client-subject-pattern" in options else "off") %}
-        {% if mode != "off" and "client-ca-secret" not in options %}
-          {% set shared.closed = true %}
-          {{ warn("the Ingress asks for client certificates, but names no CA", reason="InvalidValue", severity="error",
-              hint="add the annotation for the CA's Secret") }}
-        {% elif mode != "off" %}
-          {% set out = namespace() %}
-          {{ read_client_ca(out, options["client-ca-secret"]) }}
-          {% set shared.closed = shared.closed or not out.ca %}
-          {% for host in hosts if out.ca %}
-            {% set used = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
-            {% if used != options["client-ca-secret"] %}
-              {% set shared.closed = true %}
-              {{ warn("host " ~ host ~ " already verifies clients with Secret " ~ used if used else "client certificates need a host in every rule",
-                  reason="RouteConflict" if used else "InvalidValue", severity="error", hint="use one CA for each host") }}
-            {% endif %}
-          {% endfor %}
-          {% set shared.policy = dict(shared.policy, certificate={"ca": options["client-ca-secret"], "required": mode == "required",
-              "error_page": options.get("client-error-page"), "subject": options.get("client-subject-pattern")}) %}
-          {% set shared.request = [["ssl-client-verify", "$ssl_client_verify"], ["ssl-client-subject-dn", "$ssl_client_s_dn"],
-              ["ssl-client-issuer-dn", "$ssl_client_i_dn"], ["ssl-client-cert", "$ssl_client_escaped_cert" if options.get("client-pass-certificate") else ""]] %}
-          {% if shared.policy.get("auth") %}
-            {% set auth = shared.policy.auth %}
-            {% set shared.policy = dict(shared.policy, auth=dict(auth, request=(shared.request + (auth.request or [])) | list)) %}
-          {% endif %}
-        {% endif %}
-    # HAProxy computes each crypt(3) hash once whenever it loads or checks the configuration, so their total cost is limited.
-    annotated-passwords:
-      template: |
-        {% set reference, format = options["basic-auth-secret"], options.get("basic-auth-format", "htpasswd") %}
-        {{ read_secret(out, reference) }}
-        {% set users = namespace(all=(out.data or {}) | dictsort if format == "map" else [], seen=[], skipped=0, cost=0) %}
-        {% for line in (out.data | dig("auth") or "").splitlines()[:1001] if format != "map" and line | trim and line is not startingwith("#") %}
-          {% set name, _, rest = (line | trim).partition(":") %}
-          {% set users.all = users.all + [[name, "{PLAIN}" ~ rest[1:] if rest is startingwith(":") else rest.partition(":")[0]]] %}
-        {% endfor %}
-        {% for name, text in users.all if name not in users.seen %}
-          {% set hash = text | trim %}
-          {% set cost = 2 ** (hash[4:6] | int) if hash | regex_match("^\\$2[aby]\\$(?:0[4-9]|1[0-2])\\$[./A-Za-z0-9]{53}$")
-              else (hash | regex_search("rounds=([0-9]+)") or 5000) | int // 100
-                if hash | regex_match("^\\$[56]\\$(?:rounds=(?:[1-9][0-9]{3,4}|[1-4][0-9]{5})\\$)?[./A-Za-z0-9]{0,16}\\$[./A-Za-z0-9]{43,86}$")
-              else 512 if hash | regex_match("^\\$y\\$j[79]T\\$[./A-Za-z0-9]{1,86}\\$[./A-Za-z0-9]{43}$")
-              else 1 if hash | regex_match("^[./A-Za-z0-9]{13}$")
-              else 0 if hash | regex_match("^(?:\\$(?:apr)?1\\$[^$\\s]{0,8}\\$[./A-Za-z0-9]{22}|\\{S?SHA\\}[A-Za-z0-9+/=]{28,200}|\\{PLAIN\\}.{1,256})$")
-              else none %}
-          {% if cost is none or not name or name | length > 256 or users.cost + cost > 32768 or loop.index > 1000 %}
-            {% set users.skipped = users.skipped + 1 %}
-          {% else %}
-            {% set users.seen, users.cost, digest = users.seen + [name], users.cost + cost, (hash | sha256)[:32] %}
-            {{ map_entry("credentials.map", key=[reference, ":", format, "|", name | url_encode], value=("{CRYPT}" ~ digest if cost else hash) | url_encode) }}
-            {% if cost %}
-              {{ emit("password-hashes", key=digest, value=hash) }}
-            {% endif %}
-          {% endif %}
-        {% endfor %}
-        {% if out.data is not none and (users.skipped or not users.seen) %}
-          {{ warn("Secret " ~ reference ~ (" has users that cannot log in, because their hash is unknown or over a limit: " ~ users.skipped
-              if users.skipped else " has no users" ~ ("" if format == "map" else " under the key auth")), reason="UnresolvedReference",
-              hint="create the hashes with htpasswd; docs/annotations.md lists the formats and limits") }}
-        {% endif %}
-        {% set shared.closed = shared.closed or not users.seen %}
-        {% set shared.policy = dict(shared.policy, basic={"secret": reference ~ ":" ~ format, "realm": options.get("basic-auth-realm", "")}) %}
     # Adds what is the same for all paths to `shared.policy` and `shared.filters`. A route without a policy calls no Lua.
     annotated-traffic:
       template: |
@@ -481,7 +401,7 @@ spec:
         {% endif %}
         {% if "fallback-service" in options %}
           {% set out = namespace(given=options["fallback-service"]) %}
-          {{ share_service(out, options["fallback-service"]) }}
+          {{ share_service(out, options["fallback-service"], "fallback-service") }}
           {% set shared.fallback, shared.backends = out.backend, shared.backends + [out.backend] %}
         {% elif options.get("error-statuses") %}
           {{ warn("the backend's errors are not replaced, because no Service has the error pages", reason="IgnoredAnnotation",
@@ -489,7 +409,7 @@ spec:
         {% endif %}
         {% if "mirror-url" in options %}
           {% set out = namespace() %}
-          {{ locate(out, "mirror URL", options["mirror-url"], hosts) }}
+          {{ locate(out, "mirror-url", options["mirror-url"], hosts) }}
           {% if out.destination %}
             {% set shared.policy = dict(shared.policy, mirror=dict(out.destination, host=options.get("mirror-host", out.destination.host),
                 path=out.destination.path or "$request_uri", body="" if options.get("mirror-body") is false else "body")) %}
@@ -564,7 +484,8 @@ spec:
         {% endif %}
 
         {% set canary = facts | selectattr("canary") | selectattr("path", "eq", text) | first | default(none) %}
-        {% if canary and dict(options, **canary.protection) != options %}
+        {% set effective = dict({"satisfy": "all", "client-certificate": "required"}, **options) %}
+        {% if canary and dict(effective, **canary.protection) != effective %}
           {{ warn("the canary " ~ namespace_name ~ "/" ~ canary.canary ~ " gets no requests, because this Ingress lacks its access control",
               reason="RouteConflict", hint="give both Ingresses the same access control, or remove it from the canary") }}
         {% elif canary %}
@@ -631,7 +552,11 @@ spec:
         {% include "annotated-headers" %}
         {% set own.policy = dict(own.policy, rules=own.rules | list) %}
         {% if own.policy.values() | select | list %}
-          {% set own.policy = dict(own.policy, pattern=pattern, path=text if own.policy.get("server") or own.policy.get("location") else none) %}
+          {% set own.policy = dict(own.policy, pattern=pattern, path=(prefix if pattern else text) if own.policy.get("server") or own.policy.get("location") else none) %}
+        {% endif %}
+        {% set names = own.filters | items | rejectattr("1", "none") | map("first") | list %}
+        {% if names and not own.policy.values() | select | list and names | map("regex_match", "^(?:body|hsts|https.*|timeout|tunnel|connect|queue)$") | min %}
+          {% set own.filters = dict({"plain": "https" if own.filters.https else "any"}, **own.filters) %}
         {% endif %}
         {{ route_target(out, main.backend, namespace_name ~ "/" ~ item.metadata.name, own.filters, policy=own.policy) }}
         {% if out.target | length > 15000 %}
@@ -639,7 +564,8 @@ spec:
               hint="shorten the address lists, headers or snippets") }}
         {% endif %}
         {% set out.backends = own.backends | select | list %}
-    # Fixed headers use the filters of the library `routing`. Those with variables need the policy.
+    # Fixed headers use the filters of the library `routing`. Those with variables need the policy, and so does removing a name
+    # that has several spellings with `_`.
     annotated-headers:
       template: |
         {% if "auth-url" not in options %}
@@ -655,7 +581,7 @@ spec:
               {{ warn("the header " ~ name ~ " cannot be removed", reason="InvalidValue", severity="error", hint="fix the annotation") }}
             {% elif side == "request" and name | lower == "host" and value | regex_match("^[A-Za-z0-9._:-]+$") %}
               {% set own.filters = dict(own.filters, host=value) %}
-            {% elif "$" in value or side == "request" and name | lower == "host" %}
+            {% elif "$" in value or side == "request" and (name | lower == "host" or not value and name.count("-") > 1) %}
               {% set edits.dynamic = edits.dynamic + [[name, value] if side == "request" else ["set", name, value]] %}
             {% else %}
               {% set edits.remove = edits.remove + [name | lower] + ([name | lower | replace("-", "_")] if side == "request" else []) %}
@@ -689,26 +615,33 @@ spec:
           {% set entries.all = entries.all + [["spec.defaultBackend", host, {"pathType": "Default", "backend": spec.defaultBackend}]] %}
         {% endfor %}
         {% for field, host, path in entries.all %}
-          {% set out, match = namespace(), namespace(kind=none, done=false, options=options, shared=shared) %}
+          {% set out, match = namespace(), namespace(kind=none, prefix="", done=false, options=options, shared=shared) %}
           {% set names = [host] + (ingress.aliases if host == first_host else []) %}
           {% set service = resources.services.get_single(namespace_name, path | dig("backend", "service", "name") or "") %}
           {% if annotation_vocabularies | length > 1 and service | dig("metadata", "annotations") %}
             {% with %}{% include "annotated-service" %}{% endwith %}
           {% endif %}
+          {% set claimed = ingress.claimed %}
           {% call try_part(field=field) %}
             {{ classify(match, path, options) }}
             {% if not match.shared.closed %}
               {% set declared = state.declared %}
               {% with visible = [out, path, host, state, item, namespace_name, declare_backend, route_target],
-                  options = match.options, shared = match.shared, pattern = match.pattern %}
+                  options = match.options, shared = match.shared, prefix = match.prefix, pattern = match.pattern %}
                 {% include "annotated-target" %}
               {% endwith %}
               {{ claim(names, match, out.target, out.backends) }}
               {% set match.done, state.declared = true, (declared + out.backends) | unique | list %}
             {% endif %}
           {% endcall %}
+          {% if not match.kind and (state.protected or match.shared.closed) and match.prefix is startingwith("/") %}
+            {% set match.kind, match.text = "begin", match.prefix %}
+          {% endif %}
+          {% if match.kind in ["default", "exact", "prefix", "begin"] and match.text == "/" %}
+            {% set ingress.roots = ingress.roots + [host] %}
+          {% endif %}
           {% if match.kind and not match.done %}
-            {% set state.declared, ingress.closed = [], true %}
+            {% set state.declared, ingress.closed, ingress.claimed = [], true, claimed %}
             {% call try_part(field=field) %}
               {{ claim(names, match, "haptic-closed|" ~ namespace_name ~ "/" ~ item.metadata.name, []) }}
             {% endcall %}
@@ -717,14 +650,9 @@ spec:
     # Lays the annotations of `service` over those of the Ingress, and sets `match.options` and `match.shared`.
     annotated-service:
       template: |
-        {% set found = namespace(annotations={}) %}
-        {% for full, value in service.metadata.annotations | items %}
-          {% set prefix, _, name = full.rpartition("/") %}
-          {% for vocabulary in annotation_vocabularies.values() if vocabulary["keys"] | dig(name, "service")
-              and prefix ~ "/" in vocabulary.prefixes + (vocabulary | dig("fallback_prefixes") or []) %}
-            {% set found.annotations = dict(found.annotations, **{full: value}) %}
-          {% endfor %}
-        {% endfor %}
+        {% from "annotated-references" import find_service_keys %}
+        {% set found = namespace() %}
+        {{ find_service_keys(found, service.metadata.name) }}
         {% if found.annotations %}
           {% set result = namespace() %}
           {% with source = dict(annotations, **found.annotations), origin = "Service " ~ service.metadata.name, service_keys = found.annotations | list %}
@@ -735,143 +663,3 @@ spec:
           {% include "annotated-policy" %}
           {% set match.options, match.shared = options, shared %}
         {% endif %}
-    annotated-paths:
-      template: |
-        {# Sets `match.kind` and `match.text` for the plain maps, and for a regex also `match.pattern` and its literal `match.prefix`. #}
-        {% macro classify(match, path, options) %}
-          {% set text, type = path | dig("path") or "/", path.pathType %}
-          {% set kind = "default" if type == "Default" else "regex" if options.get("use-regex") else options.get("path-type", "prefix")
-              if type == "ImplementationSpecific" else type | lower %}
-          {% set match.pattern, match.prefix, match.length = none, text | regex_search("^[A-Za-z0-9/_~-]*"), text | length %}
-          {% if kind == "regex" %}
-            {% set out = namespace(value=none) %}
-            {% with visible = [text, out] %}{% include "annotation-form/regex" %}{% endwith %}
-            {% if out.value is none or text is not startingwith("/") %}
-              {{ fail("path `" ~ text ~ "` is not a regular expression of at most 512 characters that starts with /", reason="InvalidValue",
-                  hint="fix spec.rules[].http.paths[].path") }}
-            {% endif %}
-            {% set rest, outer = text[match.prefix | length:], namespace(text=text | regex_replace("\\\\.|\\[\\^?\\]?(?:\\\\.|[^\\]])*\\]", "")) %}
-            {% for _ in range(text.count("(")) %}
-              {% set outer.text = outer.text | regex_replace("\\([^()]*\\)", "") %}
-            {% endfor %}
-            {% set match.prefix = "/" if "|" in outer.text else (match.prefix[:-1] or "/") if rest | regex_match("^[?*{]") else match.prefix %}
-            {% set match.pattern = ("" if options.get("regex-case") and not options.get("use-regex") else "(?i)") ~ "^(?:" ~ text ~ ")" %}
-            {# A pattern that takes all of its prefix also claims the plain path, so that the older Ingress keeps it. #}
-            {% set match.text, match.kind = match.prefix, "begin" if rest | regex_match("^(?:\\??(?:\\.\\*|\\(\\.\\*\\))\\$?)?$")
-                else "prefix" if rest | regex_match("^\\((?:/\\|\\$|\\$\\|/)\\)(?:\\.\\*|\\(\\.\\*\\))?$") else "regex" %}
-          {% else %}
-            {% set encoded = encode_url_path(text) %}
-            {% if not encoded | regex_match("^/(?:[A-Za-z0-9._~!$&()*+,;=:@/^|\\[\\]\\\\-]|%[0-9A-Fa-f]{2})*$") %}
-              {{ fail("a path must start with / and contain only URL path characters", reason="InvalidValue",
-                  hint="fix spec.rules[].http.paths[].path, or set haptic.rs/use-regex; write other characters as %XX") }}
-            {% elif encoded | regex_match("[\\\\^$*()\\[\\]|]") %}
-              {{ warn("path " ~ encoded ~ " looks like a pattern; it is taken literally", reason="InvalidValue", hint="set haptic.rs/use-regex if it is one") }}
-            {% endif %}
-            {% set match.kind, match.text = kind, normalize_url_path(encoded) if normalize_paths else encoded %}
-            {% if options.get("ignore-case") in [true, kind] and kind in ["begin", "exact"] and text | lower != text | upper and "%" not in encoded %}
-              {% set match.pattern = "(?i)^" ~ text | regex_replace("[^A-Za-z0-9/]", "\\$0") ~ ("$" if kind == "exact" else "") %}
-            {% endif %}
-          {% endif %}
-        {% endmacro %}
-
-        {% macro claim(hosts, match, target, backends) %}
-          {% set stem = match.text | regex_replace("/+$", "") %}
-          {% set keys = {"exact": [["path-exact.map", match.text]], "regex": [], "default": [["host-default.map", ""]],
-              "prefix": [["path-prefix.map", stem ~ "/"]] + ([["path-prefix-exact.map", stem]] if stem else []),
-              "begin": [["path-prefix.map", match.text]] + ([["path-prefix-exact.map", stem]] if stem == match.text else [])}[match.kind] %}
-          {% for host in hosts %}
-            {% for map, key in keys if not match.pattern or map ~ host ~ key not in ingress.claimed %}
-              {{ map_entry(map, key=host ~ key or "*", value=target, backends=backends) }}
-              {% set ingress.claimed = ingress.claimed + ([map ~ host ~ key] if match.pattern else []) %}
-            {% endfor %}
-            {% if match.pattern %}
-              {% set key = match.pattern | url_encode(safe="/()?$*.") %}
-              {{ map_entry("path-regex-targets.map", key=[host, "~", key], value=target, backends=backends) }}
-              {{ map_entry("path-regex.map", key=[host, match.prefix | lower], join="^",
-                  value=[match.prefix | lower, match.length, "" if match.kind == "regex" else "+", namespace_name, key] | join(":")) }}
-            {% endif %}
-          {% endfor %}
-        {% endmacro %}
-    # Redirects for requests that no path takes. They are defaults of their hosts, so that any rule wins over them.
-    annotated-hosts:
-      template: |
-        {% set out, redirects = namespace(), namespace(all=[]) %}
-        {% for host in hosts if options.get("www-redirect") and host | regex_match(host_pattern) and host is not startingwith("*") %}
-          {% set redirects.all = redirects.all + [[host[4:] if host is startingwith("www.") else "www." ~ host, host]] %}
-        {% endfor %}
-        {% for source in options.get("redirect-from") or [] if first_host and first_host is not startingwith("*") %}
-          {% set redirects.all = redirects.all + [[source, first_host]] %}
-        {% endfor %}
-        {% for source, host in redirects.all if source not in hosts and not collected_keys("ingress-host-names", namespace_name, source, "rule") %}
-          {{ route_target(out, "haptic-default", namespace_name ~ "/", policy={"rules": [["return", options.get("redirect-from-code", 308), "$scheme://" ~ host ~ "$request_uri"]]}) }}
-          {{ map_entry("host-default.map", key=source, value=out.target) }}
-          {% set state.extra_hosts = dict(state.extra_hosts, **{source: host}) %}
-        {% endfor %}
-        {% for alias in ingress.aliases %}
-          {% set state.extra_hosts = dict(state.extra_hosts, **{alias: first_host}) %}
-        {% endfor %}
-        {% for host in hosts if "app-root" in options and host | regex_match(host_pattern) and not spec | dig("defaultBackend") and not shared.closed %}
-          {{ route_target(out, "haptic-default", namespace_name ~ "/",
-              policy={"rules": [["if", ["$uri", "=", "/"], {"rules": [["return", 302, "$scheme://$http_host" ~ options["app-root"]]]}]]}) }}
-          {{ map_entry("host-default.map", key=host, value=out.target) }}
-        {% endfor %}
-        {% if shared.policy.get("certificate") and not shared.closed %}
-          {% include "annotated-borrowed-certificates" %}
-        {% endif %}
-    # Declares the crt-list entries of the certificate `pem` for `hosts`. A host with a client CA requests a certificate but
-    # does not require one, because its other Ingresses may need none.
-    annotated-certificate:
-      template: |
-        {% from "annotated-references" import read_client_ca %}
-        {% set names = namespace(all=hosts or certificate_names(pem), plain=[]) %}
-        {% for host in (spec | dig("rules") or []) | map("dig", "host") | select
-            if host | regex_replace("^[^.]*", "*") in names.all and collected("ingress-hosts", namespace_name, host) | selectattr("ca") | list %}
-          {% set names.all = names.all + [host] %}
-        {% endfor %}
-        {% for extra, host in state.extra_hosts | items if host in names.all or host | regex_replace("^[^.]*", "*") in names.all %}
-          {% set names.all = names.all + [extra] %}
-        {% endfor %}
-        {% for host in names.all | unique %}
-          {% set reference = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
-          {% if reference %}
-            {% set out, name = namespace(), reference | replace("/", "_") %}
-            {{ read_client_ca(out, reference) }}
-            {{ crt_list_entry("https.crtlist", pem, sni=[host], options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", out.ca).strip()
-                ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", out.crl).strip() if out.crl else "")) }}
-            {{ map_entry("client-cas.map", key=host, value=reference) }}
-          {% else %}
-            {% set names.plain = names.plain + [host] %}
-          {% endif %}
-        {% endfor %}
-        {% if names.plain or not names.all %}
-          {{ crt_list_entry("https.crtlist", pem, sni=names.plain) }}
-        {% endif %}
-    # A client CA needs a crt-list entry. Without a certificate of its own, a host uses that of its namespace or the default one.
-    annotated-borrowed-certificates:
-      template: |
-        {% for host in hosts %}
-          {% set found = namespace(own=false, secret=none) %}
-          {% for other in [item] + resources.ingresses.fetch(namespace_name) if not found.secret %}
-            {% for tls in other | dig("spec", "tls") or [] if tls | dig("secretName") and not found.secret %}
-              {% set names = tls | dig("hosts") or (other | dig("spec", "rules") or []) | map("dig", "host") | list %}
-              {% if host in names or host | regex_replace("^[^.]*", "*") in names %}
-                {% set found.own, found.secret = found.own or other.metadata.name == item.metadata.name, found.secret or [namespace_name, tls.secretName] %}
-              {% endif %}
-            {% endfor %}
-          {% endfor %}
-          {% set source = found.secret or ([default_certificate.namespace, default_certificate.name] if default_certificate | dig("name") else none) %}
-          {% set secret = resources.secrets.get_single(*source) if source and not found.own else none %}
-          {% if secret %}
-            {% call try_part(field="the certificate for host " ~ host) %}
-              {% with visible = [state, namespace_name],
-                  hosts = [host], spec = {}, pem = certificate(source | join("_") ~ ".pem",
-                  secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
-                  secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode), keep_last=true) %}
-                {% include "annotated-certificate" %}
-              {% endwith %}
-            {% endcall %}
-          {% elif not found.own %}
-            {{ warn("host " ~ host ~ " cannot request client certificates, because it has no server certificate", reason="UnresolvedReference",
-                hint="add the host to spec.tls, or set default_certificate; until then clients without a certificate are rejected") }}
-          {% endif %}
-        {% endfor %}

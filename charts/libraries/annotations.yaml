@@ -16,6 +16,9 @@ spec:
       duration: {expected: "an integer with the unit ms, s, m, h or d, such as 30s"}
       seconds: {expected: a number of seconds without a unit}
       haproxy-time: {expected: "an integer with the unit ms, s, m, h or d, or a number of milliseconds"}
+      haproxy-balance: {expected: "roundrobin, static-rr, leastconn, first, random, source, uri, `url_param NAME` or `hdr(NAME)`"}
+      haproxy-format: {expected: "one line of text, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
+      haproxy-headers: {expected: "lines of the form `Name value`, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
       name: {expected: a header or cookie name}
       names: {expected: "header or method names, separated by commas"}
       networks: {expected: "IP addresses or networks, separated by commas"}
@@ -206,8 +209,8 @@ spec:
   templateSnippets:
     global/01-annotations:
       template: |
-        {% if affinity_cookie_key is undefined or ingress_controller is undefined or hook("annotation-parts") | split | list | length != 3 %}
-          {{ fail("the library annotations needs the libraries ingress, routing, route-policies, route-access and annotation-routes",
+        {% if affinity_cookie_key is undefined or ingress_controller is undefined or hook("annotation-parts") | split | list | length != 4 %}
+          {{ fail("the library annotations needs the libraries ingress, routing, route-policies, route-access, route-rules and annotation-routes",
               hint="add them to spec.libraryRefs, or refer to annotations with bundled: true") }}
         {% endif %}
     # Reads all annotations before any route is rendered, because canaries and client CAs concern other Ingresses too.
@@ -331,7 +334,7 @@ spec:
                 {% if reports and not key | dig("basic") %}
                   {% set expected = key["values"] | sort | join(", ") if "values" in key else key | dig("expected") or annotation_forms[key.form].expected %}
                   {% set unit = " ms" if key | dig("form") in ["duration", "seconds", "haproxy-time"] else "" %}
-                  {{ warn(label ~ " has the invalid value `" ~ text[:200] ~ "`; expected " ~ ("one of " if "values" in key else "") ~ expected
+                  {{ warn(label ~ " has the invalid value `" ~ (text | regex_replace("//[^/]*@|(?i:authorization:).*", "***"))[:200] ~ "`; expected " ~ ("one of " if "values" in key else "") ~ expected
                       ~ ("" if in_range else ", from " ~ least ~ " to " ~ most ~ unit), reason="InvalidValue",
                       severity="warning" if of_service else "error", hint="fix or remove the annotation") }}
                 {% endif %}
@@ -451,7 +454,10 @@ spec:
     annotation-form/regex:
       template: |
         {% set plain = text | regex_replace("\\\\\\\\", "x") | regex_replace("\\(\\?(?:<?[=!]|>)", "(?:") | regex_replace("\\\\[1-9hZ]", "x") %}
-        {% if text | length <= 512 and not text | regex_match("[\\x00-\\x1f\\x7f]") and plain | regex_error is none %}
+        {% set bare = text | regex_replace("\\\\[^1-9]", "x") %}
+        {% if text | length <= 512 and not bare | regex_match("\\(\\?<[=!][^)]*[*+?{(]")
+            and (bare | regex_findall("\\\\([1-9])") | map("int") | list + [0]) | max <= bare | regex_findall("\\((?:[^?]|\\?P?<[a-z])") | length
+            and not text | regex_match("[\\x00-\\x1f\\x7f]") and plain | regex_error is none %}
           {% set out.value = text %}
         {% endif %}
     annotation-form/replacements:
@@ -500,4 +506,59 @@ spec:
       template: |
         {% if text | regex_match("^(?:[a-z0-9-]{1,63}/)?[a-z0-9-]{1,63}(?::[a-z0-9-]{1,15})?$") %}
           {% set out.value = text if "/" in text else namespace_name ~ "/" ~ text %}
+        {% endif %}
+    # Gives a map of options. The hashing algorithms become `hash-by`, so that no parameter reaches haproxy.cfg.
+    annotation-form/haproxy-balance:
+      template: |
+        {% set header = text | regex_search("^hdr\\(([A-Za-z0-9_-]{1,64})\\)(?: +use_domain_only)?$") %}
+        {% set parameter = text | regex_search("^url_param +([A-Za-z0-9_]{1,64})(?: +check_post(?: +[0-9]+)?)?$") %}
+        {% if text | regex_match("^(?:roundrobin|static-rr|leastconn|first|random(?:\\([0-9]+\\))?)$") %}
+          {% set out.value = {"load-balance": text.split("(")[0] | replace("static-rr", "roundrobin")} %}
+        {% elif text == "source" %}
+          {% set out.value = {"hash-by": "$remote_addr"} %}
+        {% elif text | regex_match("^uri(?: +(?:path-only|whole|(?:len|depth) +[0-9]+))*$") %}
+          {% set out.value = {"hash-by": "$request_uri" if "whole" in text else "$uri"} %}
+        {% elif header %}
+          {% set out.value = {"hash-by": "$http_" ~ (header | lower | replace("-", "_"))} %}
+        {% elif parameter %}
+          {% set out.value = {"hash-by": "$arg_" ~ (parameter | lower)} %}
+        {% endif %}
+    # Translates a HAProxy log format into a text with variables.
+    annotation-form/haproxy-format:
+      template: |
+        {% set fetches = {
+          "%%": "%", "%ci": "${remote_addr}", "%[src]": "${remote_addr}", "%[dst_port]": "${server_port}",
+          "%[method]": "${request_method}", "%[path]": "${uri}", "%[query]": "${args}", "%[pathq]": "${request_uri}",
+          "%[url]": "${request_uri}", "%[capture.req.uri]": "${request_uri}", "%[pathq,url_enc]": "${escaped_request_uri}",
+          "%ID": "${request_id}", "%[unique-id]": "${request_id}", "%[ssl_fc,iif(https,http)]": "${scheme}"} %}
+        {% set converted = namespace(text="", valid=text | length <= 1024 and not text | regex_match("[\\x00-\\x1f\\x7f]")) %}
+        {% for part in text | regex_findall("%\\[[^\\]]*\\]|%%|%[A-Za-z]*|[^%]+") %}
+          {% set header = part | regex_search("^%\\[(?:hdr|req\\.f?hdr)\\(([A-Za-z0-9-]{1,64})\\)\\]$") %}
+          {% if not part.startswith("%") %}
+            {% set converted.text = converted.text ~ (part | replace("$", "$$")) %}
+          {% elif part in fetches %}
+            {% set converted.text = converted.text ~ fetches[part] %}
+          {% elif header %}
+            {% set converted.text = converted.text ~ "${http_" ~ (header | lower | replace("-", "_")) ~ "}" %}
+          {% else %}
+            {% set converted.valid = false %}
+          {% endif %}
+        {% endfor %}
+        {% set out.value = converted.text if converted.valid else none %}
+    # Reads lines of a name and a log format, which may be quoted.
+    annotation-form/haproxy-headers:
+      template: |
+        {% set found = namespace(lines=[], valid=true) %}
+        {% for line in text | lines | map("trim") | select %}
+          {% set name = line | regex_search("^([^\\s:]+)[\\s:]") %}
+          {% set value = line | regex_replace("^[^\\s:]+\\s*:?\\s*", "") %}
+          {% set text = value[1:-1] | replace('\\"', '"') if value | regex_match('^".*"$') else value %}
+          {% include "annotation-form/haproxy-format" %}
+          {% set found.valid = found.valid and name is not none and out.value is not none %}
+          {% set found.lines = found.lines + [name ~ ": " ~ out.value] if found.valid else [] %}
+        {% endfor %}
+        {% set out.value = none %}
+        {% if found.valid %}
+          {% set text = found.lines | join("\n") %}
+          {% include "annotation-form/headers" %}
         {% endif %}

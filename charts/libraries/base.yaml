@@ -229,10 +229,10 @@ spec:
 
       {{ sections }}
 
+      {% from "frontend-macros" import with_shortcuts %}
       frontend http from haptic
         {{ bind("http", http_port, address=bind_address, dual_stack=true) }}
-        {{ hook("frontend") }}
-        {{ hook("frontend-http") }}
+        {{ with_shortcuts(hook("frontend") ~ hook("frontend-http")) }}
         default_backend haptic-default
 
       {{ hook("frontends") }}
@@ -248,6 +248,17 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
+    # HAProxy can skip rules only up to the end of a section. A snippet may therefore offer `#shortcut:RULE` lines that skip the
+    # rules before `#end-of-shortcuts`. They are enabled unless another rule of their kind follows that line.
+    frontend-macros:
+      template: |
+        {% macro with_shortcuts(rules) %}
+          {% set text = namespace(rules=rules, rest=rules.rpartition("#end-of-shortcuts")[2]) %}
+          {% for kind in ["http-request", "http-response", "http-after-response"] if not text.rest | regex_match("(?m)^\\s*" ~ kind ~ "\\s") %}
+            {% set text.rules = text.rules | replace("#shortcut:" ~ kind, kind) %}
+          {% endfor %}
+          {{- text.rules }}
+        {% endmacro %}
     # HAProxy marks `normalize-uri` as experimental.
     global/10-normalize-path:
       template: |
@@ -414,14 +425,14 @@ spec:
       template: |
         http-request del-header x-forwarded -m beg
         http-request del-header x_forwarded -m beg
-        http-request set-header X-Forwarded-For %[src]
-        http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
-        http-request set-header X-Forwarded-Host %[req.hdr(host)]
+        http-request add-header X-Forwarded-For %[src]
+        http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
+        http-request add-header X-Forwarded-Host %[req.hdr(host)]
         {# The pod's own port is not the one that the client used. #}
         http-request set-var(req.port) req.hdr(host),port_only
         http-request set-var(req.port) int(443) if !{ var(req.port) -m int 1:65535 } { var(txn.scheme) -m str https }
         http-request set-var(req.port) int(80) if !{ var(req.port) -m int 1:65535 }
-        http-request set-header X-Forwarded-Port %[var(req.port)]
+        http-request add-header X-Forwarded-Port %[var(req.port)]
         http-request set-header X-Real-IP %[src]
         http-request del-header X_Real_IP
         http-request del-header Forwarded

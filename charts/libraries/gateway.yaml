@@ -186,8 +186,9 @@ spec:
           tcp-request session sc-set-gpt0(2) 1 if gateway_mtls !{ ssl_fc_is_resumed }
           tcp-request session reject if gateway_mtls !{ sc_get_gpt0(2) eq 1 }
           {% endif %}
-          {{ hook("frontend") }}
-          {{ hook("frontend-gateway") }}
+          {% from "frontend-macros" import with_shortcuts %}
+          {% from "routing-listeners" import with_listeners %}
+          {{ with_shortcuts(with_listeners(hook("frontend") ~ hook("frontend-gateway"))) }}
           default_backend haptic-invalid
         {% if "mtls" in modes %}
 

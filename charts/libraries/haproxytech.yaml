@@ -8,9 +8,6 @@ spec:
   extraContext:
     connect_timeout: 5s
     annotation_forms:
-      haproxy-balance: {expected: "roundrobin, static-rr, leastconn, first, random, source, uri, `url_param NAME` or `hdr(NAME)`"}
-      haproxy-format: {expected: "one line of text, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
-      haproxy-headers: {expected: "lines of the form `Name value`, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
       haproxytech-rewrite: {expected: "lines of the form `PATH` or `REGEX PATH`, with `\\1` for a group"}
       haproxytech-origin: {expected: "`*`, or a regular expression"}
       haproxytech-check: {expected: "`PATH`, `METHOD PATH` or `METHOD PATH VERSION`"}
@@ -169,60 +166,4 @@ spec:
         {% set parts = ["OPTIONS", text] if text.startswith("/") else text.split() %}
         {% if parts | length > 1 and parts[0] in ["GET", "HEAD", "OPTIONS", "POST"] and parts[1] | regex_match("^/[A-Za-z0-9._~/?=&+,:@-]{0,255}$") %}
           {% set out.value = parts[:2] %}
-        {% endif %}
-    # The library `haproxy-ingress` has the same three `haproxy-*` forms, so that either library works alone.
-    # Gives a map of options. The hashing algorithms become `hash-by`, so that no parameter reaches haproxy.cfg.
-    annotation-form/haproxy-balance:
-      template: |
-        {% set header = text | regex_search("^hdr\\(([A-Za-z0-9_-]{1,64})\\)(?: +use_domain_only)?$") %}
-        {% set parameter = text | regex_search("^url_param +([A-Za-z0-9_]{1,64})(?: +check_post(?: +[0-9]+)?)?$") %}
-        {% if text | regex_match("^(?:roundrobin|static-rr|leastconn|first|random(?:\\([0-9]+\\))?)$") %}
-          {% set out.value = {"load-balance": text.split("(")[0] | replace("static-rr", "roundrobin")} %}
-        {% elif text == "source" %}
-          {% set out.value = {"hash-by": "$remote_addr"} %}
-        {% elif text | regex_match("^uri(?: +(?:path-only|whole|(?:len|depth) +[0-9]+))*$") %}
-          {% set out.value = {"hash-by": "$request_uri" if "whole" in text else "$uri"} %}
-        {% elif header %}
-          {% set out.value = {"hash-by": "$http_" ~ (header | lower | replace("-", "_"))} %}
-        {% elif parameter %}
-          {% set out.value = {"hash-by": "$arg_" ~ (parameter | lower)} %}
-        {% endif %}
-    # Translates a HAProxy log format into a text with variables.
-    annotation-form/haproxy-format:
-      template: |
-        {% set fetches = {
-          "%%": "%", "%ci": "${remote_addr}", "%[src]": "${remote_addr}", "%[dst_port]": "${server_port}",
-          "%[method]": "${request_method}", "%[path]": "${uri}", "%[query]": "${args}", "%[pathq]": "${request_uri}",
-          "%[url]": "${request_uri}", "%[capture.req.uri]": "${request_uri}", "%[pathq,url_enc]": "${escaped_request_uri}",
-          "%ID": "${request_id}", "%[unique-id]": "${request_id}", "%[ssl_fc,iif(https,http)]": "${scheme}"} %}
-        {% set converted = namespace(text="", valid=text | length <= 1024 and not text | regex_match("[\\x00-\\x1f\\x7f]")) %}
-        {% for part in text | regex_findall("%\\[[^\\]]*\\]|%%|%[A-Za-z]*|[^%]+") %}
-          {% set header = part | regex_search("^%\\[(?:hdr|req\\.f?hdr)\\(([A-Za-z0-9-]{1,64})\\)\\]$") %}
-          {% if not part.startswith("%") %}
-            {% set converted.text = converted.text ~ (part | replace("$", "$$")) %}
-          {% elif part in fetches %}
-            {% set converted.text = converted.text ~ fetches[part] %}
-          {% elif header %}
-            {% set converted.text = converted.text ~ "${http_" ~ (header | lower | replace("-", "_")) ~ "}" %}
-          {% else %}
-            {% set converted.valid = false %}
-          {% endif %}
-        {% endfor %}
-        {% set out.value = converted.text if converted.valid else none %}
-    # Reads lines of a name and a log format, which may be quoted.
-    annotation-form/haproxy-headers:
-      template: |
-        {% set found = namespace(lines=[], valid=true) %}
-        {% for line in text | lines | map("trim") | select %}
-          {% set name = line | regex_search("^([^\\s:]+)[\\s:]") %}
-          {% set value = line | regex_replace("^[^\\s:]+\\s*:?\\s*", "") %}
-          {% set text = value[1:-1] | replace('\\"', '"') if value | regex_match('^".*"$') else value %}
-          {% include "annotation-form/haproxy-format" %}
-          {% set found.valid = found.valid and name is not none and out.value is not none %}
-          {% set found.lines = found.lines + [name ~ ": " ~ out.value] if found.valid else [] %}
-        {% endfor %}
-        {% set out.value = none %}
-        {% if found.valid %}
-          {% set text = found.lines | join("\n") %}
-          {% include "annotation-form/headers" %}
         {% endif %}

@@ -183,10 +183,10 @@ spec:
           {{ fail("the library ingress-nginx needs the library annotations and its parts",
               hint="add them to spec.libraryRefs, or refer to ingress-nginx with bundled: true") }}
         {% endif %}
-    # nginx decodes a path before it selects a location. Otherwise `/public/..%2Fadmin` would miss the rules of `/admin`.
-    routing-path/50-ingress-nginx:
+    # nginx decodes a path before it selects a location, on every host.
+    units/45-ingress-nginx:
       template: |
-        http-request lua.decode_slashes if { var(txn.path) -m sub %2F %2f }
+        {{ map_entry("decoded-hosts.map", key="*", value="true") }}
     annotation-form/nginx-next-upstream:
       template: |
         {% set meanings = {"error": "conn-failure empty-response", "timeout": "conn-failure response-timeout", "invalid_header": "junk-response",

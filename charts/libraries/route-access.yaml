@@ -1,4 +1,4 @@
-# The scripts of the library `route-policies` for access control and limits.
+# The part of the library `annotations` for address lists, authentication, client certificates and rate limits.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
@@ -7,6 +7,197 @@ spec:
   revision: "1"
   templateSnippets:
     annotation-parts/route-access: {template: route-access}
+    # Adds the access control to `shared.policy`, or sets `shared.closed`.
+    annotated-access:
+      template: |
+        {% set out, lists = namespace(), namespace(rules=[]) %}
+        {% for action in ["deny", "allow"] if options.get(action ~ "-list") %}
+          {% set lists.rules = lists.rules + [[action, options[action ~ "-list"] | join(",")]] + ([["deny", "all"]] if action == "allow" else []) %}
+        {% endfor %}
+        {% set shared.policy = {"addresses": lists.rules | list, "satisfy_any": options.get("satisfy") == "any",
+            "address_header": options.get("client-address-header"), "server": options.get("server-block"), "location": options.get("location-block")} %}
+        {% for option in ["backend-ca-secret", "backend-client-secret"] if "/" in options.get(option, "") %}
+          {{ permit(out, "Secret", options[option], option) }}
+          {% set shared.closed = shared.closed or not out.permitted %}
+        {% endfor %}
+        {% if "backend-directives" in options %}
+          {% set accepted %}
+            {% call try_part(field="the annotation with HAProxy directives") %}{{ options["backend-directives"] | raw is string }}{% endcall %}
+          {% endset %}
+          {% set shared.directives = accepted | trim != "" %}
+          {% set shared.closed = shared.closed or not shared.directives and unenforced_access_control == "close"
+              and options["backend-directives"] | regex_match("\\b(?:deny|reject|tarpit|silent-drop|auth|return|redirect|lua)\\b") %}
+        {% endif %}
+        {% if "basic-auth-secret" in options %}
+          {% include "annotated-passwords" %}
+        {% endif %}
+
+        {% if "auth-url" in options %}
+          {% if "auth-service" in options %}
+            {% set out.given = options["auth-service"] %}
+            {{ share_service(out, options["auth-service"], "auth-service", options["auth-url"] | regex_search("^https?") or "http") }}
+            {% set out.destination = {"host": options["auth-url"] | regex_search("://([^/?]*)"), "backend": out.backend,
+                "path": options["auth-url"] | regex_replace("^[^/]*//[^/?]*", "")} if out.backend else none %}
+          {% else %}
+            {{ locate(out, "auth-url", options["auth-url"], hosts) }}
+          {% endif %}
+          {% set signin, parameter = options.get("auth-signin"), options.get("auth-signin-parameter", "rd") %}
+          {% if signin and parameter and not signin | regex_match("[?&]" ~ parameter | replace(".", "\\.") ~ "=") %}
+            {% set signin = signin ~ ("&" if "?" in signin else "?") ~ parameter ~ "=$scheme://$http_host$escaped_request_uri" %}
+          {% endif %}
+          {% set shared.policy = dict(shared.policy, auth={"destination": out.destination, "method": options.get("auth-method"), "signin": signin,
+              "copy": options.get("auth-response-headers"), "request": options.get("auth-request-headers"), "block": options.get("auth-block"),
+              "always_set_cookie": options.get("auth-always-set-cookie"), "redirects": options.get("auth-redirects"),
+              "fail_any": options.get("auth-fail-any"), "exempt": options.get("auth-exempt-path")}) %}
+          {% set shared.closed = shared.closed or out.destination is none %}
+          {% set shared.backends = shared.backends + [out.backend] %}
+        {% elif options.get("default-auth") and unenforced_access_control == "close" %}
+          {% set shared.closed = true %}
+          {{ warn("the Ingress asks for the default authentication, but there is none", reason="UnresolvedReference",
+              hint="set an auth-url in the setting default_annotations, or remove the annotation") }}
+        {% endif %}
+
+        {% set mode = options.get("client-certificate", "required" if "client-ca-secret" in options or "client-subject-pattern" in options else "off") %}
+        {% if mode != "off" and "client-ca-secret" not in options %}
+          {% set shared.closed = true %}
+          {{ warn("the Ingress asks for client certificates, but names no CA", reason="InvalidValue", severity="error",
+              hint="add the annotation for the CA's Secret") }}
+        {% elif mode != "off" %}
+          {% set out = namespace() %}
+          {{ read_client_ca(out, options["client-ca-secret"]) }}
+          {% set shared.closed = shared.closed or not out.ca %}
+          {% for host in hosts if out.ca %}
+            {% set used = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
+            {% if used != options["client-ca-secret"] %}
+              {% set shared.closed = true %}
+              {{ warn("host " ~ host ~ " already verifies clients with Secret " ~ used if used else "client certificates need a host in every rule",
+                  reason="RouteConflict" if used else "InvalidValue", severity="error", hint="use one CA for each host") }}
+            {% endif %}
+          {% endfor %}
+          {% set shared.policy = dict(shared.policy, certificate={"ca": options["client-ca-secret"], "required": mode == "required",
+              "error_page": options.get("client-error-page"), "subject": options.get("client-subject-pattern")}) %}
+          {% set shared.request = [["ssl-client-verify", "$ssl_client_verify"], ["ssl-client-subject-dn", "$ssl_client_s_dn"],
+              ["ssl-client-issuer-dn", "$ssl_client_i_dn"], ["ssl-client-cert", "$ssl_client_escaped_cert" if options.get("client-pass-certificate") else ""]] %}
+          {% if shared.policy.get("auth") %}
+            {% set auth = shared.policy.auth %}
+            {% set shared.policy = dict(shared.policy, auth=dict(auth, request=(shared.request + (auth.request or [])) | list)) %}
+          {% endif %}
+        {% endif %}
+    # HAProxy computes each crypt(3) hash once whenever it loads or checks the configuration, so their total cost is limited.
+    annotated-passwords:
+      template: |
+        {% set reference, format = options["basic-auth-secret"], options.get("basic-auth-format", "htpasswd") %}
+        {% set owner = reference.partition("/")[0] %}
+        {% set out = namespace() %}
+        {{ read_secret(out, reference, "basic-auth-secret") }}
+        {% set users = namespace(all=(out.data or {}) | dictsort if format == "map" else [], seen=[], skipped=0, cost=0) %}
+        {% for line in (out.data | dig("auth") or "").splitlines()[:1001] if format != "map" and line | trim and line is not startingwith("#") %}
+          {% set name, _, rest = (line | trim).partition(":") %}
+          {% set users.all = users.all + [[name, "{PLAIN}" ~ rest[1:] if rest is startingwith(":") else rest.partition(":")[0]]] %}
+        {% endfor %}
+        {% for name, text in users.all if name not in users.seen %}
+          {% set hash = text | trim %}
+          {% set cost = 2 ** (hash[4:6] | int) if hash | regex_match("^\\$2[aby]\\$(?:0[4-9]|1[0-2])\\$[./A-Za-z0-9]{53}$")
+              else (hash | regex_search("rounds=([0-9]+)") or 5000) | int // 100
+                if hash | regex_match("^\\$[56]\\$(?:rounds=(?:[1-9][0-9]{3,4}|[1-4][0-9]{5})\\$)?[./A-Za-z0-9]{0,16}\\$[./A-Za-z0-9]{43,86}$")
+              else 512 if hash | regex_match("^\\$y\\$j[79]T\\$[./A-Za-z0-9]{1,86}\\$[./A-Za-z0-9]{43}$")
+              else 1 if hash | regex_match("^[./A-Za-z0-9]{13}$")
+              else 0 if hash | regex_match("^(?:\\$(?:apr)?1\\$[^$\\s]{0,8}\\$[./A-Za-z0-9]{22}|\\{S?SHA\\}[A-Za-z0-9+/=]{28,200}|\\{PLAIN\\}.{1,256})$")
+              else none %}
+          {% if cost is none or not name or name | length > 256 or users.cost + cost > 32768 or loop.index > 1000 %}
+            {% set users.skipped = users.skipped + 1 %}
+          {% else %}
+            {% set users.seen, users.cost, digest = users.seen + [name], users.cost + cost, ((owner ~ hash) | sha256)[:32] %}
+            {{ map_entry("credentials.map", key=[reference, ":", format, "|", name | url_encode], value=("{CRYPT}" ~ digest if cost else hash) | url_encode) }}
+            {% if cost %}
+              {{ emit("password-hashes", key=owner, value={"user": digest, "hash": hash, "cost": cost}) }}
+            {% endif %}
+          {% endif %}
+        {% endfor %}
+        {% if out.data is not none and (users.skipped or not users.seen) %}
+          {{ warn("Secret " ~ reference ~ (" has users that cannot log in, because their hash is unknown or over a limit: " ~ users.skipped
+              if users.skipped else " has no users" ~ ("" if format == "map" else " under the key auth")), reason="UnresolvedReference",
+              hint="create the hashes with htpasswd; docs/annotations.md lists the formats and limits") }}
+        {% endif %}
+        {% set shared.closed = shared.closed or not users.seen %}
+        {% set shared.policy = dict(shared.policy, basic={"secret": reference ~ ":" ~ format, "realm": options.get("basic-auth-realm", "")}) %}
+    # The hashes that only crypt(3) can verify. Their user names are digests, which credentials.map refers to.
+    units/61-passwords:
+      template: |
+        {% if collected_keys("password-hashes") %}
+        userlist haptic-passwords
+        {{ render_each("annotation-password", collected_keys("password-hashes")) }}
+        {% endif %}
+    annotation-password:
+      template: |
+        {% set total = namespace(cost=0) %}
+        {% for entry in collected("password-hashes", item[0]) | unique(attribute="user") %}
+          {% set total.cost = total.cost + entry.cost %}
+          {% if total.cost <= 32768 %}
+        user {{ entry.user }} password {{ entry.hash | literal }}
+          {% endif %}
+        {% endfor %}
+        {% if total.cost > 32768 %}
+          {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because their hashes cost too much in total",
+              reason="LimitExceeded", hint="use a lower cost, or auth-url; docs/annotations.md has the limit") }}
+        {% endif %}
+    # Declares the crt-list entries of the certificate `pem` for `hosts`. A host with a client CA requests a certificate but
+    # does not require one, because its other Ingresses may need none.
+    annotated-certificate:
+      template: |
+        {% from "annotated-references" import read_client_ca %}
+        {% set names = namespace(all=hosts or certificate_names(pem), plain=[]) %}
+        {% for host in (spec | dig("rules") or []) | map("dig", "host") | select
+            if host | regex_replace("^[^.]*", "*") in names.all and collected("ingress-hosts", namespace_name, host) | selectattr("ca") | list %}
+          {% set names.all = names.all + [host] %}
+        {% endfor %}
+        {% for extra, host in state.extra_hosts | items if host in names.all or host | regex_replace("^[^.]*", "*") in names.all %}
+          {% set names.all = names.all + [extra] %}
+        {% endfor %}
+        {% for host in names.all | unique %}
+          {% set reference = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
+          {% if reference %}
+            {% set out, name = namespace(), reference | replace("/", "_") %}
+            {{ read_client_ca(out, reference) }}
+            {{ crt_list_entry("https.crtlist", pem, sni=[host], options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", out.ca).strip()
+                ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", out.crl).strip() if out.crl else "")) }}
+            {{ map_entry("client-cas.map", key=host, value=reference) }}
+          {% else %}
+            {% set names.plain = names.plain + [host] %}
+          {% endif %}
+        {% endfor %}
+        {% if names.plain or not names.all %}
+          {{ crt_list_entry("https.crtlist", pem, sni=names.plain) }}
+        {% endif %}
+    # A client CA needs a crt-list entry. Without a certificate of its own, a host uses that of its namespace or the default one.
+    annotated-borrowed-certificates:
+      template: |
+        {% for host in hosts %}
+          {% set found = namespace(own=false, secret=none) %}
+          {% for other in [item] + resources.ingresses.fetch(namespace_name) if not found.secret %}
+            {% for tls in other | dig("spec", "tls") or [] if tls | dig("secretName") and not found.secret %}
+              {% set names = tls | dig("hosts") or (other | dig("spec", "rules") or []) | map("dig", "host") | list %}
+              {% if host in names or host | regex_replace("^[^.]*", "*") in names %}
+                {% set found.own, found.secret = found.own or other.metadata.name == item.metadata.name, found.secret or [namespace_name, tls.secretName] %}
+              {% endif %}
+            {% endfor %}
+          {% endfor %}
+          {% set source = found.secret or ([default_certificate.namespace, default_certificate.name] if default_certificate | dig("name") else none) %}
+          {% set secret = resources.secrets.get_single(*source) if source and not found.own else none %}
+          {% if secret %}
+            {% call try_part(field="the certificate for host " ~ host) %}
+              {% with visible = [state, namespace_name],
+                  hosts = [host], spec = {}, pem = certificate(source | join("_") ~ ".pem",
+                  secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
+                  secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode), keep_last=true) %}
+                {% include "annotated-certificate" %}
+              {% endwith %}
+            {% endcall %}
+          {% elif not found.own %}
+            {{ warn("host " ~ host ~ " cannot request client certificates, because it has no server certificate", reason="UnresolvedReference",
+                hint="add the host to spec.tls, or set default_certificate; until then clients without a certificate are rejected") }}
+          {% endif %}
+        {% endfor %}
   files:
     route-passwords.lua:
       template: |
@@ -16,7 +207,7 @@ spec:
 
         local ALPHABET = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
         local MAX_PASSWORD_BYTES = 256
-        -- Hashing blocks the thread, so each Secret gets at most this share of its time.
+        -- Hashing blocks the thread, so each namespace gets at most this share of its time.
         local CPU_SHARE = 0.2
         local MAX_WAIT_MS = 3000
 
@@ -77,7 +268,8 @@ spec:
           local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
           local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
           if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
-          local attempt, budget, start = attempts(txn.sc:sha2(hash .. "|" .. password)), budgets(secret), milliseconds()
+          local attempt, start = attempts(txn.sc:sha2(hash .. "|" .. password)), milliseconds()
+          local budget = budgets(secret:match("^[^/]*"))
           while attempt.valid == nil and budget.busy_until > milliseconds() do
             if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
             core.msleep(budget.busy_until - milliseconds())
@@ -190,7 +382,9 @@ spec:
           headers["x-haptic-depth"] = { tostring(depth) }
           local function set(name, text)
             local value = Request.header_value(request:expand(text))
-            headers[name:gsub("-", "_")] = nil
+            for other in pairs(headers) do
+              if other:gsub("_", "-") == name:gsub("_", "-") then headers[other] = nil end
+            end
             headers[name] = value ~= "" and { value } or nil
           end
           for name, text in pairs(AUTH_HEADERS) do set(name, text) end
@@ -216,7 +410,8 @@ spec:
 
         local function check_external(request)
           local auth = request.policy.auth
-          if not auth or auth.exempt and request.path:sub(1, auth.exempt:len()) == auth.exempt then return nil end
+          local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
+          if not auth or is_exempt(request.path) and is_exempt(request.target) then return nil end
           local status, headers = call_auth_service(request, auth)
           if not status then return 500 end
           request.auth_headers, request.cookies = headers, headers["set-cookie"] or {}
@@ -230,7 +425,9 @@ spec:
             end
             return 200
           end
-          if auth.redirects and status >= 300 and status < 400 and headers.location then return status, { location = headers.location } end
+          if auth.redirects and status >= 300 and status < 400 and headers.location then
+            return status, { location = headers.location }
+          end
           if status == 401 or auth.fail_any then
             return 401, headers["www-authenticate"] and { ["www-authenticate"] = headers["www-authenticate"] }
           end

@@ -10,7 +10,7 @@ spec:
     # The stick counters 0 to 2 stay free for the configuration's own rules.
     global/91-route-policies:
       template: |
-        {% set maps = [map_file("credentials.map", sensitive=true), map_file("path-regex-targets.map")] %}
+        {% set maps = [map_file("credentials.map", sensitive=true), map_file("path-regex-targets.map"), map_file("decoded-hosts.map")] %}
         tune.stick-counters 5
         {% for name in ["request", "patterns", "rules", "passwords", "access", "policy"] %}
         lua-load-per-thread general/route-{{ name }}.lua
@@ -27,6 +27,10 @@ spec:
         tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
         tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
         tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
+    # A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
+    routing-path/50-decode-slashes:
+      template: |
+        http-request lua.decode_slashes if { var(txn.path) -m sub %2F %2f }
     # Regex paths are filed under their literal prefix, so other requests never call Lua. `txn.key` is the last key that
     # frontend/50-routing looked up, and `txn.wildcard` is set if the exact host had no route.
     routed/00-match-patterns:
@@ -40,7 +44,7 @@ spec:
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
-    routed/61-body-size:
+    filters/61-body-size:
       template: |
         http-request set-var(txn.body_limit) var(txn.filters),param(body) if !{ internal.htx.has_eom } || { req.body_len gt 0 }
         acl haptic_too_large req.body_size,sub(txn.body_limit) gt 0
@@ -49,7 +53,7 @@ spec:
         http-request deny deny_status 413 if { var(txn.body_limit) -m found } haptic_too_large
         http-request unset-var(txn.body_limit) if { var(txn.body_limit) -m found } { req.hdr(content-length) -m found } || { var(txn.body_limit) -m found } { internal.htx.has_eom }
     # HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit.
-    routed/65-policy:
+    filters/65-policy:
       template: |
         acl haptic_policy var(txn.filters),param(policy) -m found
         http-request lua.start_policy if haptic_policy
@@ -169,7 +173,8 @@ spec:
         local ERROR_PAGES = "{{ error_pages | join(' ') }}"
         local MAX_CACHED_BYTES = 1024 * 1024
         -- Limits backtracking, so that one route's pattern cannot occupy a thread.
-        local PATTERN_LIMIT = "(*LIMIT_MATCH=50000)"
+        local PATTERN_LIMIT = "(*LIMIT_MATCH=100000)"
+        local MAX_EXPANDED_BYTES = 512 * 1024
         local SUBREQUEST_TIMEOUT_MS = 60000
         local ADDRESS_CACHE_SECONDS = 10
 
@@ -234,16 +239,44 @@ spec:
 
         local parse_policy = Request.cached(function(text) return (parse_json(Request.decode(text), 1)) end)
 
+        -- PCRE applies its limit to each start position, so the pattern itself does the search.
         local compile = Request.cached(function(pattern)
-          local compiled, regex = Regex.new(PATTERN_LIMIT .. pattern, true)
+          local compiled, regex = Regex.new(PATTERN_LIMIT .. "\\A(?s:.*?)\\K(?:" .. pattern .. ")", true)
           return assert(compiled and regex, "a route has an invalid regular expression")
+        end)
+
+        -- Returns a pattern for each of the first groups, in which only that group captures.
+        local single_groups = Request.cached(function(pattern)
+          local function blank(text) return ("x"):rep(text:len()) end
+          local plain, openings, patterns = pattern:gsub("\\.", blank):gsub("%[%^?.[^%]]*%]", blank), {}, {}
+          for start in plain:gmatch("()%(") do
+            local opening = plain:match("^%(%?P?<[%a_][%w_]*>", start) or not plain:find("^%(%?", start) and "("
+            if opening then table.insert(openings, { start, start + opening:len() }) end
+          end
+          for kept = 1, pattern:find("\\[1-9gk]") and 0 or math.min(rawlen(openings), 9) do
+            local text = pattern
+            for index = rawlen(openings), 1, -1 do
+              if index ~= kept then text = text:sub(1, openings[index][1]) .. "?:" .. text:sub(openings[index][2]) end
+            end
+            patterns[kept] = text
+          end
+          return patterns
         end)
 
         -- Returns the match and its groups, or nil. Raises an error at the limit, which must not count as a mismatch.
         function Request.match(pattern, subject)
           local matched, groups = compile(pattern):match(subject)
-          if matched then return groups end
-          assert(compile("(?:" .. pattern .. ")|\\z"):exec(subject), "a route's regular expression backtracks too much")
+          if not matched then
+            assert(compile("(?:" .. pattern .. ")|\\z"):exec(subject), "a route's regular expression backtracks too much")
+            return nil
+          end
+          -- HAProxy returns no group after one that took no part in the match.
+          local patterns = single_groups(pattern)
+          for index = rawlen(groups) + 1, rawlen(patterns) do
+            local _, single = compile(patterns[index]):match(subject)
+            groups[index + 1] = single and single[2]
+          end
+          return groups
         end
 
         -- Merges slashes and resolves dot segments.
@@ -352,7 +385,8 @@ spec:
             or family == "cookie" and self:cookie(item)
             or family == "arg" and find_pair(self.query, "([^&=]+)=([^&]*)", item)
             or family == "upstream_http" and table.concat(upstream[item:gsub("_", "-")] or {}, ", ")
-            or family == "upstream_cookie" and find_pair(table.concat(upstream["set-cookie"] or {}, "\n"), "([^=\n]+)=([^;\n]*)[^\n]*", item)
+            or family == "upstream_cookie"
+              and find_pair(table.concat(upstream["set-cookie"] or {}, "\n"), "([^=\n]+)=([^;\n]*)[^\n]*", item)
             or ""
         end
 
@@ -372,7 +406,10 @@ spec:
               value = (groups or self.groups)[tonumber(name) + 1] or ""
               if encoded then value = Request.encode(value, encoded) end
             end
-            table.insert(parts, value or name == "$" and "$" or self:variable(name:lower()))
+            value = value or name == "$" and "$" or self:variable(name:lower())
+            self.expanded = (self.expanded or 0) + value:len()
+            assert(self.expanded < MAX_EXPANDED_BYTES, "a route's variables expand to too much text")
+            table.insert(parts, value)
           end
         end
 
@@ -478,224 +515,6 @@ spec:
             table.insert(fields[name], value)
           end
           return tonumber(status), fields, page and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
-        end
-    route-patterns.lua:
-      template: |
-        -- Matches regex paths, and decides whether one of them wins over the plain path that the map lookups found.
-        local Request = require("haptic.request")
-        local patterns = Map.new("maps/path-regex.map", Map._beg)
-        local targets = Map.new("maps/path-regex-targets.map", Map._str)
-
-        local parse_line = Request.cached(function(line)
-          local candidates = {}
-          for prefix, length, claims, namespace, key in line:gmatch("([^^:]+):(%d+):(%+?):([^:]*):([^^]+)") do
-            table.insert(candidates, {
-              prefix = prefix, length = tonumber(length), claims_prefix = claims ~= "", namespace = namespace, key = key,
-              pattern = Request.decode(key),
-            })
-          end
-          return candidates
-        end)
-
-        -- A namespace's patterns are tried longest first. Between namespaces, the longer literal prefix and then the older
-        -- Ingress come first, so a long pattern cannot take over another tenant's paths.
-        local function find_candidates(host, path)
-          local found, ranks, count = {}, {}, 0
-          while path ~= "" do
-            local line = patterns:lookup(host .. path)
-            if not line then break end
-            local candidates = parse_line(line)
-            for _, candidate in ipairs(candidates) do
-              count = count + 1
-              ranks[candidate.namespace] = ranks[candidate.namespace] or count
-              table.insert(found, { candidate, ranks[candidate.namespace], count })
-            end
-            path = path:sub(1, math.min(path:len(), candidates[1].prefix:len()) - 1)
-          end
-          table.sort(found, function(a, b)
-            if a[2] ~= b[2] then return a[2] < b[2] end
-            if a[1].length ~= b[1].length then return a[1].length > b[1].length end
-            return a[3] < b[3]
-          end)
-          return found
-        end
-
-        local function stem_length(path)
-          return path:len() - (path:sub(-1) == "/" and 1 or 0)
-        end
-
-        local function find_target(txn, plain)
-          local exact, whole, prefix = txn:get_var("txn.plain_keys"):match("^([^?]*)%?([^?]*)%?(.*)$")
-          local path, own_host = txn:get_var("txn.path") or "", txn:get_var("txn.host") or ""
-          local subject = Request.normalize(Request.decode(path))
-          local owner = plain and (plain:match("^[^|]*|([^/|]*)/") or plain:match("^[^_]*"))
-          for _, host in ipairs({ own_host, txn:get_var("txn.wildcard") or "", "" }) do
-            local is_last = txn:get_var("txn.key") == host .. path
-            if is_last and exact ~= "" then return plain end
-            local key = is_last and (whole ~= "" and whole or prefix) or ""
-            local taken = key == "" and -1 or stem_length(key) - host:len()
-            for _, entry in ipairs(find_candidates(host, path:lower())) do
-              local candidate = entry[1]
-              local target = targets:lookup(host .. "~" .. candidate.key)
-              local reach = candidate.namespace == owner and not candidate.claims_prefix and candidate.length
-              local wins = target == plain or (reach or stem_length(candidate.prefix)) > taken
-              if target and wins and Request.match(candidate.pattern, subject) then return target end
-            end
-            if is_last then return plain end
-          end
-        end
-
-        -- After an error, the request must not reach a route with weaker access control.
-        core.register_action("match_patterns", { "http-req" }, function(txn)
-          local plain = txn:get_var("txn.backend")
-          txn:set_var("txn.backend", "haptic-invalid")
-          local target = find_target(txn, plain)
-          if target then txn:set_var("txn.backend", target) else txn:unset_var("txn.backend") end
-        end)
-
-        core.register_action("decode_slashes", { "http-req" }, function(txn)
-          txn:set_var("txn.path", Request.normalize((txn:get_var("txn.path"):gsub("%%2[Ff]", "/"))))
-        end)
-    route-rules.lua:
-      template: |
-        -- Runs the rules of a policy: rewrites, redirects, conditions and locations, with the semantics that nginx has for them.
-        local Request = require("haptic.request")
-        local rules = {}
-        package.loaded["haptic.rules"] = rules
-
-        local REDIRECTS = { [301] = true, [302] = true, [303] = true, [307] = true, [308] = true }
-        local MAX_REWRITE_ROUNDS = 11
-        local UNSAFE_IN_URL = '[\0- "#%%?\127-\255]'
-        local UNSAFE_IN_QUERY = '[\0- "#%%&+;<>?\\^`{|}\127-\255]'
-
-        local function matches(request, pattern, subject)
-          local groups = Request.match(pattern, subject)
-          request.groups = groups or request.groups
-          return groups ~= nil
-        end
-
-        local function holds(request, text, operator, operand)
-          local value = request:expand(text)
-          if operator == "" then return value ~= "" and value ~= "0" end
-          local negated = operator:sub(1, 1) == "!"
-          if operator:sub(-1) == "=" then return (value == request:expand(operand)) ~= negated end
-          return matches(request, (operator:sub(-1) == "*" and "(?i)" or "") .. operand, value) ~= negated
-        end
-
-        -- Each command returns nothing to continue, or how the block stops: "break", "last" or "return".
-        local commands = {}
-
-        commands["break"] = function() return "break" end
-
-        commands["return"] = function(request, _, status, text)
-          request.result = { status = status, text = request:expand(text, REDIRECTS[status] and UNSAFE_IN_URL) }
-          return "return"
-        end
-
-        commands["if"] = function(request, blocks, condition, block)
-          if not holds(request, table.unpack(condition)) then return nil end
-          table.insert(blocks, block)
-          return rules.run(request, blocks, block.rules)
-        end
-
-        function commands.set(request, _, name, text)
-          request.variables[name] = request:expand(text)
-        end
-
-        function commands.rewrite(request, _, pattern, target, flag)
-          if not matches(request, pattern, request.path) then return nil end
-          local path, query = target:match("^([^?]*)%??(.*)$")
-          local arguments = { request:expand(query:gsub("%?$", ""), UNSAFE_IN_QUERY) }
-          if arguments[1] == "" then arguments = {} end
-          if target:sub(-1) ~= "?" and request.query ~= "" then table.insert(arguments, request.query) end
-          query = table.concat(arguments, "&")
-          if flag == "redirect" or flag == "permanent" or path:find("^https?://") or path:find("^%$scheme") then
-            local location = request:expand(path, UNSAFE_IN_URL) .. (query ~= "" and "?" .. query or "")
-            request.result = { status = flag == "permanent" and 301 or 302, text = location }
-            return "return"
-          end
-          request.path, request.query, request.rewritten, request.moved = request:expand(path), query, true, true
-          return flag ~= "" and flag or nil
-        end
-
-        -- Adds the blocks of the conditions that hold to `blocks`.
-        function rules.run(request, blocks, list)
-          for _, rule in ipairs(list or {}) do
-            local stop = commands[rule[1]](request, blocks, table.unpack(rule, 2))
-            if stop then return stop end
-          end
-        end
-
-        -- Returns the matching location with those nested in it. A prefix must have at least `shortest` characters.
-        local function find_locations(request, block, shortest)
-          local best
-          for _, location in ipairs(block.locations or {}) do
-            local length = location.path:len()
-            if location.match == "exact" and location.path == request.path then return { location.block } end
-            if (location.match == "prefix" or location.match == "priority") and length >= shortest
-                and request.path:sub(1, length) == location.path then
-              best, shortest = location, length
-            end
-          end
-          local nested = best and find_locations(request, best.block, 0) or {}
-          local is_final = best and (best.match == "priority" or nested.by_pattern)
-          for _, location in ipairs(not is_final and block.locations or {}) do
-            local flags = location.match == "iregex" and "(?i)" or location.match == "regex" and ""
-            if flags and matches(request, flags .. location.path, request.path) then
-              best, nested = location, find_locations(request, location.block, 0)
-              nested.by_pattern = true
-              break
-            end
-          end
-          if best then table.insert(nested, 1, best.block) end
-          return nested
-        end
-
-        -- Selects the blocks for the current path. The last one handles the request.
-        local function select_blocks(request)
-          local policy = request.policy
-          local outer = find_locations(request, policy.server or {}, (policy.path or ""):len())
-          if outer[1] then return outer end
-          local own = policy.location or {}
-          return { own, table.unpack(find_locations(request, own, 0)) }, own
-        end
-
-        local function is_on_route(request)
-          local policy = request.policy
-          if policy.pattern then return Request.match(policy.pattern, request.path) end
-          return policy.path and request.path:sub(1, policy.path:len()) == policy.path
-        end
-
-        -- Runs the rules of the server, then those of a location. After a rewrite, it selects a location again. A path that has
-        -- left the route keeps the route's backend.
-        function rules.apply(request)
-          local policy = request.policy
-          local outer = { policy, policy.server }
-          request.blocks = outer
-          if policy.server and rules.run(request, outer, policy.server.rules) == "return" then return end
-          for round = 1, MAX_REWRITE_ROUNDS do
-            local blocks, own = select_blocks(request)
-            local handler = blocks[rawlen(blocks)]
-            request.blocks = table.move(blocks, 1, rawlen(blocks), rawlen(outer) + 1, { table.unpack(outer) })
-            request.in_location, request.not_found = handler ~= own, handler ~= own and not handler.proxy
-            if round > 1 and handler == own and not is_on_route(request) then return end
-            request.moved = false
-            local stop = rules.run(request, request.blocks, handler.rules)
-            if not stop and handler == own then stop = rules.run(request, request.blocks, policy.rules) end
-            if stop == "break" or stop == "return" or not request.moved then return end
-          end
-          request:reply(500)
-        end
-
-        -- Sends the result of a `return` or of a redirecting rewrite.
-        function rules.respond(request)
-          local status, text = request.result.status, request.result.text
-          if REDIRECTS[status] then request:redirect(status, text) end
-          if status == 444 then request.txn:done() end
-          if text == "" or status == 204 or status == 304 then request:reply(status) end
-          local content_type = "text/html"
-          for _, block in ipairs(request.blocks) do content_type = block.content_type or content_type end
-          request:reply(status, { ["content-type"] = { content_type } }, text)
         end
     route-policy.lua:
       template: |
@@ -933,7 +752,10 @@ spec:
           local request = Request.resume(txn)
           local status, body = request.replied.status, txn:get_var("txn.reply")
           local reply = txn:reply({ status = status, body = body, headers = request.replied.headers })
-          for name, value in (txn:get_var("txn.cors_headers") or ""):gmatch("([^:\n]+):([^\n]*)") do reply:add_header(name, value) end
+          for name, value in (txn:get_var("txn.cors_headers") or ""):gmatch("([^:\n]+):([^\n]*)") do
+            if name ~= "vary" then reply:del_header(name) end
+            reply:add_header(name, value)
+          end
           for _, edit in ipairs(request.response_edits) do
             local operation, name, value = edit[1], edit[2]:lower(), edit[3]
             if operation == "set" then reply:del_header(name) end
@@ -964,12 +786,13 @@ spec:
         function BodyLimit:new() return setmetatable({ action = self.action }, BodyLimit) end
 
         function BodyLimit:http_headers(txn, message)
-          if message:is_resp() then return end
-          self.remaining = tonumber(txn:get_var("txn.body_limit"))
+          -- If only the request is filtered, HAProxy stalls large responses of bidirectional streams.
+          if not message:is_resp() then self.remaining = tonumber(txn:get_var("txn.body_limit")) end
           if self.remaining then filter.register_data_filter(self, message.channel) end
         end
 
         function BodyLimit:http_payload(txn, message)
+          if message:is_resp() then return end
           self.remaining = self.remaining - (message:body() or ""):len()
           if self.remaining >= 0 then return end
           if self.action == "abort" then txn:done(txn:reply({ status = 413 })) else txn:set_var("txn.too_large", 1) end

@@ -15,6 +15,7 @@ spec:
         .endif
     global/90-routing:
       template: |
+        {% set maps = [map_file("listeners.map"), map_file("routes.map")] %}
         lua-load-per-thread general/routing.lua
         lua-load-per-thread general/route-filters.lua
         set-var proc.mirror_token uuid
@@ -119,24 +120,42 @@ spec:
     routing-wildcards:
       template: |
         {{ map_entry(item[0], key=[item[1], "|/"], value="?") }}
-    # On other sockets these rules do nothing, and frontend/50-routing looks up the route.
     frontend/49-route-tables:
       template: |
+        #listener-lookup
+    # `with_listeners(rules)` adds the lookup in the route tables to a frontend's rules. Other frontends do not pay for it.
+    routing-listeners:
+      template: |
         {% from "routing-rules" import find_route, http_rule %}
+        {% set lookup %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
         http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }
         http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
+        {% endset %}
+        {% macro with_listeners(rules) %}{{ rules | replace("#listener-lookup", lookup) }}{% endmacro %}
     routed/00-select-target:
       template: |
         {% from "routing-rules" import select_target, http_rule %}
         {{ select_target(http_rule(), "haptic-default") }}
-    routed/60-cors:
+    # The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
+    routed/60-filters:
+      template: |
+        acl haptic_filters var(txn.filters) -m found
+        acl haptic_plain var(txn.filters),param(plain) -m str any
+        acl haptic_plain var(txn.filters),param(plain),strcmp(txn.scheme) eq 0
+        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 }
+        http-request set-var(txn.filtered) int(1)
+        #shortcut:http-response allow unless { var(txn.filtered) -m found }
+        #shortcut:http-after-response allow unless { var(txn.filtered) -m found }
+        {{ hook("filters") }}
+        #end-of-shortcuts
+    filters/60-cors:
       template: |
         http-request lua.cors_request if { var(txn.filters),param(cors) -m found }
         http-request return status 204 if { var(txn.cors_preflight) -m found }
         http-after-response lua.cors_response if { var(txn.cors_headers) -m found }
     # `path` replaces the whole path, and `prefix` its first `cut` bytes.
-    routed/70-rewrite:
+    filters/70-rewrite:
       template: |
         http-request set-header Host %[var(txn.filters),param(host)] if { var(txn.filters),param(host) -m found }
         http-request set-path %[var(txn.filters),param(path),url_dec] if { var(txn.filters),param(path) -m found }
@@ -144,7 +163,7 @@ spec:
         http-request set-var-fmt(txn.new_path) %[var(txn.filters),param(prefix),url_dec]%[path,bytes(txn.cut)] if { var(txn.cut) -m found }
         http-request set-path /%[var(txn.new_path),bytes(1)] if { var(txn.cut) -m found }
     # Redirects to the rewritten host and path.
-    routed/71-redirect:
+    filters/71-redirect:
       template: |
         http-request set-var(txn.redirect) var(txn.filters),param(redirect)
         http-request set-var(txn.redirect_scheme) var(txn.scheme) if { var(txn.redirect) -m found }
@@ -153,7 +172,7 @@ spec:
         {% for code in [301, 302, 303, 307, 308] %}
         http-request redirect location %[var(txn.location)] code {{ code }} if { var(txn.redirect) -m str {{ code }} }
         {% endfor %}
-    routed/75-headers:
+    filters/75-headers:
       template: |
         {% for rule, side in [["http-request", "request"], ["http-after-response", "response"]] %}
         {% for edit, action in [["remove", "del"], ["add", "add"]] %}
@@ -165,7 +184,7 @@ spec:
         {% endif %}
         {% endfor %}
         {% endfor %}
-    routed/80-mirror:
+    filters/80-mirror:
       template: |
         http-request wait-for-body time 1s if { var(txn.filters),param(mirror) -m found } { req.hdr_val(content-length) 1:{{ max_header_bytes }} }
         http-request lua.mirror if { var(txn.filters),param(mirror) -m found }
@@ -421,7 +440,7 @@ spec:
         end
 
         local function matches_origin(pattern, origin)
-          local compiled, regex = Regex.new("(*LIMIT_MATCH=20000)" .. decode(pattern), true)
+          local compiled, regex = Regex.new("(*LIMIT_MATCH=20000)\\A.*?(?:" .. decode(pattern) .. ")", true)
           return compiled and regex:exec(origin)
         end
 

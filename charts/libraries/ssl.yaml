@@ -125,8 +125,8 @@ spec:
           {{ bind("https", https_port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
           http-after-response set-header Alt-Svc 'h3=":{{ public_https_port }}"; ma=86400'
           {% endif %}
-          {{ hook("frontend") }}
-          {{ hook("frontend-https") }}
+          {% from "frontend-macros" import with_shortcuts %}
+          {{ with_shortcuts(hook("frontend") ~ hook("frontend-https")) }}
           default_backend haptic-default
     # Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend.
     tls-passthrough:

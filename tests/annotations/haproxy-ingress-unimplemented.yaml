@@ -27,7 +27,7 @@ cases:
       timeout-keep-alive: 1ms
       timeout-client: 1ms
       timeout-server-fin: 1ms
-    findings: [IgnoredAnnotation forwardfor ... timeout-keep-alive]
+    findings: [IgnoredAnnotation forwardfor, IgnoredAnnotation timeout-keep-alive]
     forbidden_findings: [UnsupportedAnnotation]
     requests:
       - {headers: {Mock-Delay: 100, X-Forwarded-For: 192.0.2.1}, expect: {saw: {headers: {X-Forwarded-For: <client>}}}}

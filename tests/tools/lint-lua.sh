@@ -11,4 +11,4 @@ for library in charts/libraries/*.yaml; do
     !/^(        |$)/ { file = "" }
     file { print substr($0, 9) > file }' "$library"
 done
-luacheck --quiet --std lua54 --max-line-length 130 --read-globals core Map Regex -- "$scripts"/*.lua
+luacheck --quiet --std lua54 --max-line-length 130 --read-globals core filter Map Regex -- "$scripts"/*.lua

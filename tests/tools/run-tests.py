@@ -104,7 +104,8 @@ def suites_of(artifact: dict[str, Any]) -> list[Suite]:
         # Leases and request rates have deadlines that a second suite could make these tests miss.
         return [replace(suite, command=[*command, f"--test-threads={CLUSTER_THREADS}"], alone=True)]
     if suite.name == "e2e/standalone":
-        return suite.split("latency", alone=True)
+        rest, latency = suite.split("latency", alone=True)
+        return [*rest.split("oauth2_proxy", external=True), latency]
     if suite.name == "e2e/charts":
         # These need more builds, so only `make test-upgrade` and `make test-images` select them.
         return suite.split("previous_release")[0].split("published")[:1]

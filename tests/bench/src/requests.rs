@@ -28,8 +28,8 @@ const REQUESTS: u32 = 4_000;
 const PORT: u16 = 8080;
 
 const BASIC_LIBRARIES: &str = "base ssl ingress";
-const ALL_LIBRARIES: &str = "base ssl ingress tcp routing route-policies route-access annotation-routes annotations \
-                             ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics";
+const ALL_LIBRARIES: &str = "base ssl ingress tcp routing route-policies route-access route-rules annotation-routes \
+    annotations ingress-nginx haproxytech haproxy-ingress gateway-listeners gateway-routes gateway metrics";
 
 const PLAIN_HOST: &str = "app-500.example.com";
 const PLAIN_BACKEND: &str = "shop_app-500_app-500_80";

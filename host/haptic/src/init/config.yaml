@@ -10,10 +10,11 @@ spec:
     - {name: base, bundled: true}
     - {name: ssl, bundled: true}
     - {name: ingress, bundled: true}
-    # These five add the remaining haptic.rs/ annotations.
+    # These six add the remaining haptic.rs/ annotations.
     - {name: routing, bundled: true}
     - {name: route-policies, bundled: true}
     - {name: route-access, bundled: true}
+    - {name: route-rules, bundled: true}
     - {name: annotation-routes, bundled: true}
     - {name: annotations, bundled: true}
   extraContext:

@@ -31,7 +31,7 @@ macro_rules! library {
 }
 
 /// The libraries in load order.
-pub static BUNDLED_LIBRARIES: [BundledLibrary; 16] = [
+pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] = [
     library!("base", "The main template, HTTP, routing and the access log"),
     library!("ssl", "HTTPS, HTTP/3 and TLS passthrough; needs base"),
     library!("ingress", "Ingress objects and their basic annotations; needs base"),
@@ -39,6 +39,7 @@ pub static BUNDLED_LIBRARIES: [BundledLibrary; 16] = [
     library!("routing", "Route tables and filters; needs base"),
     library!("route-policies", "The part of annotations with HAProxy's rules and Lua"),
     library!("route-access", "The part of annotations that enforces access control"),
+    library!("route-rules", "The part of annotations for regex paths, rewrites and redirects"),
     library!("annotation-routes", "The part of annotations that turns options into routes"),
     library!(
         "annotations",
@@ -46,6 +47,7 @@ pub static BUNDLED_LIBRARIES: [BundledLibrary; 16] = [
         "routing",
         "route-policies",
         "route-access",
+        "route-rules",
         "annotation-routes"
     ),
     library!("ingress-nginx", "The annotations of ingress-nginx; needs base and ingress", "annotations"),
@@ -112,7 +114,7 @@ mod tests {
 
     #[test]
     fn parts_load_once_and_before_their_library() {
-        let parts = "routing route-policies route-access annotation-routes annotations";
+        let parts = "routing route-policies route-access route-rules annotation-routes annotations";
         for (listed, loaded) in [
             ("base ingress", "base ingress".to_owned()),
             ("annotations", parts.to_owned()),

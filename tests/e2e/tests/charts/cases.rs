@@ -147,7 +147,7 @@ fn both_charts_pass_lint_with_both_helm_versions() -> Result<()> {
 
 #[test]
 fn values_select_the_annotation_libraries_and_their_plugin() -> Result<()> {
-    let native = "routing route-policies route-access annotation-routes annotations";
+    let native = "routing route-policies route-access route-rules annotation-routes annotations";
     let nginx = format!("base ingress {native} ingress-nginx");
     let helm = Helm::four()?;
     for (values, libraries, plugins) in [
