@@ -13,6 +13,7 @@ mod stage;
 mod vocabulary;
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     env,
     path::{Path, PathBuf},
@@ -66,7 +67,9 @@ async fn run_cases(haproxy: &HaproxyBuild, filter: fn(&Source) -> bool) -> Resul
     for source in sources.into_iter().filter(filter) {
         groups.entry(source.group()).or_default().push(source);
     }
-    let runs = groups.values().map(|group| run::group(haproxy, group, &keys));
+    let mut groups: Vec<_> = groups.into_values().collect();
+    groups.sort_by_key(|group| Reverse(group.len()));
+    let runs = groups.iter().map(|group| run::group(haproxy, group, &keys));
     let failures = stream::iter(runs).buffer_unordered(PARALLEL_GROUPS).concat().await;
     ensure!(
         failures.is_empty(),

@@ -42,7 +42,8 @@ struct Prepared<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Plain,
-    WithoutReload,
+    /// A numbered batch of the cases that need no reload.
+    WithoutReload(usize),
     All,
 }
 
@@ -57,6 +58,8 @@ struct Session {
 type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 const PARALLEL_CASES: usize = 16;
+/// haptic reloads if a change replaces more than 100 backends.
+const INGRESSES_PER_BATCH: usize = 70;
 const DEPLOY_TIMEOUT: Duration = Duration::from_mins(2);
 /// Limits the wait for a mirrored request, and the retries of a request with `wait`.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -81,10 +84,11 @@ async fn try_group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], fai
     stage.start_programs(&expanded).await?;
     let reloading: BTreeSet<_> =
         keys.iter().filter(|key| key.reload).flat_map(|key| &key.names).map(String::as_str).collect();
-    let mut cases = Vec::new();
+    let (mut cases, mut ingresses) = (Vec::new(), 0);
     for (source, case) in expanded {
         let reloads = !haproxy.has_dynamic_backends() || case.reload || case.keys().any(|key| reloading.contains(key));
-        let step = if reloads { Step::All } else { Step::WithoutReload };
+        let step = if reloads { Step::All } else { Step::WithoutReload(ingresses / INGRESSES_PER_BATCH) };
+        ingresses += if reloads { 0 } else { case.ingresses.len() };
         cases.push(Prepared { objects: manifests::objects(&stage, source, &case)?, source, case, step });
     }
     let first = if haproxy.has_dynamic_backends() { Step::Plain } else { Step::All };
@@ -95,32 +99,29 @@ async fn try_group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], fai
     run.keep(haproxy)?;
     deployed?;
     if first == Step::All {
-        failures.extend(run.check(Step::All).await?);
+        failures.extend(run.check(&[Step::All]).await?);
         return run.keep(haproxy);
     }
 
     let plain = run.haptic.file_set()?;
-    for step in [Step::WithoutReload, Step::All] {
-        if run.cases.iter().all(|case| case.step != step) {
-            continue;
-        }
-        let (reloads, lines) = (run.haptic.processes()?.reloads, run.haptic.lines().len());
-        run.deploy(step).await?;
-        if step == Step::WithoutReload && run.haptic.processes()?.reloads != reloads {
-            let reasons = &run.haptic.status("pods")?["local"]["reasons"];
-            let lines = shown(run.haptic.lines_with(lines, &["reload because"]));
-            failures.push(format!("{} or a case beside it caused a reload: {reasons}\n{lines}", sources[0].label));
-        }
-        failures.extend(run.check(step).await?);
-        run.keep(haproxy)?;
+    let mut batches: Vec<_> = run.cases.iter().map(|case| case.step).filter(|step| *step != Step::All).collect();
+    batches.dedup();
+    for batch in &batches {
+        failures.extend(run.deploy_at_runtime(*batch).await?);
     }
+    failures.extend(run.check(&batches).await?);
+    if run.cases.iter().any(|case| case.step == Step::All) {
+        run.deploy(Step::All).await?;
+        failures.extend(run.check(&[Step::All]).await?);
+    }
+    run.keep(haproxy)?;
     run.deploy(Step::Plain).await?;
     failures.extend(changed_files(&plain, &run.haptic.file_set()?));
     Ok(())
 }
 
 fn write_manifests(stage: &Stage, cases: &[Prepared], step: Step) -> Result<()> {
-    let mut objects = manifests::marker(stage, step.marker());
+    let mut objects = manifests::marker(stage, &step.marker());
     for case in cases {
         let prepare = if case.step <= step { std::convert::identity } else { manifests::without_annotations };
         objects.extend(case.objects.iter().cloned().map(prepare));
@@ -131,11 +132,11 @@ fn write_manifests(stage: &Stage, cases: &[Prepared], step: Step) -> Result<()> 
 // === impl Step ===
 
 impl Step {
-    fn marker(self) -> &'static str {
+    fn marker(self) -> String {
         match self {
-            Self::Plain => "marker-plain",
-            Self::WithoutReload => "marker-without-reload",
-            Self::All => "marker-all",
+            Self::Plain => "marker-plain".to_owned(),
+            Self::WithoutReload(batch) => format!("marker-batch-{batch:03}"),
+            Self::All => "marker-all".to_owned(),
         }
     }
 }
@@ -146,6 +147,18 @@ impl Run<'_> {
     async fn deploy(&mut self, step: Step) -> Result<()> {
         write_manifests(&self.stage, &self.cases, step)?;
         self.wait_for(step).await
+    }
+
+    /// Deploys a step that must not reload, and describes the reload if it does.
+    async fn deploy_at_runtime(&mut self, step: Step) -> Result<Option<String>> {
+        let (reloads, lines) = (self.haptic.processes()?.reloads, self.haptic.lines().len());
+        self.deploy(step).await?;
+        if self.haptic.processes()?.reloads == reloads {
+            return Ok(None);
+        }
+        let labels: Vec<_> = self.cases.iter().filter(|case| case.step == step).map(|it| &it.source.label).collect();
+        let lines = shown(self.haptic.lines_with(lines, &["reload", "because"]));
+        Ok(Some(format!("one of {labels:?} caused a reload:\n{lines}")))
     }
 
     /// Waits until HAProxy has validated and runs the step's plan, and the findings are those of the step.
@@ -164,7 +177,7 @@ impl Run<'_> {
                 && pod["runningPlan"] == *plan
                 && validated["status"] == "True"
                 && text(&validated["message"]).contains(&short_plan)
-                && self.haptic.status_text("objects").contains(step.marker())
+                && self.haptic.status_text("objects").contains(&step.marker())
             {
                 self.plan = plan.clone();
                 return Ok(());
@@ -179,8 +192,8 @@ impl Run<'_> {
         }
     }
 
-    /// Checks the findings and requests of the cases that got their annotations in this step.
-    async fn check(&self, step: Step) -> Result<Vec<String>> {
+    /// Checks the findings and requests of the cases that got their annotations in these steps.
+    async fn check(&self, steps: &[Step]) -> Result<Vec<String>> {
         let status = self.haptic.status("objects")?;
         let objects = status.as_object().context("the status has no findings")?;
         let mut failures = Vec::new();
@@ -195,7 +208,7 @@ impl Run<'_> {
                 None => failures.extend(found.filter(|it| it.is_error).map(|it| format!("unexpected {}", it.line))),
             }
         }
-        let cases = self.cases.iter().filter(|case| case.step == step);
+        let cases = self.cases.iter().filter(|case| steps.contains(&case.step));
         let findings = &findings;
         let checks = cases.map(|prepared| async move {
             let label = prepared.source.label.as_str();
@@ -294,7 +307,7 @@ impl Run<'_> {
         exchanges
     }
 
-    /// Copies the manifests, rendered files and log to `HAPTIC_CASES_KEEP/VERSION`, if that variable is set.
+    /// Copies the manifests, rendered files and log to `HAPTIC_CASES_KEEP/VERSION/FIRST_CASE`, if that variable is set.
     fn keep(&self, haproxy: &HaproxyBuild) -> Result<()> {
         let Some(root) = env::var_os("HAPTIC_CASES_KEEP") else { return Ok(()) };
         let mut files = self.haptic.file_set().unwrap_or_default();
@@ -304,7 +317,7 @@ impl Run<'_> {
             files.insert(Path::new("manifests").join(name), self.stage.shop.read(&format!("common/{name}"))?.into());
         }
         for (path, content) in files {
-            let path = Path::new(&root).join(haproxy.version).join(path);
+            let path = Path::new(&root).join(haproxy.version).join(&self.cases[0].source.namespace).join(path);
             fs::create_dir_all(path.parent().context("the file has no directory")?)?;
             fs::write(path, content)?;
         }
