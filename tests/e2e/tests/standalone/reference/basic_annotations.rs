@@ -55,7 +55,7 @@ fn documented_values_change_the_output_unless_they_are_the_default() -> Result<(
         let values: Vec<_> = match entry["form"].as_str() {
             Some("boolean") => vec!["true", "false"],
             Some("lines") => vec!["retries 7"],
-            Some(_) if key.starts_with("timeout-") => vec!["7s"],
+            _ if key.starts_with("timeout-") => vec!["7s"],
             Some("text") => vec!["some text"],
             _ => entry["pattern"].as_str().with_context(|| format!("add an example for {key}"))?.split('|').collect(),
         };

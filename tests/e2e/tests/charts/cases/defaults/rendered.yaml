@@ -449,6 +449,8 @@ spec:
     revision: '1'
   - name: route-access
     revision: '1'
+  - name: route-rules
+    revision: '1'
   - name: annotation-routes
     revision: '1'
   - name: annotations
@@ -562,6 +564,20 @@ metadata:
     app.kubernetes.io/version: 0.1.0
     helm.sh/chart: haptic-0.1.0
   name: route-policies
+  namespace: edge
+spec: see charts/libraries
+---
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/version: 0.1.0
+    helm.sh/chart: haptic-0.1.0
+  name: route-rules
   namespace: edge
 spec: see charts/libraries
 ---

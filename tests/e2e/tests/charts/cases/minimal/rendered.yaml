@@ -318,6 +318,8 @@ spec:
 ---
 'not rendered: HAProxyTemplateLibrary edge route-policies'
 ---
+'not rendered: HAProxyTemplateLibrary edge route-rules'
+---
 'not rendered: HAProxyTemplateLibrary edge routing'
 ---
 'not rendered: HAProxyTemplateLibrary edge ssl'

@@ -77,6 +77,8 @@ spec:
     revision: '1'
   - name: route-access
     revision: '1'
+  - name: route-rules
+    revision: '1'
   - name: annotation-routes
     revision: '1'
   - name: annotations
