@@ -209,7 +209,7 @@ spec:
   templateSnippets:
     global/01-annotations:
       template: |
-        {% if affinity_cookie_key is undefined or ingress_controller is undefined or hook("annotation-parts") | split | list | length != 4 %}
+        {% if affinity_cookie_key is undefined or ingress_controller is undefined or hook("annotation-parts") | split | list | length < 4 %}
           {{ fail("the library annotations needs the libraries ingress, routing, route-policies, route-access, route-rules and annotation-routes",
               hint="add them to spec.libraryRefs, or refer to annotations with bundled: true") }}
         {% endif %}
