@@ -38,10 +38,10 @@ impl LibraryCommand {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         match self {
             Self::List => {
-                output::print("NAME     REVISION  CONTENT\n");
+                output::print("NAME              REVISION  CONTENT\n");
                 for library in &BUNDLED_LIBRARIES {
                     let revision = decode(library).spec.revision;
-                    output::print(&format!("{:<8} {revision:<9} {}\n", library.name, library.summary));
+                    output::print(&format!("{:<17} {revision:<9} {}\n", library.name, library.summary));
                 }
             }
             Self::Show { name, snippet: None } => output::print(find(&name)?.text),

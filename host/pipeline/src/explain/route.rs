@@ -96,6 +96,7 @@ const EXACT: &str = "maps/path-exact.map";
 const PREFIX_ITSELF: &str = "maps/path-prefix-exact.map";
 const PREFIX: &str = "maps/path-prefix.map";
 const HOST: &str = "maps/host-default.map";
+const REGEX: &str = "maps/path-regex.map";
 /// Maximum number of servers listed for a backend.
 const MAX_SERVERS: usize = 50;
 
@@ -121,6 +122,17 @@ impl RouteQuery {
 impl Explainer<'_> {
     pub fn route(&self, query: &RouteQuery) -> RouteResult {
         let query = &self.normalized(query);
+        let mut result = self.plain_route(query);
+        let wildcard = format!("*.{}", query.host.split_once('.').map_or("", |(_, parent)| parent));
+        let keys =
+            [query.host.as_str(), &wildcard, ""].map(|host| format!("{host}{}", query.path.to_ascii_lowercase()));
+        if keys.iter().any(|key| self.entries(REGEX).and_then(|all| MatchKind::Prefix.find(all, key)).is_some()) {
+            result.summary.push_str("; a regex path may take the request instead, which this search does not evaluate");
+        }
+        result
+    }
+
+    fn plain_route(&self, query: &RouteQuery) -> RouteResult {
         let RouteQuery { host, path } = query.clone();
         let plan = &self.rendered.plan;
         let mut result = RouteResult {
@@ -150,7 +162,9 @@ impl Explainer<'_> {
             };
             return result;
         };
-        match plan.backends.get(entry.value.as_str()) {
+        // A value of the library `routing` has the route and its filters after the backend.
+        let name = entry.value.split('|').next().unwrap_or_default();
+        match plan.backends.get(name) {
             Some(backend) => {
                 let backend = RouteBackend::from_record(backend);
                 let servers = match (backend.total, backend.servers.iter().filter(|server| !server.disabled).count()) {
@@ -164,9 +178,8 @@ impl Explainer<'_> {
             }
             None => {
                 result.summary = format!(
-                    "goes to backend {}, which no template declares with backend(): either haproxy.cfg defines it \
-                     directly, or the default backend handles the request",
-                    entry.value
+                    "goes to backend {name}, which no template declares with backend(): either haproxy.cfg defines it \
+                     directly, or the default backend handles the request"
                 );
             }
         }

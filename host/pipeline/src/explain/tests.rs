@@ -167,7 +167,7 @@ fn attributes_server_line_to_object_and_server_calls() {
     assert!(found.author.object_at.as_deref().unwrap().contains("objects.yaml:"), "{found:?}");
     let mut snippets: Vec<_> = found.author.templates.iter().map(|template| &template.template).collect();
     snippets.dedup();
-    let expected = ["endpoints", "external-name"]
+    let expected = ["endpoints", "service", "external-name"]
         .map(|part| format!("HAProxyTemplateLibrary default/ingress, snippet ingress-{part}"));
     assert_eq!(snippets, expected.each_ref());
     for template in &found.author.templates {
@@ -305,4 +305,26 @@ fn formats_results_for_terminal() {
     let line = fixture.explainer().lines("server web-a").to_string();
     assert!(line.contains("  in        backend shop_web_web_80"), "{line}");
     assert!(fixture.explainer().lines("none of it").to_string().starts_with("no line contains `none of it`"));
+}
+
+#[test]
+fn route_names_the_backend_of_an_annotated_ingress_and_mentions_regex_paths() {
+    let libraries = ["routing", "route-policies", "route-access", "route-rules", "annotation-routes", "annotations"]
+        .map(|name| format!("    - {{name: {name}, revision: \"1\"}}\n"));
+    let config = CONFIG.replace("  templateSnippets:", &format!("{}  templateSnippets:", libraries.concat()));
+    let annotated = |name: &str, annotation: &str, rule: String| {
+        ingress(name, &format!("  rules:\n{rule}"))
+            .replace("namespace: shop}", &format!("namespace: shop, annotations: {{{annotation}}}}}"))
+    };
+    let listed =
+        annotated("listed", "haptic.rs/allow-list: 192.0.2.0/24", rule("shop.example", &[("/", "Prefix", 80)]));
+    let regex = rule("shop.example", &[("'/items/[0-9]+'", "ImplementationSpecific", 80)]);
+    let regex = annotated("regex", "haptic.rs/use-regex: 'true'", regex);
+    let fixture = Fixture::new(&config, &format!("{OBJECTS}{listed}{regex}"));
+
+    let plain = fixture.route("shop.example", "/cart");
+    assert_eq!(plain.backend.unwrap().total, 1, "{}", plain.summary);
+    assert!(!plain.summary.contains("regex"), "{}", plain.summary);
+    let shadowed = fixture.route("shop.example", "/items/7");
+    assert!(shadowed.summary.contains("regex"), "{}", shadowed.summary);
 }
