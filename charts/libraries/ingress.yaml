@@ -96,11 +96,9 @@ spec:
             {% set ns.default = true %}
           {% endfor %}
           {# Without the field, the older annotation names the class. Without either, the default class applies. #}
-          {% for ingresses in [resources.ingresses.select("spec.ingressClassName", names),
-              resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"], names + ([none, ""] if ns.default else []))
-              | rejectattr("spec.ingressClassName") | list] %}
-        {{ render_each(snippet, ingresses | selectattr(field) | list if field else ingresses) }}
-          {% endfor %}
+        {{ render_each(snippet, resources.ingresses.select("spec.ingressClassName", names, set=field)) }}
+        {{ render_each(snippet, resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"],
+            names + ([none, ""] if ns.default else []), set=field, unset="spec.ingressClassName")) }}
         {% endmacro %}
     # Reports annotations that have no effect, and sets `state.closed` if one of them restricts access. A library that
     # implements annotations prints their keys in a snippet of the hook `handled-annotations`.
@@ -222,7 +220,11 @@ spec:
         {% from "ingress-backend" import declare %}
         {% from "ingress-path" import route %}
 
-        {% include "ingress-rules" if state.options is none else "annotated-ingress" %}
+        {% if state.options is none %}
+          {% include "ingress-rules" %}
+        {% else %}
+          {% include "annotated-ingress" %}
+        {% endif %}
         {% if tls_passthrough is defined and tls_passthrough and not state.options | dig("canary") %}
           {% include "ingress-passthrough" %}
         {% endif %}

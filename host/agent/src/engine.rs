@@ -21,8 +21,8 @@ use haptic_haproxy::{
 use haptic_model::PlanId;
 use haptic_util::{AtomicFile, Backoff, ErrorChain};
 use haptic_wire::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving,
-    WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
+    FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving, WorkerIdentity,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -36,6 +36,7 @@ use crate::{
     AgentConfig, AgentError, ApplyRejection, ApplyStep, PlanStored, Request,
     engine::old_workers::Check,
     history::History,
+    listing::Listing,
     output::OutputReader,
     record::{Record, RecordFile},
     sensitive::SensitiveFiles,
@@ -65,6 +66,7 @@ pub struct AgentTask {
     inbox: mpsc::Receiver<Request>,
     serving_tx: watch::Sender<Serving>,
     tree: Tree,
+    listing: Listing,
     sensitive: SensitiveFiles,
     record: Record,
     record_file: RecordFile,
@@ -158,6 +160,7 @@ impl AgentTask {
             inbox,
             serving_tx,
             tree,
+            listing: Listing::default(),
             sensitive: SensitiveFiles::default(),
             record,
             record_file,
@@ -261,7 +264,8 @@ impl AgentTask {
                 let _ = reply.send(AgentState { audit, ..self.state(with_plan) });
             }
             Request::Serving { reply } => {
-                let _ = reply.send(Serving { running_plan: self.running_plan(), ..self.serving() });
+                let pending_deletes = Some(self.deletions.len());
+                let _ = reply.send(Serving { running_plan: self.running_plan(), pending_deletes, ..self.serving() });
             }
             Request::Apply { body, reply } => {
                 let summary = apply::ApplySummary::of(&body);
@@ -307,6 +311,7 @@ impl AgentTask {
             running_plan: self.record.running.filter(|_| self.running.is_some()),
             worker: self.running.map(|running| identity(running.worker)),
             reload_pending: self.record.reload_pending,
+            pending_deletes: None,
         }
     }
 
@@ -326,7 +331,7 @@ impl AgentTask {
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-            features: vec![FEATURE_FILE_PATCH.to_owned(), haptic_wire::FEATURE_CRT_LIST_DEL_ENTRY.to_owned()],
+            features: [FEATURE_FILE_PATCH, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA].map(str::to_owned).into(),
             haproxy,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),

@@ -17,6 +17,7 @@ mod fallback_certificate;
 mod fault;
 mod history;
 mod http;
+mod listing;
 mod metrics;
 mod output;
 mod record;

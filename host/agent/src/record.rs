@@ -157,8 +157,8 @@ impl Journal {
     }
 }
 
-/// Computes a single digest of all paths and their contents.
-pub(crate) fn tree_digest(files: &BTreeMap<FilePath, Digest>) -> Digest {
+/// Computes a single digest of all paths and their contents. `files` must be sorted by path.
+pub(crate) fn tree_digest<'a>(files: impl IntoIterator<Item = (&'a FilePath, &'a Digest)>) -> Digest {
     let mut framer = Framer::default();
     for (path, digest) in files {
         framer.field(path.as_str()).field(digest.as_bytes());

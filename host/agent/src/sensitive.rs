@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_haproxy::sensitive::{withhold, withhold_lines};
 use haptic_model::FilePath;
-use haptic_wire::ManifestFile;
+use haptic_wire::ApplyManifest;
 use parking_lot::RwLock;
 
 /// The sensitive paths of the latest apply. Clones share them.
@@ -12,10 +12,18 @@ use parking_lot::RwLock;
 pub(crate) struct SensitiveFiles(Arc<RwLock<BTreeSet<FilePath>>>);
 
 impl SensitiveFiles {
-    /// Replaces the paths with those of a manifest, and returns the ones that were not sensitive before.
-    pub(crate) fn replace(&self, files: &[ManifestFile]) -> Vec<FilePath> {
-        let now: BTreeSet<_> = files.iter().filter(|file| file.sensitive).map(|file| file.path.clone()).collect();
+    /// Updates the paths to those of a manifest's set, and returns the ones that were not sensitive before.
+    pub(crate) fn update(&self, manifest: &ApplyManifest) -> Vec<FilePath> {
+        let sensitive = manifest.listed_files().iter().filter(|file| file.sensitive).map(|file| file.path.clone());
         let mut paths = self.0.write();
+        if let Some(delta) = &manifest.delta {
+            for path in delta.changed.iter().filter(|file| !file.sensitive).map(|file| &file.path).chain(&delta.removed)
+            {
+                paths.remove(path);
+            }
+            return sensitive.filter(|path| paths.insert(path.clone())).collect();
+        }
+        let now: BTreeSet<_> = sensitive.collect();
         let added = now.difference(&paths).cloned().collect();
         *paths = now;
         added

@@ -1,21 +1,25 @@
 //! HAProxy's file tree: staging, hard-linked backups, renames with the configuration last, and restores.
 
+mod patch_cache;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     io::Write as _,
+    ops::Bound,
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
 use bytes::Bytes;
 use haptic_model::{CONFIG_PATH, Digest, FileKind, FilePath};
-use haptic_wire::{FilePatch, ManifestFile};
+use haptic_wire::{ApplyManifest, ManifestFile};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::{
     AgentError,
     record::{Before, Journal, Record, tree_digest},
+    tree::patch_cache::{PatchCache, Patched},
 };
 
 /// The file set on disk, with its staging and backup directories on the same file system.
@@ -28,6 +32,7 @@ pub(crate) struct Tree {
     pub(crate) files: BTreeMap<FilePath, Digest>,
     next_backup: u64,
     released: Vec<u64>,
+    patches: PatchCache,
 }
 
 /// The files that an apply writes and removes.
@@ -51,14 +56,7 @@ pub(crate) struct FileWrite {
 #[derive(Debug)]
 enum Content {
     Full(Bytes),
-    /// The concatenation of `base[..offset]`, `part` and `base[rest..]`. The pieces are never joined, to avoid another
-    /// copy of a large configuration.
-    Patched {
-        base: Vec<u8>,
-        offset: usize,
-        rest: usize,
-        part: Bytes,
-    },
+    Patched(Patched),
 }
 
 /// File content that is missing or does not match the manifest.
@@ -83,8 +81,15 @@ impl Tree {
         for directory in [&stage, &backup] {
             fs::create_dir_all(directory).map_err(file_error("create", directory))?;
         }
-        let mut tree =
-            Self { base: base.to_owned(), stage, backup, files: BTreeMap::new(), next_backup: 0, released: Vec::new() };
+        let mut tree = Self {
+            base: base.to_owned(),
+            stage,
+            backup,
+            files: BTreeMap::new(),
+            next_backup: 0,
+            released: Vec::new(),
+            patches: PatchCache::default(),
+        };
         tree.files = tree.hash()?;
         Ok(tree)
     }
@@ -143,15 +148,13 @@ impl Tree {
     /// Computes the changes needed to match a manifest, without writing anything. Only content that is needed is
     /// verified.
     pub(crate) fn compare(
-        &self,
-        files: &[ManifestFile],
+        &mut self,
+        manifest: &ApplyManifest,
         parts: &BTreeMap<FilePath, Bytes>,
     ) -> Result<Changes, ContentError> {
         let mut changes = Changes::default();
         let mut missing = Vec::new();
-        let mut named = BTreeSet::new();
-        for file in files {
-            named.insert(&file.path);
+        for file in manifest.listed_files() {
             if self.files.get(&file.path) == Some(&file.digest) {
                 continue;
             }
@@ -177,14 +180,22 @@ impl Tree {
         if !missing.is_empty() {
             return Err(ContentError::Missing(missing));
         }
-        changes.removed = self.files.keys().filter(|path| !named.contains(path)).cloned().collect();
+        changes.removed = match &manifest.delta {
+            Some(delta) => delta.removed.iter().filter(|path| self.files.contains_key(*path)).cloned().collect(),
+            None => {
+                let named: BTreeSet<_> = manifest.files.iter().map(|file| &file.path).collect();
+                self.files.keys().filter(|path| !named.contains(path)).cloned().collect()
+            }
+        };
         Ok(changes)
     }
 
-    fn content(&self, file: &ManifestFile, part: &Bytes) -> Result<Content, ContentError> {
+    fn content(&mut self, file: &ManifestFile, part: &Bytes) -> Result<Content, ContentError> {
         let content = match &file.patch {
             None => Some(Content::Full(part.clone())),
-            Some(patch) if self.has_base(&file.path, patch) => self.patched(&file.path, patch, part),
+            Some(patch) if self.files.get(&file.path) == Some(&patch.base) => {
+                self.patches.patch(&self.base, &file.path, patch, part).map(Content::Patched)
+            }
             Some(_) => None,
         };
         content.filter(|content| content.matches(file)).ok_or_else(|| match file.patch {
@@ -194,17 +205,14 @@ impl Tree {
         })
     }
 
-    /// Returns whether the file's last known digest matches the base of `patch`.
-    fn has_base(&self, path: &FilePath, patch: &FilePatch) -> bool {
-        self.files.get(path) == Some(&patch.base)
-    }
-
-    /// Combines the file on disk with `part`. Returns `None` if the file is missing or too short.
-    fn patched(&self, path: &FilePath, patch: &FilePatch, part: &Bytes) -> Option<Content> {
-        let base = fs::read(self.base.join(path.as_str())).ok()?;
-        let offset = usize::try_from(patch.offset).ok()?;
-        let rest = offset.checked_add(usize::try_from(patch.replaced).ok()?)?;
-        (rest <= base.len()).then(|| Content::Patched { base, offset, rest, part: part.clone() })
+    /// Keeps the patched files of `changes` in memory for their next patch. Call this once they are in the tree.
+    pub(crate) fn cache_patched(&mut self, changes: Changes) {
+        self.patches.retain_current(&self.files);
+        for written in changes.written {
+            if let Content::Patched(patched) = written.content {
+                self.patches.insert(&self.base, written.path, patched);
+            }
+        }
     }
 
     /// Makes those of the files that already exist readable only by their owner.
@@ -232,8 +240,7 @@ impl Tree {
                 FileKind::Config | FileKind::Map | FileKind::CrtList | FileKind::General => 0o644,
             };
             let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
-            file.and_then(|mut file| content.pieces().into_iter().try_for_each(|piece| file.write_all(piece)))
-                .map_err(file_error("write", &path))?;
+            file.and_then(|mut file| file.write_all(content.bytes())).map_err(file_error("write", &path))?;
         }
         Ok(())
     }
@@ -335,17 +342,19 @@ impl Tree {
 // === impl Content ===
 
 impl Content {
-    fn pieces(&self) -> [&[u8]; 3] {
+    fn bytes(&self) -> &[u8] {
         match self {
-            Self::Full(content) => [content, &[], &[]],
-            Self::Patched { base, offset, rest, part } => [&base[..*offset], part, &base[*rest..]],
+            Self::Full(content) => content,
+            Self::Patched(patched) => &patched.content,
         }
     }
 
     fn matches(&self, file: &ManifestFile) -> bool {
-        let pieces = self.pieces();
-        let size: usize = pieces.iter().map(|piece| piece.len()).sum();
-        size as u64 == file.size && Digest::of_pieces(pieces) == file.digest
+        let digest = match self {
+            Self::Full(content) => Digest::of(content),
+            Self::Patched(patched) => patched.digest,
+        };
+        self.bytes().len() as u64 == file.size && digest == file.digest
     }
 }
 
@@ -366,14 +375,17 @@ impl Changes {
 
     /// Returns the digest that the tree will have after these changes.
     pub(crate) fn resulting_digest(&self, files: &BTreeMap<FilePath, Digest>) -> Digest {
-        let mut files = files.clone();
-        for path in &self.removed {
-            files.remove(path);
+        let written = self.written.iter().map(|written| (&written.path, Some(&written.digest)));
+        let changes: BTreeMap<_, _> = self.removed.iter().map(|path| (path, None)).chain(written).collect();
+        let mut merged = Vec::with_capacity(files.len() + self.written.len());
+        let mut start = Bound::Unbounded;
+        for (path, digest) in changes {
+            merged.extend(files.range::<FilePath, _>((start, Bound::Excluded(path))));
+            merged.extend(digest.map(|digest| (path, digest)));
+            start = Bound::Excluded(path);
         }
-        for written in &self.written {
-            files.insert(written.path.clone(), written.digest);
-        }
-        tree_digest(&files)
+        merged.extend(files.range::<FilePath, _>((start, Bound::Unbounded)));
+        tree_digest(merged)
     }
 }
 
@@ -422,6 +434,24 @@ mod tests {
     use rustix::thread::{CapabilitySet, CapabilitySets, capabilities, set_capabilities};
 
     use super::*;
+
+    #[test]
+    fn resulting_digest_is_that_of_the_changed_tree() {
+        let path = |name: &str| FilePath::new(name).unwrap();
+        let (old, new) = (Digest::of(b"old"), Digest::of(b"new"));
+        let written = ["z", "d", "a", "e"].map(|name| FileWrite {
+            path: path(name),
+            kind: FileKind::General,
+            sensitive: false,
+            digest: new,
+            content: Content::Full(Bytes::new()),
+        });
+        let changes = Changes { written: written.into(), removed: vec![path("c")] };
+        let before = BTreeMap::from(["b", "c", "d", "f"].map(|name| (path(name), old)));
+        let after = [("a", new), ("b", old), ("d", new), ("e", new), ("f", old), ("z", new)];
+        let after = BTreeMap::from(after.map(|(name, digest)| (path(name), digest)));
+        assert_eq!(changes.resulting_digest(&before), tree_digest(&after));
+    }
 
     #[test]
     fn treats_unreadable_files_as_absent() {

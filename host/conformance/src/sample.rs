@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use haptic_model::{
-    CONFIG_PATH, File, FilePath,
+    CONFIG_PATH, File, FilePath, FileSet,
     ports::{Contract, Now},
 };
 use haptic_plugins::{LoadedPlugin, ValidatorRequest};
@@ -119,7 +119,7 @@ fn plain(base: &Base<'_>, contract: Contract) -> Sample {
     let path = FilePath::new(path).expect("the path is valid");
     let checked = file(&path, &Bytes::from_static(text.as_bytes()));
     let subject = match contract {
-        Contract::RenderedOutput => Subject::RenderedOutput { files: [(path, checked)].into() },
+        Contract::RenderedOutput => Subject::RenderedOutput { files: FileSet::unit(path, checked) },
         _ => Subject::AuxiliaryFile { file: checked, data_files: Vec::new() },
     };
     let (config, plugin) = (base.config.clone(), Arc::clone(&base.plugin));

@@ -5,8 +5,9 @@
 //! uncertainty.
 //!
 //! Operations are ordered so that new objects exist before traffic is switched to them, and old objects are removed
-//! last. The cost is proportional to the change, because items with equal digests are skipped.
+//! last. Only changed items are indexed or parsed. The checks for duplicates and references scan the rest.
 
+mod align;
 mod backends;
 mod certificates;
 mod crt_lists;

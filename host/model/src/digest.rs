@@ -53,13 +53,6 @@ impl Digest {
         Self(hasher.finalize().into())
     }
 
-    /// Hashes the concatenation of `pieces`.
-    pub fn of_pieces<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Self {
-        let mut hasher = Sha256::new();
-        pieces.into_iter().for_each(|piece| hasher.update(piece));
-        Self(hasher.finalize().into())
-    }
-
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
@@ -164,6 +157,5 @@ mod tests {
             assert_eq!(Digest::resume(&content, content.len(), &mut checkpoints), Digest::of(&content), "{offset}");
         }
         assert_eq!(Digest::resume(b"short", 5, &mut checkpoints), Digest::of(b"short"));
-        assert_eq!(Digest::of_pieces([&b"sh"[..], b"", b"ort"]), Digest::of(b"short"));
     }
 }

@@ -1,6 +1,7 @@
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
+use imbl::OrdMap;
 use serde::{Deserialize, Deserializer, Serialize};
 use thiserror::Error;
 
@@ -36,7 +37,7 @@ pub struct InvalidFilePath {
 }
 
 /// One file of a render, with its digest computed once.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct File {
     pub path: FilePath,
     pub kind: FileKind,
@@ -48,8 +49,8 @@ pub struct File {
     pub sensitive: bool,
 }
 
-/// All files of a render, `haproxy.cfg` included.
-pub type FileSet = BTreeMap<FilePath, File>;
+/// All files of a render, `haproxy.cfg` included. Consecutive renders share the unchanged parts.
+pub type FileSet = OrdMap<FilePath, File>;
 
 // === impl FilePath ===
 
@@ -109,6 +110,18 @@ impl File {
         Self { path, kind, content, digest, reload_on_change: false, sensitive: false }
     }
 }
+
+impl PartialEq for File {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { path, kind, content, digest, reload_on_change, sensitive } = self;
+        (digest, path, kind, reload_on_change, sensitive)
+            == (&other.digest, &other.path, &other.kind, &other.reload_on_change, &other.sensitive)
+            // Consecutive renders share their content, so most comparisons need not read it.
+            && (std::ptr::eq(&raw const **content, &raw const *other.content) || *content == other.content)
+    }
+}
+
+impl Eq for File {}
 
 // === impl FileKind ===
 

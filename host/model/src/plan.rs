@@ -24,7 +24,7 @@ pub struct Plan {
     pub backends: OrdMap<Arc<str>, Arc<BackendRecord>>,
     pub binds: Vec<BindRecord>,
     /// Every file of the set, `haproxy.cfg` included.
-    pub files: BTreeMap<FilePath, Arc<FileRecord>>,
+    pub files: OrdMap<FilePath, Arc<FileRecord>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -142,7 +142,7 @@ pub enum Entries {
         /// Sorted by key, unless `ordered` is set.
         entries: Vector<MapEntry>,
     },
-    CrtList(Arc<[CrtListEntry]>),
+    CrtList(Vector<CrtListEntry>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,7 +170,7 @@ pub struct CrtListEntry {
 impl Plan {
     /// Computes the plan ID from the files' digests, so unchanged content is not rehashed. The sections are covered by
     /// the digest of `haproxy.cfg`.
-    pub fn identify(files: &BTreeMap<FilePath, Arc<FileRecord>>) -> PlanId {
+    pub fn identify(files: &OrdMap<FilePath, Arc<FileRecord>>) -> PlanId {
         let mut framer = Framer::default();
         framer.field(PLAN_SCHEMA_VERSION.to_be_bytes());
         for (path, file) in files {
@@ -187,8 +187,8 @@ impl Plan {
     #[must_use]
     pub fn without_sensitive_entries(&self) -> Self {
         let mut plan = self.clone();
-        for file in plan.files.values_mut().filter(|file| file.sensitive) {
-            Arc::make_mut(file).entries = Entries::Opaque;
+        for (path, file) in self.files.iter().filter(|(_, file)| file.sensitive) {
+            plan.files.insert(path.clone(), Arc::new(FileRecord { entries: Entries::Opaque, ..(**file).clone() }));
         }
         plan
     }

@@ -1,10 +1,6 @@
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Debug,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
 
-use imbl::Vector;
+use imbl::{OrdMap, Vector};
 
 use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
 
@@ -59,7 +55,7 @@ pub enum ServerLines {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceMap {
     /// The spans of each file, shared between renders while they are unchanged.
-    pub files: BTreeMap<FilePath, Arc<SourceSpans>>,
+    pub files: OrdMap<FilePath, Arc<SourceSpans>>,
 }
 
 /// The origins of one file's lines, as spans that each extend to the start of the next. Starts and origins are stored

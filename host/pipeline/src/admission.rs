@@ -5,6 +5,8 @@
 //! proposed state deny a write. An existing error whose text is byte-for-byte unchanged never does, because one bad
 //! object must not lock the cluster. If a validator or the API server does not respond, the decision is undetermined.
 //!
+//! If the output is large, `haproxy -c` checks only the part that the proposals affect.
+//!
 //! Queued proposals are reviewed as one batch. A batch that fails is split until each proposal has its own decision. A
 //! review blocks, so run it on a blocking thread.
 //!
@@ -13,10 +15,11 @@
 //! ```
 
 mod compare;
+mod scope;
 mod state;
 mod verdict;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use compare::ReviewContext;
 use haptic_model::{Finding, MinorVersion, ObjectRef};
@@ -73,6 +76,8 @@ pub struct Admission {
     fresh: Arc<dyn FreshObjects>,
     /// The lock also serializes renders.
     memo: Mutex<Memo>,
+    /// The longest estimated duration of a full `haproxy -c`. A larger output gets a scoped check.
+    full_check_limit: Duration,
 }
 
 // === impl Proposal ===
@@ -97,7 +102,8 @@ impl Admission {
     ) -> Self {
         // The clone shares unit outputs with the reconciliation renders.
         let memo = Mutex::new(compiled.get().memo.lock().clone());
-        let admission = Self { compiled, quarantine, check, clock, haproxy: Box::new(haproxy), fresh, memo };
+        let (haproxy, full_check_limit) = (Box::new(haproxy), scope::FULL_CHECK_LIMIT);
+        let admission = Self { compiled, quarantine, check, clock, haproxy, fresh, memo, full_check_limit };
         admission.warm_memo();
         admission
     }

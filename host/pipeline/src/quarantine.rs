@@ -1,10 +1,14 @@
 //! Content that HAProxy rejected. Renders exclude it until the templates produce something else, so a bad object
 //! affects only itself.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use haptic_model::{Digest, FilePath, Finding, FindingCode, ObjectRef};
 use haptic_render::Quarantined;
+use haptic_store::Snapshot;
 use parking_lot::Mutex;
 
 /// An identifier for one version of an object's content.
@@ -95,12 +99,24 @@ impl Quarantine {
 
     /// Releases the units whose objects have changed or been deleted, and returns the rest.
     pub fn exclusions(&self, fingerprint: impl Fn(&ObjectRef) -> Option<Fingerprint>) -> Exclusions {
+        self.entries.lock().exclusions(fingerprint)
+    }
+
+    /// Like [`Self::exclusions`], but scans each kind in `snapshot` at most once, however many units are quarantined.
+    pub fn exclusions_for(&self, snapshot: &Snapshot) -> Exclusions {
         let mut entries = self.entries.lock();
-        entries.units.retain(|_, entry| entry.is_current(&fingerprint));
-        Exclusions {
-            quarantined: entries.quarantined(|_| true),
-            findings: entries.units.values().filter_map(|entry| entry.finding.clone()).collect(),
+        let mut missing: BTreeSet<_> = entries.units.values().filter_map(|entry| entry.object.as_ref()).collect();
+        let kinds: BTreeSet<_> = missing.iter().map(|object| Arc::clone(&object.kind)).collect();
+        let mut fingerprints = BTreeMap::new();
+        for object in kinds.iter().flat_map(|kind| snapshot.of_kind(kind)) {
+            if missing.remove(object.reference()) {
+                fingerprints.insert(object.reference().clone(), object.serial());
+            }
+            if missing.is_empty() {
+                break;
+            }
         }
+        entries.exclusions(|object| fingerprints.get(object).copied())
     }
 
     /// Returns the content that would stay quarantined, without releasing anything.
@@ -126,6 +142,14 @@ impl Quarantine {
 // === impl Entries ===
 
 impl Entries {
+    fn exclusions(&mut self, fingerprint: impl Fn(&ObjectRef) -> Option<Fingerprint>) -> Exclusions {
+        self.units.retain(|_, entry| entry.is_current(&fingerprint));
+        Exclusions {
+            quarantined: self.quarantined(|_| true),
+            findings: self.units.values().filter_map(|entry| entry.finding.clone()).collect(),
+        }
+    }
+
     /// Returns whether the file is new.
     fn add_file(&mut self, file: RejectedFile, finding: Finding) -> bool {
         let files = Arc::make_mut(&mut self.files);

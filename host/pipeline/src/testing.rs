@@ -117,7 +117,7 @@ pub fn rendered(text: &str) -> Rendered {
         [SectionRecord { kind: SectionKind::Core, name: "global".into(), text: Digest::of(text.as_bytes()) }]
             .into_iter()
             .collect();
-    let records = BTreeMap::from([(path.clone(), Arc::new(record))]);
+    let records = imbl::OrdMap::unit(path.clone(), Arc::new(record));
     let plan = Plan {
         schema_version: PLAN_SCHEMA_VERSION,
         id: Plan::identify(&records),
@@ -129,7 +129,7 @@ pub fn rendered(text: &str) -> Rendered {
     };
     Rendered {
         plan: Arc::new(plan),
-        files: Arc::new(FileSet::from([(path, file)])),
+        files: Arc::new(FileSet::from_iter([(path, file)])),
         sources: Arc::new(SourceMap::default()),
         declarations: haptic_model::Declarations::default(),
         findings: Vec::new(),

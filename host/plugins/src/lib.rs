@@ -27,6 +27,7 @@ mod compiler;
 mod component;
 mod engine;
 mod failure;
+mod globs;
 mod image;
 mod inspect;
 mod limits;

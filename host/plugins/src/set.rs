@@ -9,14 +9,14 @@ use std::{
     thread,
 };
 
-use globset::{GlobBuilder, GlobSet, GlobSetBuilder};
 use haptic_model::{
-    CONFIG_PATH, File, FileSet,
+    CONFIG_PATH, FileSet,
     ports::{FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport, TemplateFilters},
 };
 use thiserror::Error;
 
 use crate::{
+    globs::Globs,
     plugin::LoadedPlugin,
     session::{FilterEntry, FilterIndex, Session},
     validate::{ValidatorRequest, run_validator},
@@ -68,7 +68,7 @@ pub enum InvalidPluginSet {
 
 struct Scoped {
     plugin: Arc<LoadedPlugin>,
-    scopes: Vec<(GlobSet, GlobSet)>,
+    scopes: Vec<(Globs, Globs)>,
 }
 
 // === impl PluginSet ===
@@ -97,7 +97,7 @@ impl PluginSet {
             }
             let scopes = validators
                 .iter()
-                .map(|scope| Ok((globs(name, &scope.files)?, globs(name, &scope.data_files)?)))
+                .map(|scope| Ok((Globs::new(name, &scope.files)?, Globs::new(name, &scope.data_files)?)))
                 .collect::<Result<_, _>>()?;
             plugins.push(Scoped { plugin, scopes });
         }
@@ -133,10 +133,9 @@ impl OutputValidators for PluginSet {
                 continue;
             }
             for (checked, data) in &scoped.scopes {
-                let (data_files, others): (Vec<&File>, Vec<&File>) =
-                    files.values().partition(|file| data.is_match(file.path.as_str()));
-                let checks = |file: &&File| file.path.as_str() != CONFIG_PATH && checked.is_match(file.path.as_str());
-                for file in others.into_iter().filter(checks) {
+                let data_files = data.select(files);
+                let selected = checked.select(files).into_iter();
+                for file in selected.filter(|file| file.path.as_str() != CONFIG_PATH && !data.matches(file)) {
                     let request = ValidatorRequest::AuxiliaryFile { file, data_files: data_files.clone(), now };
                     calls.push((&*scoped.plugin, request));
                 }
@@ -178,14 +177,4 @@ fn validate_all(calls: &[(&LoadedPlugin, ValidatorRequest<'_>)]) -> Vec<PluginRe
         work();
     });
     reports.into_iter().map(|report| report.into_inner().expect("every call produced a report")).collect()
-}
-
-fn globs(plugin: &Arc<str>, patterns: &[String]) -> Result<GlobSet, InvalidPluginSet> {
-    let invalid =
-        |glob: &str, source| InvalidPluginSet::Glob { plugin: Arc::clone(plugin), glob: glob.to_owned(), source };
-    let mut set = GlobSetBuilder::new();
-    for pattern in patterns {
-        set.add(GlobBuilder::new(pattern).literal_separator(true).build().map_err(|error| invalid(pattern, error))?);
-    }
-    set.build().map_err(|error| invalid(&patterns.join(", "), error))
 }

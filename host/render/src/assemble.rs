@@ -7,10 +7,10 @@ mod merge;
 mod owners;
 mod ports;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use haptic_model::{
-    BackendRecord, CONFIG_PATH, Digest, Entries, File, FileKind, FilePath, FileRecord, FileSet, Finding, FindingCode,
+    BackendRecord, CONFIG_PATH, Digest, Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode,
     PLAN_SCHEMA_VERSION, Plan, ProfileRecord, Rendered, SectionKind, SectionRecord, SourceMap,
 };
 
@@ -47,19 +47,16 @@ pub(crate) fn assemble(
         (Some(earlier), Some(steps)) => earlier.shared.patch(&outside, earlier.layout.units(), &outcome.units, steps),
         _ => None,
     };
-    // A patch succeeds only if no declaration of a file or map has changed.
+    // A patch succeeds only if no declaration of a map or of a sensitive file has changed.
     let sensitive = match (&earlier, &patched) {
         (Some(earlier), Some(_)) => earlier.sensitive.clone(),
         _ => compiled.sensitive.paths(&outcome),
     };
     let shared = match patched {
         Some(shared) => shared,
-        None => {
-            let shared = merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?;
-            memo.history.record_certificates(shared.files.values().map(|shared| &shared.file));
-            shared
-        }
+        None => merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
     };
+    memo.history.record_certificates(&shared.files);
     let owners = owners::Owners {
         units: outcome.units.clone(),
         optional_files: outcome.records.optional_files.clone(),
@@ -107,9 +104,7 @@ pub(crate) fn assemble(
             (file, record)
         }
     };
-    let mut files: FileSet = shared.files.iter().map(|(path, shared)| (path.clone(), shared.file.clone())).collect();
-    let mut records: BTreeMap<FilePath, Arc<FileRecord>> =
-        shared.files.iter().map(|(path, shared)| (path.clone(), Arc::clone(&shared.record))).collect();
+    let (mut files, mut records) = (shared.files.clone(), shared.records.clone());
     files.insert(config.path.clone(), config.clone());
     records.insert(config.path.clone(), Arc::clone(&config_record));
     sensitive.mark(&mut files, &mut records);
@@ -128,9 +123,10 @@ pub(crate) fn assemble(
         }
         _ => layout.backend_records(),
     };
+    let unchanged = earlier.as_ref().map(|(.., plan)| plan).filter(|plan| plan.files.diff(&records).next().is_none());
     let plan = Arc::new(Plan {
         schema_version: PLAN_SCHEMA_VERSION,
-        id: Plan::identify(&records),
+        id: unchanged.map_or_else(|| Plan::identify(&records), |plan| plan.id),
         sections: layout.config_text.sections.clone(),
         profiles: layout.profile_records(),
         backends,

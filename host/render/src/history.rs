@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use haptic_model::{File, FileKind, FilePath, ServerLines};
-use imbl::OrdMap;
+use haptic_model::{File, FileKind, FilePath, FileSet, ServerLines};
+use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 
 use crate::{Quarantined, records::UnitOutput};
@@ -17,6 +17,8 @@ const VERSIONS: usize = 4;
 #[derive(Clone, Default)]
 pub(crate) struct History {
     certificates: OrdMap<FilePath, Vec<File>>,
+    /// The file set that `certificates` reflects.
+    files: FileSet,
     units: OrdMap<Arc<str>, Vec<GoodUnit>>,
 }
 
@@ -31,7 +33,7 @@ pub(crate) struct GoodUnit {
 impl History {
     /// Returns the part that remains valid with different templates or another HAProxy version.
     pub(crate) fn certificates_only(&self) -> Self {
-        Self { certificates: self.certificates.clone(), units: OrdMap::new() }
+        Self { units: OrdMap::new(), ..self.clone() }
     }
 
     pub(crate) fn certificate(&self, path: &FilePath, quarantined: &Quarantined) -> Option<&File> {
@@ -39,12 +41,23 @@ impl History {
     }
 
     /// Records the certificates of a complete file set, and drops those that are no longer in it.
-    pub(crate) fn record_certificates<'a>(&mut self, files: impl Iterator<Item = &'a File>) {
-        let versions = |file: &File| {
-            let older = self.certificates.get(&file.path).into_iter().flatten().filter(|old| old.digest != file.digest);
-            (file.path.clone(), std::iter::once(file).chain(older).take(VERSIONS).cloned().collect::<Vec<_>>())
-        };
-        self.certificates = files.filter(|file| file.kind == FileKind::Cert).map(versions).collect();
+    pub(crate) fn record_certificates(&mut self, files: &FileSet) {
+        for difference in self.files.diff(files) {
+            match difference {
+                DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. }
+                    if file.kind == FileKind::Cert =>
+                {
+                    let older =
+                        self.certificates.get(path).into_iter().flatten().filter(|old| old.digest != file.digest);
+                    let versions = std::iter::once(file).chain(older).take(VERSIONS).cloned().collect();
+                    self.certificates.insert(path.clone(), versions);
+                }
+                DiffItem::Add(path, _) | DiffItem::Update { new: (path, _), .. } | DiffItem::Remove(path, _) => {
+                    self.certificates.remove(path);
+                }
+            }
+        }
+        self.files = files.clone();
     }
 
     pub(crate) fn unit(&self, key: &str) -> Vec<GoodUnit> {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use haptic_model::{MinorVersion, ObjectRef};
-use haptic_store::{Changes, HttpContents, HttpRequest, Read, ReadError, Selection, Snapshot, Stamp};
+use haptic_store::{Changes, HttpContents, HttpRequest, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
 
 use crate::{
@@ -46,8 +46,8 @@ pub struct Memo {
     replayed: HashSet<Arc<str>>,
     /// The snippets that lost a unit to another snippet in this render.
     lost_units: HashSet<Arc<str>>,
-    /// The last result of `select`, by resource and path.
-    selections: HashMap<(Arc<str>, FieldPath), Selection>,
+    /// The last result of `select`, by resource, path and conditions.
+    selections: HashMap<(Arc<str>, FieldPath, Vec<Presence>), Selection>,
     /// The sequence number of the current render.
     render: u64,
     /// The snapshot against which the stamps in `units` were last checked.
@@ -275,10 +275,11 @@ impl Memo {
         resource: &Arc<str>,
         path: &[Arc<str>],
         wanted: &[Value],
+        presence: &[Presence],
     ) -> Result<Selection, ReadError> {
-        let slot = (Arc::clone(resource), path.to_vec());
+        let slot = (Arc::clone(resource), path.to_vec(), presence.to_vec());
         let names: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
-        let selection = snapshot.select(resource, &names, wanted, self.selections.get(&slot))?;
+        let selection = snapshot.select(resource, &names, wanted, presence, self.selections.get(&slot))?;
         if self.selections.len() == MAX_SELECTIONS && !self.selections.contains_key(&slot) {
             self.selections.clear();
         }

@@ -206,18 +206,6 @@ fn declared_twice(description: &str, name: &str) -> Cause {
     Cause::data(FindingCode::InvalidValue, format!("{description} `{name}` is declared twice with different content"))
 }
 
-// === impl Claims ===
-
-impl Claims {
-    /// Returns true if the claims are equal except for map entries.
-    pub(crate) fn only_map_entries_differ(&self, other: &Self) -> bool {
-        self.maps == other.maps
-            && self.crt_lists == other.crt_lists
-            && self.crt_list_entries == other.crt_list_entries
-            && self.files == other.files
-    }
-}
-
 // === impl Precedence ===
 
 impl Precedence {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use haptic_model::{FindingCode, MinorVersion};
-use haptic_store::{Read, ReadError, Selection};
+use haptic_store::{Presence, Read, ReadError, Selection};
 use minijinja::{
     Error, ErrorKind, State, Value,
-    value::{Enumerator, Object, ObjectExt as _, ObjectRepr},
+    value::{Enumerator, Kwargs, Object, ObjectExt as _, ObjectRepr, from_args},
 };
 
 use crate::{failure::Cause, session::with};
@@ -71,6 +71,8 @@ impl Object for Resource {
             }
             // Equivalent to `list() | selectattr(path, "in", values)`, but avoids an engine value per path segment.
             "select" => {
+                let (args, options): (&[Value], Kwargs) = from_args(args)?;
+                let presence = presence(&options)?;
                 let [path, wanted] = args else {
                     return Err(Cause::usage(format!(
                         "`resources.{resource}.select(path, values)` takes two arguments"
@@ -86,7 +88,7 @@ impl Object for Resource {
                 let wanted: Vec<Value> = wanted.try_iter()?.collect();
                 let selection = with(|session| {
                     let snapshot = session.read(Read::List { resource: Arc::clone(&resource) });
-                    session.memo.select(&snapshot, &resource, &path, &wanted)
+                    session.memo.select(&snapshot, &resource, &path, &wanted, &presence)
                 })?;
                 selection.map(|selection| Value::from_object(Selected(selection))).map_err(|error| system(&error))
             }
@@ -134,6 +136,19 @@ fn field_names(path: &Value) -> Option<Vec<Arc<str>>> {
         None => path.try_iter().ok()?.map(|name| name.to_str()).collect::<Option<_>>()?,
     };
     (!names.is_empty()).then_some(names)
+}
+
+/// Reads the arguments `set` and `unset` of `select`.
+fn presence(options: &Kwargs) -> Result<Vec<Presence>, Error> {
+    let mut conditions = Vec::new();
+    for name in ["set", "unset"] {
+        let Some(path) = options.get::<Option<Value>>(name)?.filter(|path| !path.is_none()) else { continue };
+        let path = field_names(&path)
+            .ok_or_else(|| Cause::usage(format!("`{name}` must be a path like `spec.type`, or a list of names")))?;
+        conditions.push(if name == "set" { Presence::Set(path) } else { Presence::Unset(path) });
+    }
+    options.assert_all_used()?;
+    Ok(conditions)
 }
 
 fn keys(resource: &str, method: &str, args: &[Value]) -> Result<Box<[Arc<str>]>, Error> {

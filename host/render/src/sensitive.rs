@@ -2,12 +2,10 @@
 //!
 //! A file is sensitive if any declaration says so, even one that loses a conflict.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_model::{FilePath, FileRecord, FileSet, Finding, FindingCode};
+use imbl::OrdMap;
 use minijinja::{
     Environment, Error, State, Value,
     value::{Rest, ValueOrKwargs},
@@ -92,7 +90,7 @@ impl Declared {
 // === impl SensitivePaths ===
 
 impl SensitivePaths {
-    pub(crate) fn mark(&self, files: &mut FileSet, records: &mut BTreeMap<FilePath, Arc<FileRecord>>) {
+    pub(crate) fn mark(&self, files: &mut FileSet, records: &mut OrdMap<FilePath, Arc<FileRecord>>) {
         for path in self.paths.iter() {
             if let (Some(file), Some(record)) = (files.get_mut(path), records.get_mut(path)) {
                 file.sensitive = true;

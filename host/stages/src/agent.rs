@@ -24,7 +24,7 @@ pub trait Agent: Send + Sync {
     fn apply(&self, manifest: ApplyManifest, parts: Vec<Bytes>) -> BoxFuture<'_, Result<ApplyResponse, AgentError>>;
 
     /// Stores the document of the applied plan on the agent, so that a later leader has a baseline.
-    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanStored, AgentError>>;
+    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanUploaded, AgentError>>;
 }
 
 /// A factory that creates the client for an agent endpoint.
@@ -46,6 +46,14 @@ pub enum ApplyResponse {
     Processed(Box<ApplyResult>),
     /// The fencing check failed, and nothing was written.
     Conflict(Box<Conflict>),
+}
+
+/// The result of uploading a plan document.
+#[derive(Clone, Debug)]
+pub struct PlanUploaded {
+    pub outcome: PlanStored,
+    /// Size of the document.
+    pub bytes: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

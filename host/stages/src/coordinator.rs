@@ -6,7 +6,7 @@ use std::{collections::VecDeque, sync::Arc};
 use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
-    compiled::{ActiveConfig, CompiledConfig, fingerprint},
+    compiled::{ActiveConfig, CompiledConfig},
     execute::{Phase, PipelineError},
     quarantine::Quarantine,
 };
@@ -161,7 +161,7 @@ pub fn render_once(
                 let store = compiled.store.lock();
                 (store.snapshot(), store.findings())
             };
-            let mut excluded = quarantine.exclusions(|object| fingerprint(&snapshot, object));
+            let mut excluded = quarantine.exclusions_for(&snapshot);
             excluded.findings.extend(store_findings);
             let mut memo = compiled.memo.lock();
             let result = compiled.pipeline.execute(&snapshot, haproxy, excluded, &mut memo, clock.now());

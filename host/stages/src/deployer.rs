@@ -30,7 +30,7 @@ use crate::{
     deployer::{
         concurrency::SharedLimit,
         inbox::{Assignment, Inbox, Validated},
-        pod_actor::{ActorExit, PodActor, PodResult},
+        pod_actor::{ActorExit, PodActor, PodResult, SharedWork},
     },
     events::{Event, EventKind, GateVerdict, Render},
     pod::{Pod, PodOutcome, PodReport},
@@ -50,6 +50,7 @@ pub struct Deployer {
     results: (mpsc::Sender<PodResult>, mpsc::Receiver<PodResult>),
     deployments: BTreeMap<u64, Deployment>,
     concurrency: SharedLimit,
+    shared: SharedWork,
     next: u64,
 }
 
@@ -98,6 +99,7 @@ impl Deployer {
             results: mpsc::channel(RESULT_CAPACITY),
             deployments: BTreeMap::new(),
             concurrency: SharedLimit::default(),
+            shared: SharedWork::default(),
             next: 0,
         }
     }
@@ -194,7 +196,13 @@ impl Deployer {
         }
         self.retire(&pod.name.clone());
         let inbox = Inbox::new();
-        let actor = PodActor::new(pod.clone(), (self.connect)(&pod.endpoint), inbox.clone(), self.results.0.clone());
+        let actor = PodActor::new(
+            pod.clone(),
+            (self.connect)(&pod.endpoint),
+            inbox.clone(),
+            self.results.0.clone(),
+            self.shared.clone(),
+        );
         self.tasks.spawn(actor.run());
         self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone() });
         inbox

@@ -34,6 +34,6 @@ pub use object::Object;
 pub use raw::{Extent, RawChange, RawKey, RawObject, Transcript};
 pub use resource::WatchedResource;
 pub use selector::{FieldSelector, InvalidSelector, LabelSelector};
-pub use snapshot::{Changes, Read, ReadError, Selection, Snapshot, Stamp};
+pub use snapshot::{Changes, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 pub use store::{Changed, Overlay, Store, UnknownResource};
 pub use yaml::{InvalidDocument, parse_yaml};

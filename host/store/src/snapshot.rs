@@ -47,7 +47,16 @@ pub struct Selection {
     state: Arc<ResourceState>,
     path: Box<[Box<str>]>,
     wanted: Vec<Value>,
+    presence: Vec<Presence>,
     selected: OrdMap<Key, Arc<Object>>,
+}
+
+/// A further condition of a [`Selection`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Presence {
+    /// The object has a value at this path that is not empty.
+    Set(Vec<Arc<str>>),
+    Unset(Vec<Arc<str>>),
 }
 
 /// With more changed keys than this, the whole resource counts as changed.
@@ -167,8 +176,13 @@ impl Selection {
 
     /// Adds or removes the object, depending on whether it matches. `path` must be the selection's path.
     fn evaluate(&mut self, path: &[&str], key: &Key, object: &Arc<Object>) {
+        let holds = |presence: &Presence| {
+            let (Presence::Set(path) | Presence::Unset(path)) = presence;
+            let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
+            object.at(&path).is_some_and(Value::is_true) == matches!(presence, Presence::Set(_))
+        };
         // `none` selects the objects that lack the field.
-        if self.wanted.contains(object.at(path).unwrap_or(&Value::from(()))) {
+        if self.wanted.contains(object.at(path).unwrap_or(&Value::from(()))) && self.presence.iter().all(holds) {
             self.selected.insert(key.clone(), Arc::clone(object));
         } else {
             self.selected.remove(key);
@@ -264,14 +278,17 @@ impl Snapshot {
         resource: &str,
         path: &[&str],
         wanted: &[Value],
+        presence: &[Presence],
         earlier: Option<&Selection>,
     ) -> Result<Selection, ReadError> {
         let state = self.shared_state(resource)?;
-        let earlier = earlier.filter(|earlier| !state.on_demand && earlier.is_same_query(path, wanted));
+        let earlier = earlier
+            .filter(|earlier| !state.on_demand && earlier.is_same_query(path, wanted) && earlier.presence == presence);
         let mut selection = Selection {
             state: Arc::clone(state),
             path: path.iter().map(|name| Box::from(*name)).collect(),
             wanted: wanted.to_vec(),
+            presence: presence.to_vec(),
             selected: earlier.map(|earlier| earlier.selected.clone()).unwrap_or_default(),
         };
         let Some(earlier) = earlier else {

@@ -53,7 +53,7 @@ impl ApplyBody {
         let manifest: ApplyManifest = serde_json::from_slice(&body.split_to(length))
             .map_err(|error| MalformedBody(format!("its manifest is not valid: {error}")))?;
         let length = |file: &ManifestFile| file.patch.map_or(file.size, |patch| patch.length);
-        let sizes: BTreeMap<_, _> = manifest.files.iter().map(|file| (&file.path, length(file))).collect();
+        let sizes: BTreeMap<_, _> = manifest.listed_files().iter().map(|file| (&file.path, length(file))).collect();
         let mut parts = BTreeMap::new();
         for path in &manifest.parts {
             let Some(size) = sizes.get(path) else {

@@ -41,7 +41,9 @@ pub const IDLE_LIMIT: Duration = Duration::from_secs(30);
 pub const FEATURE_FILE_PATCH: &str = "file_patch";
 /// The feature flag of an agent that supports [`Op::CrtListDelEntry`].
 pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
-/// Maximum number of files in one apply.
+/// The feature flag of an agent that accepts a [`FileDelta`] in place of the complete set.
+pub const FEATURE_FILE_DELTA: &str = "file_delta";
+/// Maximum number of files in one set.
 pub const MAX_FILES: usize = 50_000;
 /// Maximum number of operations in one apply. A diff with more requests a reload instead.
 pub const MAX_OPS: usize = 8000;
@@ -84,8 +86,11 @@ pub struct ApplyManifest {
     pub validated_plan: Option<PlanId>,
     /// The way to apply the set.
     pub mode: ApplyMode,
-    /// The complete set, including `haproxy.cfg`. Files that are not listed are removed.
+    /// The complete set, including `haproxy.cfg`. Files that are not listed are removed. Empty if `delta` is set.
     pub files: Vec<ManifestFile>,
+    /// The set as a difference from that of `expected_plan`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delta: Option<FileDelta>,
     /// Paths whose content follows the manifest, in this order; every other file must be on the agent's disk.
     pub parts: Vec<FilePath>,
     /// Addresses that HAProxy will listen on after a reload; new ones are test-bound first.
@@ -106,6 +111,17 @@ pub struct ApplyManifest {
     /// The ID of this change in the sender's log, if it has one, for correlating the two logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub correlation: Option<String>,
+}
+
+/// The difference from the set of the previous apply. Only for agents with [`FEATURE_FILE_DELTA`]; any other agent
+/// rejects the manifest, because its `files` are empty. An agent that has restarted or rolled back since the previous
+/// apply responds with [`ConflictReason::UnknownBaseline`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileDelta {
+    /// The files that are new, or whose content or attributes have changed.
+    pub changed: Vec<ManifestFile>,
+    /// The files to remove.
+    pub removed: Vec<FilePath>,
 }
 
 /// The way in which the agent applies a set.
@@ -218,6 +234,9 @@ pub struct Serving {
     pub worker: Option<WorkerIdentity>,
     /// See [`AgentState::reload_pending`].
     pub reload_pending: bool,
+    /// Number of [`AgentState::pending_deletes`]. `None` if the agent does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_deletes: Option<usize>,
 }
 
 /// The HAProxy processes that the agent manages.
@@ -281,7 +300,8 @@ pub struct ApplyResult {
     /// Whether the previous set was restored after a failed reload.
     #[serde(default)]
     pub rolled_back: bool,
-    /// The files that the worker has loaded after this apply, if they changed.
+    /// The files that the worker has loaded after this apply, if they changed. A [`FileDelta`] that is applied at run
+    /// time omits them, because its [`Op::CertNew`] and [`Op::CertDel`] are the only changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inventory: Option<Inventory>,
     /// Durations of the steps.
@@ -323,7 +343,7 @@ pub enum ConflictReason {
     PrevMismatch,
     /// A later leader has written to the agent. Stop deploying.
     StaleEpoch,
-    /// The applied plan is unknown. Send the full set with mode `reload`.
+    /// The applied plan is unknown: send the full set with mode `reload`. After a [`FileDelta`], the full set may suffice.
     UnknownBaseline,
     /// A different worker is running. Fetch the state and diff again.
     WorkerMismatch,
@@ -336,4 +356,13 @@ pub enum ConflictReason {
 pub struct ErrorBody {
     /// A description of the error and how to fix it.
     pub error: String,
+}
+
+// === impl ApplyManifest ===
+
+impl ApplyManifest {
+    /// Returns the files that the manifest describes: the changed ones of a delta, or else the complete set.
+    pub fn listed_files(&self) -> &[ManifestFile] {
+        self.delta.as_ref().map_or(&self.files, |delta| &delta.changed)
+    }
 }

@@ -47,7 +47,12 @@ pub enum LimitError {
 ///
 /// Returns the first limit that the set exceeds.
 pub fn check(files: &FileSet) -> Result<(), LimitError> {
-    check_sizes(files.iter().map(|(path, file)| (path, file.content.len() as u64)))
+    let sizes = || files.iter().map(|(path, file)| (path, file.content.len() as u64));
+    if is_sorted_and_valid(sizes()) {
+        return Ok(());
+    }
+    let sizes: Vec<_> = sizes().collect();
+    check_sizes(sizes.iter().copied())
 }
 
 /// Runs [`check`] on paths and sizes alone, as an apply manifest lists them.
@@ -59,6 +64,9 @@ pub fn check_sizes<'a, I>(files: I) -> Result<(), LimitError>
 where
     I: ExactSizeIterator<Item = (&'a FilePath, u64)> + Clone,
 {
+    if is_sorted_and_valid(files.clone()) {
+        return Ok(());
+    }
     if let Some((file, _)) = files.clone().nth(MAX_FILES) {
         return Err(LimitError::TooManyFiles { count: files.len(), file: file.clone() });
     }
@@ -79,6 +87,31 @@ where
         }
     }
     if paths.contains(CONFIG_PATH) { Ok(()) } else { Err(LimitError::NoConfig) }
+}
+
+/// Returns whether the files are sorted and meet every limit, in one pass and without allocating.
+fn is_sorted_and_valid<'a>(files: impl Iterator<Item = (&'a FilePath, u64)>) -> bool {
+    // A stack with the lengths of the paths that are prefixes of `previous`. Only these can be a later path's directory.
+    let (mut prefixes, mut depth) = ([0; FilePath::MAX_BYTES], 0);
+    let (mut previous, mut bytes, mut has_config) = ("", 0_u64, false);
+    for (index, (path, size)) in files.enumerate() {
+        let path = path.as_str();
+        if index == MAX_FILES || path <= previous {
+            return false;
+        }
+        while depth > 0 && !path.starts_with(&previous[..prefixes[depth - 1]]) {
+            depth -= 1;
+        }
+        if depth > 0 && path[prefixes[depth - 1]..].starts_with('/') {
+            return false;
+        }
+        prefixes[depth] = path.len();
+        depth += 1;
+        previous = path;
+        bytes = bytes.saturating_add(size);
+        has_config |= path == CONFIG_PATH;
+    }
+    has_config && bytes <= MAX_SET_BYTES as u64
 }
 
 // === impl LimitError ===
@@ -159,6 +192,17 @@ mod tests {
             error,
             Err(LimitError::FileIsDirectory { directory: "general/a".into(), file: path("general/a/b/c") })
         );
+    }
+
+    #[test]
+    fn single_pass_agrees_with_the_full_check() {
+        let names = ["a", "a-b", "a.b", "a.b/c", "a/b", "a/b.c", "a/b/c", "ab", CONFIG_PATH].map(path);
+        for subset in 0..1_u32 << names.len() {
+            let chosen = names.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
+            let files: Vec<_> = chosen.map(|(_, name)| (name, 1)).collect();
+            let unsorted = check_sizes(files.iter().rev().copied());
+            assert_eq!(is_sorted_and_valid(files.iter().copied()), unsorted.is_ok(), "{files:?}");
+        }
     }
 
     #[test]

@@ -59,5 +59,5 @@ fn validation_inputs(plugin: &Arc<LoadedPlugin>, path: &str, content: &str) -> R
     let file = File::new(FilePath::new(path)?, FileKind::General, content.to_owned());
     let scope = ValidatorScope { files: vec![path.to_owned()], data_files: Vec::new() };
     let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(plugin), validators: vec![scope] }])?;
-    Ok((set, FileSet::from([(file.path.clone(), file)])))
+    Ok((set, FileSet::from_iter([(file.path.clone(), file)])))
 }

@@ -26,8 +26,7 @@ pub(crate) struct ApplySummary {
     plan: PlanId,
     token: Token,
     correlation: Option<Arc<str>>,
-    files: usize,
-    file_bytes: u64,
+    mode: ApplyMode,
 }
 
 /// Maximum length of a correlation ID in a log line.
@@ -61,8 +60,7 @@ impl ApplySummary {
             plan: manifest.plan_id,
             token: manifest.token,
             correlation: manifest.correlation.as_deref().map(sanitize_correlation),
-            files: manifest.files.len(),
-            file_bytes: manifest.files.iter().map(|file| file.size).sum(),
+            mode: effective_mode(manifest),
         }
     }
 
@@ -87,13 +85,19 @@ impl AgentTask {
             return self.revert_to_lkg(&manifest).await;
         }
 
+        self.fence_delta(&manifest)?;
         if mode == ApplyMode::Auto {
             self.fence_worker(&manifest).await?;
         }
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
         let changes =
-            self.tree.compare(&manifest.files, &parts).map_err(|content_error| self.content_error(content_error))?;
-        let target = KnownSet { plan: manifest.plan_id, tree: changes.resulting_digest(&self.tree.files) };
+            self.tree.compare(&manifest, &parts).map_err(|content_error| self.content_error(content_error))?;
+        let is_unchanged = changes.is_empty();
+        let tree = match self.listing.set {
+            Some(set) if is_unchanged && manifest.delta.is_some() => set.tree,
+            _ => changes.resulting_digest(&self.tree.files),
+        };
+        let target = KnownSet { plan: manifest.plan_id, tree };
         let mut result = self.result(&manifest);
         let conflict = self.resolve_name_conflicts(&manifest.ops).await;
         // A pending reload takes precedence, because this apply's operations target a worker that is about to be
@@ -105,7 +109,9 @@ impl AgentTask {
             return Ok(self.fail(result, failure));
         }
         let runs_ops = !wants_load && has_ops;
-        self.tree.restrict(&self.sensitive.replace(&manifest.files))?;
+        // If this apply fails, the sensitive paths no longer belong to the listed set, so no delta may follow.
+        self.listing.set = None;
+        self.tree.restrict(&self.sensitive.update(&manifest))?;
         self.tree.stage(&changes)?;
         result.timing.stage_us = micros(started);
         self.at(ApplyStep::Staged)?;
@@ -120,6 +126,8 @@ impl AgentTask {
             }
             return Err(error.into());
         }
+        self.listing.update(&manifest, target);
+        self.tree.cache_patched(changes);
         result.timing.write_us = micros(writing);
 
         if wants_load {
@@ -129,7 +137,7 @@ impl AgentTask {
         } else {
             self.commit_runtime(target)?;
             self.promote(manifest.validated_plan)?;
-            result.mode = if changes.is_empty() { Mode::Noop } else { Mode::FileOnly };
+            result.mode = if is_unchanged { Mode::Noop } else { Mode::FileOnly };
             Ok(self.finish(result, true))
         }
     }
@@ -198,8 +206,8 @@ impl AgentTask {
                 self.commit_runtime(target)?;
                 self.promote(manifest.validated_plan)?;
                 self.defer(executed.deferred);
-                if manifest.ops.iter().any(changes_inventory) {
-                    self.refresh_inventory().await;
+                self.update_inventory(&ops);
+                if manifest.delta.is_none() && ops.iter().any(changes_inventory) {
                     result.inventory.clone_from(&self.inventory);
                 }
                 result.mode = Mode::Runtime;
@@ -331,18 +339,21 @@ impl AgentTask {
 
     /// Logs the outcome of an apply with the controller's correlation ID, and updates the metrics.
     pub(crate) fn report_outcome(&self, summary: &ApplySummary, outcome: &Result<ApplyResult, ApplyRejection>) {
-        let ApplySummary { plan, token, correlation, files, file_bytes } = summary;
+        let ApplySummary { plan, token, correlation, mode } = summary;
+        // A revert lists no files.
+        let (files, file_bytes) =
+            if *mode == ApplyMode::RevertLkg { (0, 0) } else { (self.listing.files(), self.listing.bytes()) };
         let (plan, correlation) = (plan.0.short(), correlation.as_deref());
         let (epoch, seq) = (token.leader_epoch, token.render_seq);
         let metrics = &self.config.metrics;
         match outcome {
             Ok(result) if !result.ok => {
-                metrics.applied(result, *files, *file_bytes);
+                metrics.applied(result, files, file_bytes);
                 let reason = result.error.as_deref();
                 info!(correlation, %plan, epoch, seq, mode = %result.mode, reason, "not applied");
             }
             Ok(result) => {
-                metrics.applied(result, *files, *file_bytes);
+                metrics.applied(result, files, file_bytes);
                 let Timing { stage_us, write_us, ops_us, reload_us } = result.timing;
                 info!(
                     correlation, %plan, epoch, seq, mode = %result.mode, ops = result.ops_run,

@@ -3,7 +3,7 @@
 use haptic_model::FilePath;
 use haptic_wire::{ApplyManifest, ApplyMode, Conflict, ConflictReason, MAX_OPS, limits};
 
-use crate::{ApplyRejection, engine::AgentTask};
+use crate::{ApplyRejection, engine::AgentTask, record::Step};
 
 /// Checks a request against the size limits, which do not depend on the agent's state.
 pub(crate) fn check_limits(manifest: &ApplyManifest) -> Result<(), String> {
@@ -12,6 +12,14 @@ pub(crate) fn check_limits(manifest: &ApplyManifest) -> Result<(), String> {
     }
     if manifest.ops.len() > MAX_OPS || manifest.in_place_ops.len() > MAX_OPS {
         return Err(format!("more than {MAX_OPS} operations; request a reload instead"));
+    }
+    if manifest.delta.is_some() {
+        // `fence_delta` checks the resulting set.
+        return if manifest.files.is_empty() {
+            Ok(())
+        } else {
+            Err("set either `files` or `delta`, not both".to_owned())
+        };
     }
     limits::check_sizes(manifest.files.iter().map(|file| (&file.path, file.size))).map_err(|error| error.to_string())
 }
@@ -53,6 +61,17 @@ impl AgentTask {
             (Some(_), Some(_)) => {}
         }
         Ok(())
+    }
+
+    /// Checks that a delta refers to the set on disk, and that the resulting set meets the limits.
+    pub(crate) fn fence_delta(&self, manifest: &ApplyManifest) -> Result<(), ApplyRejection> {
+        let Some(delta) = &manifest.delta else { return Ok(()) };
+        let on_disk = self.record.applied.filter(|_| self.record.step == Step::Idle);
+        if on_disk.is_none_or(|set| self.listing.set != Some(set) || manifest.expected_plan != Some(set.plan)) {
+            let message = "the agent has no manifest that the delta can refer to; list the full file set".to_owned();
+            return Err(self.conflict(ConflictReason::UnknownBaseline, message));
+        }
+        self.listing.check(delta).map_err(|error| ApplyRejection::Invalid(error.to_string()))
     }
 
     /// Checks that the running worker is the one that the request expects.

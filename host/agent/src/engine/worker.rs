@@ -7,7 +7,7 @@ use haptic_haproxy::{
     process::{Exit, ProcessIdentity, Running},
     runtime::LoadedFiles,
 };
-use haptic_model::{CONFIG_PATH, FilePath};
+use haptic_model::{CONFIG_PATH, FilePath, Op};
 use haptic_util::ErrorChain;
 use haptic_wire::{Inventory, LiveBackend, LiveServer, WorkerAudit, WorkerIdentity};
 use tokio::time::Instant;
@@ -146,6 +146,21 @@ impl AgentTask {
         }
         self.watched.send_replace(running);
         self.publish_state();
+    }
+
+    /// Updates the inventory after the worker has accepted all of `ops`.
+    pub(crate) fn update_inventory(&mut self, ops: &[Op]) {
+        let Some(Inventory { certificates, .. }) = &mut self.inventory else { return };
+        for op in ops {
+            let (Op::CertNew { certificate } | Op::CertDel { certificate }) = op else { continue };
+            match (op, certificates.binary_search(certificate)) {
+                (Op::CertNew { .. }, Err(position)) => certificates.insert(position, certificate.clone()),
+                (Op::CertDel { .. }, Ok(position)) => {
+                    certificates.remove(position);
+                }
+                _ => {}
+            }
+        }
     }
 
     pub(crate) async fn refresh_inventory(&mut self) {

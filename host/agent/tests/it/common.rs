@@ -219,6 +219,7 @@ impl Pod {
             validated_plan: None,
             mode,
             files,
+            delta: None,
             parts,
             binds: vec![bind(self.http_port), bind(self.https_port)],
             ops,

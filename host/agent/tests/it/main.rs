@@ -8,6 +8,7 @@
 mod authority;
 mod common;
 mod crash;
+mod delta;
 mod drift;
 mod fence;
 mod health;

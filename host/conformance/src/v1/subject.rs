@@ -61,11 +61,11 @@ impl Request {
             files.insert(path.clone(), File::new(path, kind, content));
         }
         match (contract, to_check) {
-            (Contract::RenderedOutput, Some(_)) => Ok(Subject::RenderedOutput { files }),
+            (Contract::RenderedOutput, Some(_)) => Ok(Subject::RenderedOutput { files: files.into_iter().collect() }),
             (Contract::RenderedOutput, None) => Err(RequestError::NoConfig),
             (_, Some(path)) => {
                 let file = files.remove(&path).expect("the file was inserted above");
-                Ok(Subject::AuxiliaryFile { file, data_files: files.into_values().collect() })
+                Ok(Subject::AuxiliaryFile { file, data_files: files.values().cloned().collect() })
             }
             (_, None) => Err(RequestError::NothingToCheck),
         }

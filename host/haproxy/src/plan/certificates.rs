@@ -1,9 +1,6 @@
 //! Diffs certificates, CA files and CRL files.
 
-use std::{
-    cell::OnceCell,
-    collections::{BTreeSet, HashSet},
-};
+use std::{cell::OnceCell, collections::BTreeSet};
 
 use haptic_model::{Entries, FileKind, FilePath, Op, ReasonCode};
 
@@ -24,8 +21,8 @@ pub(super) struct Certificates<'a> {
     servers: &'a Referenced,
     /// Certificates of the entries and servers that this diff adds.
     needed: BTreeSet<FilePath>,
-    /// Certificates in the crt-lists of the next plan.
-    listed: OnceCell<HashSet<&'a FilePath>>,
+    /// The changed files that are certificates in the crt-lists of the next plan.
+    listed: OnceCell<BTreeSet<&'a FilePath>>,
 }
 
 // === impl Certificates ===
@@ -117,7 +114,7 @@ impl<'a> Certificates<'a> {
                 Entries::CrtList(entries) => Some(entries.iter()),
                 _ => None,
             });
-            lists.flatten().map(|entry| &entry.certificate).collect()
+            lists.flatten().map(|entry| &entry.certificate).filter(|path| self.references.covers(path)).collect()
         });
         listed.contains(path)
     }

@@ -7,8 +7,9 @@
 use std::collections::{HashMap, HashSet};
 
 use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, FileRecord, Op, ReasonCode};
+use imbl::Vector;
 
-use crate::plan::{DiffInput, references::References, script::Script};
+use crate::plan::{DiffInput, align, references::References, script::Script};
 
 /// Plans the operations for a crt-list whose content changed.
 pub(super) fn change(
@@ -43,12 +44,15 @@ struct Operations {
 
 fn check_default(
     path: &FilePath,
-    before: &[CrtListEntry],
-    after: &[CrtListEntry],
+    before: &Vector<CrtListEntry>,
+    after: &Vector<CrtListEntry>,
     references: &References<'_>,
 ) -> Result<(), String> {
+    if before.front() == after.front() {
+        return Ok(());
+    }
     let mut binds = references.binds().iter().filter(|bind| bind.loads(path)).peekable();
-    if before.first() != after.first() && (binds.peek().is_none() || binds.any(|bind| bind.takes_default_from(path))) {
+    if binds.peek().is_none() || binds.any(|bind| bind.takes_default_from(path)) {
         return Err("its first entry changed, which is the default certificate until a reload; put `crt` before \
                     `crt-list` on the bind, or set `strict-sni`"
             .to_owned());
@@ -59,25 +63,32 @@ fn check_default(
 fn operations(
     input: DiffInput<'_>,
     list: &FilePath,
-    before: &[CrtListEntry],
-    after: &[CrtListEntry],
+    before: &Vector<CrtListEntry>,
+    after: &Vector<CrtListEntry>,
 ) -> Result<Operations, String> {
-    let (old, next): (HashSet<_>, HashSet<_>) = (before.iter().collect(), after.iter().collect());
-    if !before.iter().filter(|entry| next.contains(entry)).eq(after.iter().filter(|entry| old.contains(entry))) {
+    let (old_middle, next_middle) = align::middles(before, after);
+    let certificates = align::changed_keys(&old_middle, &next_middle, |entry| entry.certificate.as_str());
+    // The entries of every other certificate are in both lists.
+    let is_affected = |entry: &CrtListEntry| certificates.contains(entry.certificate.as_str());
+    let before: Vec<_> = before.iter().filter(|entry| is_affected(entry)).collect();
+    let after: Vec<_> = after.iter().filter(|entry| is_affected(entry)).collect();
+    let (old, next): (HashSet<_>, HashSet<_>) = (before.iter().copied().collect(), after.iter().copied().collect());
+    let kept = old_middle.into_iter().filter(|entry| !is_affected(entry) || next.contains(entry));
+    if !kept.eq(next_middle.into_iter().filter(|entry| !is_affected(entry) || old.contains(entry))) {
         return Err("its entries were reordered, and HAProxy can only append entries at run time".to_owned());
     }
     let mut adds = Vec::new();
-    for entry in after.iter().filter(|entry| !old.contains(entry)) {
+    for entry in after.iter().copied().filter(|entry| !old.contains(entry)) {
         check_files(input, entry)?;
         adds.push(Op::CrtListAdd { list: list.clone(), entry: entry.clone() });
     }
     let remaining: HashSet<_> = after.iter().map(|entry| &entry.certificate).collect();
     let mut lines = HashMap::<_, usize>::new();
-    for entry in before {
+    for &entry in &before {
         *lines.entry((&entry.certificate, &entry.sni)).or_default() += 1;
     }
     let (mut deletes, mut released) = (Vec::new(), HashSet::new());
-    for entry in before.iter().filter(|entry| !next.contains(entry)) {
+    for entry in before.iter().copied().filter(|entry| !next.contains(entry)) {
         let certificate = &entry.certificate;
         if !remaining.contains(certificate) {
             if released.insert(certificate) {

@@ -1,6 +1,7 @@
 //! Diffs general files, and dispatches every other file to the module for its kind.
 
 use haptic_model::{CONFIG_PATH, FileKind, FilePath, FileRecord, Op, ReasonCode};
+use imbl::ordmap::DiffItem;
 
 use crate::plan::{
     DiffInput, backends::Referenced, certificates::Certificates, crt_lists, maps, references::References,
@@ -53,15 +54,23 @@ pub(super) fn compare(input: DiffInput<'_>, servers: &Referenced, script: &mut S
     }
     certificates.finish(script);
     if script.reasons.is_empty() {
-        sni::check(input.files, &references, script);
+        sni::check(input, &references, script);
     }
 }
 
 /// Records the changed and removed files in `script`, and returns the differences that the sections do not cover.
 fn differences<'a>(input: DiffInput<'a>, script: &mut Script) -> Vec<Difference<'a>> {
-    let mut differences = Vec::new();
-    for (path, file) in &input.next.files {
-        let old = input.old.files.get(path);
+    let (mut differences, mut removed) = (Vec::new(), Vec::new());
+    for item in input.old.files.diff(&input.next.files) {
+        let (path, old, file) = match item {
+            DiffItem::Add(path, file) => (path, None, file),
+            DiffItem::Update { old: (_, old), new: (path, file) } => (path, Some(old), file),
+            DiffItem::Remove(path, file) => {
+                script.removed_files.push(path.clone());
+                removed.push(Difference { path, file, change: Change::Removed });
+                continue;
+            }
+        };
         let changed = old.is_none_or(|old| old.digest != file.digest || old.kind != file.kind);
         if changed {
             script.changed_files.push(path.clone());
@@ -76,12 +85,7 @@ fn differences<'a>(input: DiffInput<'a>, script: &mut Script) -> Vec<Difference<
             });
         }
     }
-    for (path, file) in &input.old.files {
-        if !input.next.files.contains_key(path) {
-            script.removed_files.push(path.clone());
-            differences.push(Difference { path, file, change: Change::Removed });
-        }
-    }
+    differences.extend(removed);
     differences
 }
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode};
+use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, common_prefix_suffix};
 use imbl::Vector;
 
-use crate::plan::{is_safe_token, script::Script};
+use crate::plan::{align, is_safe_token, script::Script};
 
 /// Plans the operations for a loaded map whose content changed.
 pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
@@ -67,7 +67,7 @@ struct Differing<'a> {
 /// differently across HAProxy versions.
 fn diff_unordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Option<Steps<'a>> {
     let differing = differing(old, next);
-    let Differing { old, next, .. } = &differing;
+    let (old, next) = align::changed_items(&differing.old, &differing.next, |entry| &*entry.key);
     let mut before: BTreeMap<&str, Vec<&MapEntry>> = BTreeMap::new();
     for entry in old {
         before.entry(&entry.key).or_default().push(entry);
@@ -139,17 +139,10 @@ fn diff_ordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Op
 }
 
 fn differing<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Differing<'a> {
-    let start = old.iter().zip(next).take_while(|(a, b)| same(a, b)).count();
-    let max_suffix = old.len().min(next.len()) - start;
-    let end = old.iter().rev().zip(next.iter().rev()).take(max_suffix).take_while(|(a, b)| same(a, b)).count();
+    let (start, end) = common_prefix_suffix(old, next, MapEntry::eq);
     let middle =
         |entries: &'a Vector<MapEntry>| entries.focus().narrow(start..entries.len() - end).into_iter().collect();
     Differing { old: middle(old), next: middle(next), all: next, start, end }
-}
-
-/// Compares pointers first. Most entries are shared between plans, so their content is never read.
-fn same(a: &MapEntry, b: &MapEntry) -> bool {
-    std::ptr::eq(a, b) || a == b
 }
 
 // === impl Steps ===

@@ -5,20 +5,18 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{CONFIG_PATH, Digest, ReasonCode, SectionKind, SectionRecord, common_prefix_suffix};
-use imbl::Vector;
+use haptic_model::{CONFIG_PATH, Digest, ReasonCode, SectionKind, SectionRecord};
 
-use crate::plan::{DiffInput, script::Script};
+use crate::plan::{DiffInput, align, script::Script};
 
 /// Backends that were changed, added or removed.
 #[derive(Default)]
 pub(super) struct ChangedBackends(pub(super) BTreeSet<Arc<str>>);
 
 type Texts<'a> = BTreeMap<&'a str, Vec<Digest>>;
-type Sections<'a> = Vec<&'a SectionRecord>;
 
 pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBackends {
-    let (old, next) = differing(&input.old.sections, &input.next.sections);
+    let (old, next) = align::middles(&input.old.sections, &input.next.sections);
     if old.is_empty() && next.is_empty() {
         let digest = |plan: &haptic_model::Plan| plan.files.get(CONFIG_PATH).map(|file| file.digest);
         if digest(input.old) != digest(input.next) {
@@ -30,15 +28,6 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     compare_core(&old, &next, script);
     compare_profiles(&old, &next, script);
     changed_backends(&old, &next)
-}
-
-/// Returns the sections that remain after removing the common prefix and suffix.
-fn differing<'a>(old: &'a Vector<SectionRecord>, next: &'a Vector<SectionRecord>) -> (Sections<'a>, Sections<'a>) {
-    let (start, end) = common_prefix_suffix(old, next, SectionRecord::eq);
-    let middle = |sections: &'a Vector<SectionRecord>| {
-        sections.focus().narrow(start..sections.len() - end).into_iter().collect()
-    };
-    (middle(old), middle(next))
 }
 
 fn of_kind<'a>(sections: &[&'a SectionRecord], kind: SectionKind) -> impl Iterator<Item = &'a SectionRecord> {
@@ -99,14 +88,15 @@ fn compare_profiles(old: &[&SectionRecord], next: &[&SectionRecord], script: &mu
 }
 
 fn changed_backends(old: &[&SectionRecord], next: &[&SectionRecord]) -> ChangedBackends {
-    let (before, after) = (texts(old, SectionKind::Backend), texts(next, SectionKind::Backend));
+    let (old, next) = align::changed_items(old, next, |section| &*section.name);
+    let (before, after) = (texts(&old, SectionKind::Backend), texts(&next, SectionKind::Backend));
     let of = |sections: &[&SectionRecord], other: &Texts<'_>, own: &Texts<'_>| {
         of_kind(sections, SectionKind::Backend)
             .filter(|section| other.get(&*section.name) != own.get(&*section.name))
             .map(|section| section.name.clone())
             .collect::<Vec<_>>()
     };
-    let mut changed = BTreeSet::from_iter(of(next, &before, &after));
-    changed.extend(of(old, &after, &before));
+    let mut changed = BTreeSet::from_iter(of(&next, &before, &after));
+    changed.extend(of(&old, &after, &before));
     ChangedBackends(changed)
 }

@@ -4,14 +4,18 @@
 //! `bind` line and its crt-lists. A running worker appends new entries, and moves every entry of an updated certificate
 //! to the end. If that would change the certificate for a name, the diff requires a reload.
 
-use std::collections::HashMap;
+use std::{
+    collections::{BTreeSet, HashMap},
+    ops::Bound,
+};
 
-use haptic_model::{FileKind, FileSet, Op, ReasonCode};
+use haptic_model::{Entries, FileKind, FileSet, Op, ReasonCode};
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use webpki::EndEntityCert;
 
 use crate::{
     plan::{
+        DiffInput,
         references::{CertificateSource, References, TlsBind},
         script::Script,
     },
@@ -37,24 +41,42 @@ struct Moves<'a> {
     certificates: HashMap<&'a str, usize>,
     /// Keyed by crt-list and line.
     entries: HashMap<(&'a str, CrtListLine<'a>), usize>,
+    /// The certificates that occur in `certificates` or `entries`.
+    paths: BTreeSet<&'a str>,
     /// Updated CA and CRL files. HAProxy rebuilds the entries that use them, in an unspecified order.
     trust: Vec<&'a str>,
 }
 
+/// The certificates of a bind that move, or that may share a name with an earlier one that moves.
+struct Holders<'a> {
+    moves: &'a Moves<'a>,
+    files: &'a FileSet,
+    bind: &'a TlsBind<'a>,
+    kept: Vec<BoundCertificate<'a>>,
+    /// The number of certificates so far, including those that were not kept.
+    count: usize,
+    /// The names of the certificates that move.
+    names: BTreeSet<String>,
+    /// Whether the names of a certificate that moves could not be read.
+    has_unknown_names: bool,
+    /// A buffer for lookups in `names`.
+    lower_case: String,
+}
+
 /// Adds a reload reason if the script's operations would change which certificate is presented for a name.
-pub(super) fn check(files: &FileSet, references: &References<'_>, script: &mut Script) {
+pub(super) fn check(input: DiffInput<'_>, references: &References<'_>, script: &mut Script) {
     let moves = Moves::of(script);
     if moves.certificates.is_empty() && moves.entries.is_empty() && moves.trust.is_empty() {
         return;
     }
     // A crt-list that no known bind references is checked on its own.
-    let lists = files.values().filter(|file| file.kind == FileKind::CrtList);
-    let unbound: Vec<_> = lists
+    let unbound: Vec<_> = references
+        .crt_lists()
         .filter(|list| !references.binds().iter().any(|bind| bind.loads(&list.path)))
         .map(|list| TlsBind { sources: vec![CertificateSource::CrtList(list.path.as_str())], ..TlsBind::default() })
         .collect();
     let mut binds = references.binds().iter().chain(&unbound);
-    if let Some(message) = binds.find_map(|bind| inversion(files, &moves.holders(files, bind))) {
+    if let Some(message) = binds.find_map(|bind| inversion(input.files, &moves.holders(input, bind))) {
         script.reload(ReasonCode::CrtListNotLoaded, message);
     }
 }
@@ -98,11 +120,13 @@ impl<'a> Moves<'a> {
             match op {
                 Op::CertSet { certificate } => {
                     moves.certificates.insert(certificate.as_str(), rank);
+                    moves.paths.insert(certificate.as_str());
                 }
                 Op::CrtListAdd { list, entry } => {
                     let sni = entry.sni.iter().map(|name| &**name).collect();
                     let line = CrtListLine { certificate: entry.certificate.as_str(), options: &entry.options, sni };
                     moves.entries.insert((list.as_str(), line), rank);
+                    moves.paths.insert(entry.certificate.as_str());
                 }
                 Op::CaSet { file } | Op::CrlSet { file } => moves.trust.push(file.as_str()),
                 _ => {}
@@ -111,34 +135,93 @@ impl<'a> Moves<'a> {
         moves
     }
 
-    /// Lists the certificates of a bind in the order in which a fresh worker loads them.
-    fn holders<'f>(&self, files: &'f FileSet, bind: &TlsBind<'f>) -> Vec<BoundCertificate<'f>> {
-        let mut holders = Vec::new();
-        let mut push = |list: &str, line: CrtListLine<'f>, explicit_default: bool| {
-            let appended = self.entries.get(&(list, line.clone()));
-            let rank = if self.trust.iter().any(|file| bind.line.contains(file) || line.options.contains(file)) {
-                usize::MAX - holders.len()
-            } else {
-                appended.or_else(|| self.certificates.get(line.certificate)).copied().unwrap_or(0)
-            };
-            let is_default = explicit_default || (holders.is_empty() && !bind.strict_sni);
-            holders.push(BoundCertificate { line, is_default, rank });
+    /// Lists the [`Holders`] of a bind in the order in which a fresh worker loads them.
+    fn holders(&'a self, input: DiffInput<'a>, bind: &'a TlsBind<'a>) -> Vec<BoundCertificate<'a>> {
+        let files = input.files;
+        let mut holders = Holders {
+            moves: self,
+            files,
+            bind,
+            kept: Vec::new(),
+            count: 0,
+            names: BTreeSet::new(),
+            has_unknown_names: false,
+            lower_case: String::new(),
         };
-        for source in &bind.sources {
-            match *source {
+        for &source in &bind.sources {
+            match source {
                 CertificateSource::CrtList(list) => {
-                    let content = files.get(list).and_then(|file| std::str::from_utf8(&file.content).ok());
-                    lines::crt_list(content.unwrap_or_default()).for_each(|line| push(list, line, false));
+                    if let Some(Entries::CrtList(entries)) = input.next.files.get(list).map(|file| &file.entries) {
+                        for entry in entries {
+                            let sni = entry.sni.iter().map(|name| &**name);
+                            holders.push(source, entry.certificate.as_str(), &entry.options, sni);
+                        }
+                    } else {
+                        let content = files.get(list).and_then(|file| std::str::from_utf8(&file.content).ok());
+                        for line in lines::crt_list(content.unwrap_or_default()) {
+                            holders.push(source, line.certificate, line.options, line.sni.iter().copied());
+                        }
+                    }
                 }
                 CertificateSource::Crt(path) | CertificateSource::DefaultCrt(path) => {
                     for certificate in certificates_at(files, path) {
-                        let line = CrtListLine { certificate, options: "", sni: Vec::new() };
-                        push("", line, matches!(source, CertificateSource::DefaultCrt(_)));
+                        holders.push(source, certificate, "", std::iter::empty());
                     }
                 }
             }
         }
-        holders
+        holders.kept
+    }
+}
+
+// === impl Holders ===
+
+impl<'a> Holders<'a> {
+    fn push(
+        &mut self,
+        source: CertificateSource<'a>,
+        certificate: &'a str,
+        options: &'a str,
+        sni: impl Iterator<Item = &'a str> + Clone,
+    ) {
+        let (moves, bind, position) = (self.moves, self.bind, self.count);
+        self.count += 1;
+        let is_default = matches!(source, CertificateSource::DefaultCrt(_)) || (position == 0 && !bind.strict_sni);
+        let is_rebuilt = moves.trust.iter().any(|file| bind.line.contains(file) || options.contains(file));
+        if !(is_rebuilt || is_default || moves.paths.contains(certificate) || self.may_share_name(sni.clone())) {
+            return;
+        }
+        let line = CrtListLine { certificate, options, sni: sni.collect() };
+        let rank = if is_rebuilt {
+            usize::MAX - position
+        } else {
+            let list = if let CertificateSource::CrtList(list) = source { list } else { "" };
+            let appended = moves.entries.get(&(list, line.clone()));
+            appended.or_else(|| moves.certificates.get(certificate)).copied().unwrap_or(0)
+        };
+        let holder = BoundCertificate { line, is_default, rank };
+        if rank > 0 {
+            for name in holder.names(self.files) {
+                self.has_unknown_names |= name.is_none();
+                self.names.extend(name);
+            }
+        }
+        self.kept.push(holder);
+    }
+
+    /// Returns whether a certificate with these SNI filters may share a name with an earlier one that moves.
+    fn may_share_name(&mut self, sni: impl Iterator<Item = &'a str>) -> bool {
+        if self.has_unknown_names || self.names.is_empty() {
+            return self.has_unknown_names;
+        }
+        let mut filters = sni.filter(|name| !name.starts_with('!')).peekable();
+        // Without filters, the certificate's own names apply.
+        filters.peek().is_none()
+            || filters.any(|name| {
+                name.clone_into(&mut self.lower_case);
+                self.lower_case.make_ascii_lowercase();
+                self.names.contains(&self.lower_case)
+            })
     }
 }
 
@@ -172,8 +255,10 @@ fn certificates_at<'f>(files: &'f FileSet, path: &'f str) -> Vec<&'f str> {
         return vec![path];
     }
     let directory = format!("{}/", path.trim_end_matches('/'));
-    let inside = files.values().filter(|file| file.kind == FileKind::Cert).map(|file| file.path.as_str());
-    let inside: Vec<_> = inside.filter(|file| file.starts_with(&directory)).collect();
+    let following = files.range::<_, str>((Bound::Included(directory.as_str()), Bound::Unbounded));
+    let inside = following.take_while(|(path, _)| path.as_str().starts_with(&directory));
+    let inside: Vec<_> =
+        inside.filter(|(_, file)| file.kind == FileKind::Cert).map(|(path, _)| path.as_str()).collect();
     if inside.is_empty() { vec![path] } else { inside }
 }
 
@@ -189,4 +274,71 @@ fn certificate_names(pem: &[u8]) -> Option<Vec<String>> {
         names.push(String::from_utf8_lossy(value.get(..usize::from(*length))?).to_ascii_lowercase());
     }
     Some(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use haptic_model::{CrtListEntry, Digest, FilePath, FileRecord, MinorVersion, PLAN_SCHEMA_VERSION, Plan};
+    use imbl::{OrdMap, Vector};
+
+    use super::*;
+    use crate::plan::{Baseline, Inventory};
+
+    const LIST: &str = "l.list";
+
+    fn path(path: &str) -> FilePath {
+        FilePath::new(path).expect("the path is valid")
+    }
+
+    /// Returns a plan whose last entry has the name of the fourth, in upper case.
+    fn plan(size: usize) -> Plan {
+        let entry = |number: usize| CrtListEntry {
+            certificate: path(&format!("{number}.pem")),
+            options: "".into(),
+            sni: vec![if number == size { "H3".into() } else { format!("h{number}").into() }],
+        };
+        let record = FileRecord {
+            digest: Digest::of(b""),
+            size: 0,
+            kind: FileKind::CrtList,
+            reload_on_change: false,
+            sensitive: false,
+            entries: Entries::CrtList((0..=size).map(entry).collect()),
+        };
+        let files = OrdMap::unit(path(LIST), std::sync::Arc::new(record));
+        Plan {
+            schema_version: PLAN_SCHEMA_VERSION,
+            id: Plan::identify(&files),
+            sections: Vector::new(),
+            profiles: std::collections::BTreeMap::new(),
+            backends: OrdMap::new(),
+            binds: Vec::new(),
+            files,
+        }
+    }
+
+    #[test]
+    fn only_entries_that_share_a_name_are_compared() {
+        let mut script = Script::default();
+        script.credentials.push(Op::CertSet { certificate: path("3.pem") });
+        let moves = Moves::of(&script);
+        let bind = TlsBind { line: "", sources: vec![CertificateSource::CrtList(LIST)], strict_sni: true };
+        let (files, inventory, pending_deletes) = (FileSet::new(), Inventory::default(), BTreeSet::new());
+        for size in [10, 5_000] {
+            let plan = plan(size);
+            let baseline = Baseline {
+                plan: Some(&plan),
+                haproxy: MinorVersion::new(3, 4),
+                inventory: &inventory,
+                pending_deletes: &pending_deletes,
+                reload_pending: false,
+                pending: None,
+                deletes_crt_list_entries: true,
+            };
+            let holders =
+                moves.holders(DiffInput { next: &plan, files: &files, old: &plan, baseline: &baseline }, &bind);
+            assert_eq!(holders.len(), 2);
+            assert!(inversion(&files, &holders).is_some());
+        }
+    }
 }

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, dead_code, reason = "tests; each test file uses a subset")]
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     fmt::Write as _,
     net::{IpAddr, Ipv4Addr},
     sync::Arc,
@@ -128,7 +128,7 @@ impl Build {
             }
             add_section(SectionKind::Backend, &backend.name, &text);
         }
-        let (mut records, mut files) = (BTreeMap::new(), FileSet::new());
+        let (mut records, mut files) = (imbl::OrdMap::new(), FileSet::new());
         let mut add_file = |name: &str, kind, text: &str, entries| {
             let mut file = File::new(path(name), kind, text.to_owned());
             file.reload_on_change = self.reloading.contains(&name);

@@ -87,7 +87,7 @@ fn check_sandbox(binary: &HaproxyBinary, report: &mut Report) {
 
 fn run_check(binary: &HaproxyBinary) -> anyhow::Result<CheckVerdict> {
     let file = File::new(FilePath::new(CONFIG_PATH)?, FileKind::Config, MINIMAL_CONFIG.to_owned());
-    let files = FileSet::from([(file.path.clone(), file)]);
+    let files = FileSet::from_iter([(file.path.clone(), file)]);
     Ok(offline::checker(&binary.path)?.check(&files, CheckMode::Strict, &Cancellation::default())?)
 }
 

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, sync::Arc};
 
 use haptic_model::{
-    CONFIG_PATH, Digest, Finding, FindingCode, Framer, PlanId, Rendered, Severity, ports::PluginReport,
+    CONFIG_PATH, Digest, FileSet, Finding, FindingCode, Framer, PlanId, Rendered, Severity, ports::PluginReport,
 };
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::RawChange;
@@ -12,6 +12,7 @@ use haptic_wire::limits::{self, LimitError};
 use crate::{
     admission::{
         Admission, Proposal,
+        scope::{self, Scope},
         state::{ReviewInputs, States},
         verdict::Outcome,
     },
@@ -203,6 +204,8 @@ impl Admission {
         Ok(())
     }
 
+    /// Runs `haproxy -c`: on the scope of the change if the output is large, and on everything if it is small or the
+    /// scoped check is inconclusive.
     fn check(
         &self,
         review: &ReviewInputs<'_>,
@@ -211,41 +214,88 @@ impl Admission {
         context: &ReviewContext<'_>,
     ) -> Result<CheckOutcome, EarlyExit> {
         let cancelled = context.cancelled;
-        let renderer = &review.compiled.pipeline.renderer;
         let budget = review.compiled.pipeline.check;
         let request = CheckRequest { haproxy: review.haproxy, names: NameResolution::Required, budget };
-        let check = |rendered: &Rendered| self.check.check(&rendered.files, request, cancelled);
-        let messages = match check(after) {
-            CheckResult::Passed { warnings, .. } => {
-                let notices = from_haproxy(&warnings, after, renderer).into_iter();
-                let own = |finding: &Finding| {
-                    review.proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object))
-                };
-                return Ok(CheckOutcome::Passed(notices.filter(own).collect()));
+        let check = |files: &FileSet| self.check.check(files, request, cancelled);
+        if let Some(before) = before.filter(|_| scope::exceeds(after, self.full_check_limit)) {
+            if let Some(outcome) = check_scope(review, before, after, check, cancelled)? {
+                return Ok(outcome);
             }
-            CheckResult::Rejected { messages, .. } => messages,
-            CheckResult::Unavailable { reason } | CheckResult::Unfinished { reason } => {
-                return Err(unavailable(&reason.message, cancelled));
-            }
+            tracing::debug!("the scoped admission check is inconclusive; checking the whole configuration");
+        }
+        let messages = match verdict_of(check(&after.files), cancelled)? {
+            Ok(warnings) => return Ok(review.passed(&warnings, after)),
+            Err(messages) => messages,
         };
-        let known = match before.map(|before| context.before(before.plan.id, || check(before))) {
-            None | Some(CheckResult::Passed { .. }) => Vec::new(),
-            Some(CheckResult::Rejected { messages, .. }) => {
-                let before = before.expect("the current state was checked");
-                relevant_messages(&messages, before).iter().map(|message| haproxy_issue(message, before)).collect()
-            }
-            Some(CheckResult::Unavailable { reason } | CheckResult::Unfinished { reason }) => {
-                return Err(unavailable(&reason.message, cancelled));
-            }
+        let known = match before {
+            Some(before) => known_issues(context.before(before.plan.id, || check(&before.files)), before, cancelled)?,
+            None => Vec::new(),
         };
-        let issues =
-            relevant_messages(&messages, after).into_iter().map(|message| (haproxy_issue(&message, after), message));
-        let new = new_issues(issues.collect(), known);
+        let renderer = &review.compiled.pipeline.renderer;
+        let new = new_messages(&messages, after, known);
         if new.is_empty() {
             return Ok(CheckOutcome::AlreadyRejected(rejection(&messages, after, renderer).units));
         }
         Err(EarlyExit::rejected(rejection(&new, after, renderer).findings))
     }
+}
+
+/// Checks the scope of the change. Returns `None` if a full check might not confirm a rejection.
+fn check_scope(
+    review: &ReviewInputs<'_>,
+    before: &Rendered,
+    after: &Rendered,
+    check: impl Fn(&FileSet) -> CheckResult,
+    cancelled: &Cancellation,
+) -> Result<Option<CheckOutcome>, EarlyExit> {
+    let Some(scope) = Scope::of_change(before, after) else { return Ok(None) };
+    let messages = match verdict_of(scope.translate(check(&scope.files)), cancelled)? {
+        Ok(warnings) => return Ok(Some(review.passed(&warnings, after))),
+        Err(messages) => messages,
+    };
+    if messages.iter().any(|message| scope.may_have_caused(message)) {
+        return Ok(None);
+    }
+    let Some(earlier) = scope.before(before) else { return Ok(None) };
+    let known = known_issues(earlier.translate(check(&earlier.files)), before, cancelled)?;
+    let renderer = &review.compiled.pipeline.renderer;
+    let new = new_messages(&messages, after, known);
+    if new.is_empty() {
+        // An error in both scopes that belongs to no unit may be an effect of the reduction.
+        let units = rejection(&messages, after, renderer).units;
+        return Ok((!units.is_empty()).then_some(CheckOutcome::AlreadyRejected(units)));
+    }
+    if new.iter().any(|message| scope.is_about_context(message)) {
+        return Ok(None);
+    }
+    Err(EarlyExit::rejected(rejection(&new, after, renderer).findings))
+}
+
+/// HAProxy's warnings if it accepts a file set, or its errors.
+type CheckVerdict = Result<Vec<CheckMessage>, Vec<CheckMessage>>;
+
+/// Stops with an undetermined decision if HAProxy produced no verdict.
+fn verdict_of(result: CheckResult, cancelled: &Cancellation) -> Result<CheckVerdict, EarlyExit> {
+    match result {
+        CheckResult::Passed { warnings, .. } => Ok(Ok(warnings)),
+        CheckResult::Rejected { messages, .. } => Ok(Err(messages)),
+        CheckResult::Unavailable { reason } | CheckResult::Unfinished { reason } => {
+            Err(unavailable(&reason.message, cancelled))
+        }
+    }
+}
+
+/// Returns the errors in HAProxy's result for the current state.
+fn known_issues(result: CheckResult, before: &Rendered, cancelled: &Cancellation) -> Result<Vec<Issue>, EarlyExit> {
+    let messages = verdict_of(result, cancelled)?.err().unwrap_or_default();
+    Ok(relevant_messages(&messages, before).iter().map(|message| haproxy_issue(message, before)).collect())
+}
+
+/// Returns HAProxy's errors about the proposed state that are not in `known`.
+fn new_messages(messages: &[CheckMessage], after: &Rendered, known: Vec<Issue>) -> Vec<CheckMessage> {
+    let issues =
+        relevant_messages(messages, after).into_iter().map(|message| (haproxy_issue(&message, after), message));
+    new_issues(issues.collect(), known)
 }
 
 /// Denies output that exceeds the agent's limits, because agents would reject it and every later change. If the output
@@ -316,6 +366,14 @@ impl EarlyExit {
 // === impl ReviewInputs ===
 
 impl ReviewInputs<'_> {
+    /// Returns the outcome of a passed check, with HAProxy's warnings about the proposed objects.
+    fn passed(&self, warnings: &[CheckMessage], after: &Rendered) -> CheckOutcome {
+        let notices = from_haproxy(warnings, after, &self.compiled.pipeline.renderer).into_iter();
+        let own =
+            |finding: &Finding| self.proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));
+        CheckOutcome::Passed(notices.filter(own).collect())
+    }
+
     /// Records objects fetched from the API server, except those under review.
     fn add_fetched(&mut self, found: Vec<(Arc<str>, RawChange)>) {
         let proposed = |change: &RawChange| match change {

@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod scoped;
 mod split;
 mod undetermined;
 
@@ -134,6 +135,10 @@ impl FreshObjects for FakeApiServer {
 }
 
 fn compiled(objects: &[Value]) -> CompiledConfig {
+    compiled_from(TEMPLATE, UNIT, objects)
+}
+
+fn compiled_from(main: &str, unit: &str, objects: &[Value]) -> CompiledConfig {
     let config = json!({
         "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig",
         "metadata": { "namespace": "default", "name": "test" },
@@ -142,8 +147,8 @@ fn compiled(objects: &[Value]) -> CompiledConfig {
                 "services": { "apiVersion": "v1", "resources": "services", "enableValidationWebhook": true },
                 "secrets": { "apiVersion": "v1", "resources": "secrets" },
             },
-            "haproxyConfig": { "template": TEMPLATE },
-            "templateSnippets": { "app": { "template": UNIT } },
+            "haproxyConfig": { "template": main },
+            "templateSnippets": { "app": { "template": unit } },
         },
     });
     let compiled = compile_candidate(&ConfigObjects::select([raw(&config)]).candidate().unwrap());

@@ -237,7 +237,7 @@ fn leaked_handles_are_released_after_the_call() {
     let set = set_of([load("keeps-its-files")]);
     let path = FilePath::new("general/a").unwrap();
     let file = File::new(path.clone(), FileKind::General, "one\n".repeat(1000));
-    let files = haptic_model::FileSet::from([(path.clone(), file)]);
+    let files = haptic_model::FileSet::from_iter([(path.clone(), file)]);
     for _ in 0..50 {
         assert_eq!(set.validate_auxiliary(&files, NOW)[0].failure, None);
     }

@@ -1,27 +1,27 @@
 //! Merges the files that several units contribute to: maps and crt-lists by entry, and other files by path.
 
 mod crt_lists;
+mod files;
 mod keys;
 mod patch;
+mod text;
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::{
-    BackendNames, Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode, MapEntry, Origin, SourceSpans,
+    BackendNames, Entries, File, FileKind, FilePath, FileRecord, FileSet, Finding, FindingCode, MapEntry, ObjectRef,
+    Origin, SourceSpans,
 };
 use imbl::{OrdMap, Vector};
 
 pub(super) use keys::ResolvedKeys;
 
-use super::{conflict, record};
+use super::record;
 use crate::{
     Quarantined, RenderError,
     compile::FileSource,
     map_entry::MapClaim,
-    records::{CrtListClaim, MapDeclaration, UnitOutput},
+    records::{CrtListClaim, MapDeclaration, Precedence, UnitOutput},
     session::Outcome,
     sink,
 };
@@ -31,8 +31,11 @@ use keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines};
 #[derive(Clone)]
 pub(super) struct SharedFiles {
     pub(super) top_level: TopLevel,
-    pub(super) files: BTreeMap<FilePath, SharedFile>,
-    pub(super) sources: BTreeMap<FilePath, Arc<SourceSpans>>,
+    pub(super) files: FileSet,
+    pub(super) records: OrdMap<FilePath, Arc<FileRecord>>,
+    pub(super) sources: OrdMap<FilePath, Arc<SourceSpans>>,
+    file_claims: files::FileClaims,
+    crt_list_claims: crt_lists::CrtListClaims,
     pub(super) findings: Vec<Finding>,
     /// The maps that exist even without claims, and whether each is ordered.
     declared_maps: BTreeMap<FilePath, bool>,
@@ -41,11 +44,9 @@ pub(super) struct SharedFiles {
     keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
-#[derive(Clone)]
-pub(super) struct SharedFile {
-    pub(super) file: File,
-    pub(super) record: Arc<FileRecord>,
-}
+/// A claimant's place in an order that does not depend on the order of the units. The default is the configuration itself.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank(Option<Arc<(Precedence, Arc<Origin>)>>);
 
 /// The files and entries declared outside of units.
 #[derive(Clone, PartialEq)]
@@ -84,8 +85,11 @@ pub(super) fn shared_files(
 ) -> Result<SharedFiles, RenderError> {
     let mut merged = SharedFiles {
         top_level: top_level.clone(),
-        files: BTreeMap::new(),
-        sources: BTreeMap::new(),
+        files: OrdMap::new(),
+        records: OrdMap::new(),
+        sources: OrdMap::new(),
+        file_claims: OrdMap::new(),
+        crt_list_claims: crt_lists::CrtListClaims::default(),
         findings: Vec::new(),
         declared_maps: BTreeMap::new(),
         resolved_keys: BTreeMap::new(),
@@ -93,7 +97,7 @@ pub(super) fn shared_files(
     };
     merge_maps(&top_level, units, &mut merged, earlier)?;
     crt_lists::merge(&top_level, units, &mut merged);
-    merge_files(&top_level, units, &mut merged);
+    files::merge(&top_level, units, &mut merged);
     Ok(merged)
 }
 
@@ -196,46 +200,18 @@ fn literal_map_lines(top_level: &TopLevel) -> Result<Vec<MapClaim>, RenderError>
     Ok(claims)
 }
 
-fn merge_files(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
-    for ((path, text), (kind, reload_on_change, _)) in top_level.texts.iter().zip(&top_level.kinds) {
-        if *kind != FileKind::Map {
-            let mut file = File::new(path.clone(), *kind, text.clone());
-            file.reload_on_change = *reload_on_change;
-            merged.add(file, Entries::Opaque);
-        }
-    }
-    for file in &top_level.files {
-        merged.add(file.clone(), Entries::Opaque);
-    }
-    let mut holders: HashMap<&FilePath, &Arc<UnitOutput>> = HashMap::new();
-    for unit in units {
-        for file in &unit.claims.files {
-            let existing = merged.files.get(&file.path).map(|existing| existing.file.digest);
-            let holder = holders.get(&file.path).copied();
-            if existing.is_some_and(|digest| digest != file.digest) {
-                let newcomer_wins = wins(Some(unit), holder);
-                let loser = if newcomer_wins { holder } else { Some(unit) };
-                let message = format!("`{}` is also declared by another object, with different content", file.path);
-                merged.findings.push(conflict(loser, message));
-                if !newcomer_wins {
-                    continue;
-                }
-            }
-            holders.insert(&file.path, unit);
-            let mut spans = SourceSpans::default();
-            spans.push(1, Arc::clone(&unit.origin));
-            merged.sources.insert(file.path.clone(), Arc::new(spans));
-            merged.add(file.clone(), Entries::Opaque);
-        }
-    }
-}
-
 // === impl SharedFiles ===
 
 impl SharedFiles {
     fn add(&mut self, file: File, entries: Entries) {
-        let record = Arc::new(record(&file, entries));
-        self.files.insert(file.path.clone(), SharedFile { file, record });
+        self.records.insert(file.path.clone(), Arc::new(record(&file, entries)));
+        self.files.insert(file.path.clone(), file);
+    }
+
+    fn remove(&mut self, path: &FilePath) {
+        self.files.remove(path);
+        self.records.remove(path);
+        self.sources.remove(path);
     }
 
     /// Returns the map claims that are not in their line, each with the reason.
@@ -270,13 +246,15 @@ impl SharedFiles {
         }
         self.sources.insert(path.clone(), Arc::new(spans));
         let file = File::new(path.clone(), FileKind::Map, text);
-        let reused = earlier.and_then(|earlier| earlier.files.get(path)).filter(|reused| {
-            reused.file.digest == file.digest
-                && matches!(&reused.record.entries, Entries::Map { ordered: was, entries }
+        let reused = earlier.and_then(|earlier| earlier.files.get(path).zip(earlier.records.get(path)));
+        let reused = reused.filter(|(_, record)| {
+            record.digest == file.digest
+                && matches!(&record.entries, Entries::Map { ordered: was, entries }
                     if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.backends == b.backends.as_ref()))
         });
-        if let Some(reused) = reused {
-            self.files.insert(path.clone(), reused.clone());
+        if let Some((file, record)) = reused {
+            self.files.insert(path.clone(), file.clone());
+            self.records.insert(path.clone(), Arc::clone(record));
             return;
         }
         let entries = lines.iter().copied().map(Line::entry).collect();
@@ -284,11 +262,28 @@ impl SharedFiles {
     }
 }
 
+// === impl Rank ===
+
+impl Rank {
+    fn of(unit: Option<&UnitOutput>) -> Self {
+        Self(unit.map(|unit| Arc::new((unit.precedence.clone(), Arc::clone(&unit.origin)))))
+    }
+
+    /// Returns the origin of the claimant's lines in a file.
+    fn origin(&self, file: &FilePath) -> Arc<Origin> {
+        self.0.as_ref().map_or_else(|| top_level_origin(file), |unit| Arc::clone(&unit.1))
+    }
+
+    fn object(&self) -> Option<ObjectRef> {
+        self.0.as_ref()?.1.object.clone()
+    }
+}
+
 // === impl Line ===
 
 impl Line<'_> {
     fn size(&self) -> usize {
-        line_size(self.key, self.value)
+        self.key.len() + self.value.len() + 2
     }
 
     fn write(&self, text: &mut String) {
@@ -305,11 +300,6 @@ impl Line<'_> {
     fn is(&self, entry: &MapEntry) -> bool {
         *self.key == entry.key && *self.value == entry.value && self.backends == entry.backends.as_ref()
     }
-}
-
-/// Returns the size of a map line in bytes.
-fn line_size(key: &str, value: &str) -> usize {
-    key.len() + value.len() + 2
 }
 
 // === impl TopLevel ===

@@ -37,6 +37,8 @@ fn template_error_fails_render_and_names_the_line() {
         ("{{ resources.things.fetch() }}", "needs at least one key"),
         ("{{ resources.things.select('a') }}", "takes two arguments"),
         ("{{ resources.things.select('', ['a']) }}", "must be a string like `spec.type`"),
+        ("{{ resources.things.select('a', [], set='') }}", "`set` must be a path"),
+        ("{{ resources.things.select('a', [], has='b') }}", "unknown keyword argument"),
         ("{{ resources.things.fetch('a', 'b', 'c') }}", "with 3 keys"),
     ] {
         let fixture = Fixture::new(MAIN, &[("unit", &format!("\n{source}\n"))]);
@@ -63,6 +65,9 @@ fn select_matches_by_value_and_skips_objects_without_the_field() {
         ("spec", "['text']", "[c]"),
         ("metadata.name", "['d', 'b']", "[b-d]"),
         ("spec.class.x", "['x']", "[]"),
+        ("spec.class", "['x', 'y'], set='spec.port'", "[a-e]"),
+        ("spec.class", "['x', 'y'], set=none, unset=['spec', 'port']", "[b]"),
+        ("spec.class", "[none], set='spec', unset='spec.port'", "[c]"),
     ] {
         let selected =
             format!("resources.things.select('{path}', {wanted}) | map(attribute='metadata.name') | join('-')");

@@ -1,5 +1,6 @@
 //! Tests that a render with a memo matches a cold render after any sequence of changes.
 
+mod certificates;
 mod values;
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -5,16 +5,26 @@ use std::sync::Arc;
 use bytes::Bytes;
 use haptic_model::{Plan, PlanId};
 use haptic_wire::{AgentClient, AgentState, ApplyError, ApplyManifest, Serving, tls::ClientIdentity};
+use parking_lot::Mutex;
 use thiserror::Error;
+use tokio::sync::OnceCell;
 
 use crate::{
-    agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, StateQuery},
+    agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, PlanUploaded, StateQuery},
     pod::Endpoint,
 };
 
 struct WireAgent {
     name: Arc<str>,
     clients: Result<Clients, NoIdentity>,
+    latest: Arc<Mutex<LatestDocument>>,
+}
+
+/// The document of the plan that was uploaded last. All agents share it, so that it is serialized once.
+#[derive(Default)]
+struct LatestDocument {
+    plan: Option<PlanId>,
+    document: Arc<OnceCell<Bytes>>,
 }
 
 struct Clients {
@@ -30,19 +40,35 @@ struct NoIdentity;
 
 /// Returns the factory for agent clients. Agents in pods are unreachable without an `identity`.
 pub fn connect(identity: Option<Arc<ClientIdentity>>) -> Connect {
-    Arc::new(move |endpoint: &Endpoint| Arc::new(WireAgent::new(endpoint, identity.as_ref())) as Arc<dyn Agent>)
+    let latest = Arc::new(Mutex::new(LatestDocument::default()));
+    Arc::new(move |endpoint: &Endpoint| {
+        Arc::new(WireAgent::new(endpoint, identity.as_ref(), latest.clone())) as Arc<dyn Agent>
+    })
 }
 
 // === impl WireAgent ===
 
 impl WireAgent {
-    fn new(endpoint: &Endpoint, identity: Option<&Arc<ClientIdentity>>) -> Self {
+    fn new(endpoint: &Endpoint, identity: Option<&Arc<ClientIdentity>>, latest: Arc<Mutex<LatestDocument>>) -> Self {
         let client = || match endpoint {
             Endpoint::Unix(socket) => Ok(AgentClient::unix(socket)),
             Endpoint::Tls(address) => Ok(AgentClient::tls(*address, identity.ok_or(NoIdentity)?.clone())),
         };
         let clients = client().and_then(|calls| Ok(Clients { calls, documents: client()? }));
-        Self { name: endpoint.to_string().into(), clients }
+        Self { name: endpoint.to_string().into(), clients, latest }
+    }
+
+    async fn document(&self, plan: Arc<Plan>) -> Result<Bytes, AgentError> {
+        const OPERATION: &str = "serializing a plan document";
+        let document = self.latest.lock().of(plan.id);
+        let serialize = || async move {
+            tokio::task::spawn_blocking(move || serde_json::to_vec(&plan.without_sensitive_entries()))
+                .await
+                .map_err(|error| self.error(OPERATION, error))?
+                .map(Bytes::from)
+                .map_err(|error| self.error(OPERATION, error))
+        };
+        document.get_or_try_init(serialize).await.cloned()
     }
 
     fn clients(&self, operation: &'static str) -> Result<&Clients, AgentError> {
@@ -86,20 +112,29 @@ impl Agent for WireAgent {
         })
     }
 
-    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanStored, AgentError>> {
+    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanUploaded, AgentError>> {
         Box::pin(async move {
-            let id: PlanId = plan.id;
-            let serialized =
-                tokio::task::spawn_blocking(move || serde_json::to_vec(&plan.without_sensitive_entries())).await;
-            let document = serialized
-                .map_err(|error| self.error("serializing a plan document", error))?
-                .map_err(|error| self.error("serializing a plan document", error))?;
+            let id = plan.id;
+            let document = self.document(plan).await?;
+            let bytes = document.len();
             let operation = "storing a plan document";
-            match self.clients(operation)?.documents.put_plan(id, Bytes::from(document)).await {
-                Ok(true) => Ok(PlanStored::Stored),
-                Ok(false) => Ok(PlanStored::Superseded),
+            match self.clients(operation)?.documents.put_plan(id, document).await {
+                Ok(true) => Ok(PlanUploaded { outcome: PlanStored::Stored, bytes }),
+                Ok(false) => Ok(PlanUploaded { outcome: PlanStored::Superseded, bytes }),
                 Err(error) => Err(self.error(operation, error)),
             }
         })
+    }
+}
+
+// === impl LatestDocument ===
+
+impl LatestDocument {
+    /// Returns the cell for the document of `plan`.
+    fn of(&mut self, plan: PlanId) -> Arc<OnceCell<Bytes>> {
+        if self.plan != Some(plan) {
+            *self = Self { plan: Some(plan), document: Arc::default() };
+        }
+        self.document.clone()
     }
 }

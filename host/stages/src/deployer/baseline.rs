@@ -6,8 +6,11 @@ use std::{
 };
 
 use haptic_haproxy::plan::{Baseline, Inventory};
-use haptic_model::{Digest, FilePath, MinorVersion, Mode, PLAN_SCHEMA_VERSION, Plan, PlanId};
-use haptic_wire::{API_VERSION, AgentState, ApplyResult, FEATURE_FILE_PATCH, Serving, WorkerIdentity};
+use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
+use haptic_wire::{
+    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, Serving, WorkerIdentity,
+};
+use imbl::ordmap::DiffItem;
 
 /// The version recorded while HAProxy does not respond to its agent.
 pub(super) const UNKNOWN_VERSION: MinorVersion = MinorVersion::new(0, 0);
@@ -26,6 +29,9 @@ pub(super) struct PodBaseline {
     pub(super) haproxy: MinorVersion,
     pub(super) haproxy_version: Option<String>,
     pub(super) files: BTreeMap<FilePath, Digest>,
+    /// The plan of the last manifest that the agent acknowledged. If it is set, `files` are exactly its files.
+    acknowledged: Option<Arc<Plan>>,
+    api_version: u32,
     /// Whether the agent accepts file patches.
     pub(super) accepts_patches: bool,
     features: Vec<String>,
@@ -73,6 +79,8 @@ impl PodBaseline {
             haproxy: haproxy.map_or(UNKNOWN_VERSION, |haproxy| haproxy.minor),
             haproxy_version: haproxy.map(|haproxy| haproxy.version.clone()),
             files: state.files,
+            acknowledged: None,
+            api_version: state.api_version,
             accepts_patches: state.features.iter().any(|feature| feature == FEATURE_FILE_PATCH),
             features: state.features.clone(),
             inventory: inventory(&state.inventory),
@@ -83,6 +91,31 @@ impl PodBaseline {
                 .last_apply
                 .is_some_and(|last| last.mode == Mode::Reload && last.ok && Some(last.plan_id) == state.applied_plan),
         }
+    }
+
+    /// Keeps the base for deltas from an earlier baseline, if the pod still has the same files.
+    pub(super) fn inherit(&mut self, earlier: Self) {
+        if self.applied == earlier.applied && self.files == earlier.files {
+            self.acknowledged = earlier.acknowledged;
+        }
+    }
+
+    /// Returns the plan that the next manifest may be a delta from.
+    pub(super) fn delta_base(&self) -> Option<&Arc<Plan>> {
+        let accepts_deltas = self.api_version == API_VERSION && self.features.iter().any(|it| it == FEATURE_FILE_DELTA);
+        self.acknowledged.as_ref().filter(|plan| accepts_deltas && Some(plan.id) == self.applied)
+    }
+
+    /// Updates the pending deletions from a summary. Returns `false` if only the full state shows what has changed.
+    pub(super) fn update_deletions(&mut self, actual: &Serving) -> bool {
+        if !self.matches(actual) {
+            return false;
+        }
+        if actual.pending_deletes == Some(0) {
+            self.pending_deletes.clear();
+        }
+        // The agent's deletions are a subset of these, so equal numbers mean equal names.
+        actual.pending_deletes == Some(self.pending_deletes.len())
     }
 
     /// Returns whether the pod still matches this baseline. After a crash, HAProxy runs its last known good plan in a
@@ -106,8 +139,8 @@ impl PodBaseline {
         }
     }
 
-    /// Updates the baseline after a successful apply of `plan`.
-    pub(super) fn acknowledge(&mut self, plan: &Arc<Plan>, result: &ApplyResult, removed: &[String]) {
+    /// Updates the baseline after a successful apply of `plan`. `ops` are the operations that [`is_tracked`] selects.
+    pub(super) fn acknowledge(&mut self, plan: &Arc<Plan>, result: &ApplyResult, ops: &[Op]) {
         self.applied = result.applied_plan;
         self.applied_document = Some(plan.clone());
         self.reload_pending = result.mode == Mode::Scheduled;
@@ -121,6 +154,14 @@ impl PodBaseline {
         self.last_known_good = result.lkg_plan.or(self.last_known_good);
         if let Some(loaded) = &result.inventory {
             self.inventory = inventory(loaded);
+        } else if result.mode == Mode::Runtime {
+            for op in ops {
+                if let Op::CertNew { certificate } = op {
+                    self.inventory.certificates.insert(certificate.clone());
+                } else if let Op::CertDel { certificate } = op {
+                    self.inventory.certificates.remove(certificate);
+                }
+            }
         }
         match result.mode {
             // A new worker has no pending deletions and has loaded exactly this file set.
@@ -131,17 +172,21 @@ impl PodBaseline {
             }
             Mode::Noop => {}
             _ => {
-                self.pending_deletes.extend(removed.iter().cloned());
+                self.pending_deletes.extend(ops.iter().filter_map(deleted_name));
                 self.loaded_by_reload = false;
             }
         }
-        self.files.retain(|path, _| plan.files.contains_key(path));
-        for (path, file) in &plan.files {
-            match self.files.get_mut(path) {
-                Some(digest) if *digest == file.digest => {}
-                Some(digest) => *digest = file.digest,
-                None => {
+        let Some(before) = self.acknowledged.replace(plan.clone()) else {
+            self.files = plan.files.iter().map(|(path, file)| (path.clone(), file.digest)).collect();
+            return;
+        };
+        for difference in before.files.diff(&plan.files) {
+            match difference {
+                DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. } => {
                     self.files.insert(path.clone(), file.digest);
+                }
+                DiffItem::Remove(path, _) => {
+                    self.files.remove(path);
                 }
             }
         }
@@ -155,6 +200,20 @@ impl PodBaseline {
 
     pub(super) fn plans(&self) -> impl Iterator<Item = &Arc<Plan>> {
         self.running.iter().chain(&self.applied_document)
+    }
+}
+
+/// Returns whether an operation changes the pending deletions or the inventory.
+pub(super) fn is_tracked(op: &Op) -> bool {
+    matches!(op, Op::ServerDel { .. } | Op::BackendDel { .. } | Op::CertNew { .. } | Op::CertDel { .. })
+}
+
+/// Returns the name that an operation deletes, which stays in use until the deletion finishes.
+fn deleted_name(op: &Op) -> Option<String> {
+    match op {
+        Op::ServerDel { backend, server, .. } => Some(format!("{backend}/{server}")),
+        Op::BackendDel { name, .. } => Some(name.to_string()),
+        _ => None,
     }
 }
 

@@ -20,9 +20,10 @@ use crate::{
     agent::{Agent, AgentError, ApplyResponse, StateQuery},
     deployer::{
         audit,
-        baseline::{PodBaseline, UNKNOWN_VERSION},
+        baseline::{PodBaseline, UNKNOWN_VERSION, is_tracked},
         inbox::{Assignment, Inbox, PendingWork, Validated},
-        plan_upload::PlanUpload,
+        patch::SharedPatches,
+        plan_upload::{PlanUpload, UploadPause},
         request::{self, ApplyInputs},
     },
     events::Render,
@@ -47,6 +48,7 @@ pub(super) struct PodActor {
     inbox: Arc<Inbox>,
     results: mpsc::Sender<PodResult>,
     upload: PlanUpload,
+    patches: SharedPatches,
     /// `None` until it has been read from the agent.
     baseline: Option<PodBaseline>,
     /// Whether the agent must verify its state before the next diff.
@@ -72,6 +74,13 @@ pub(super) struct PodActor {
     poll: Option<Instant>,
     promote: Option<Instant>,
     watch: Option<Instant>,
+}
+
+/// The state that all actors share, so that they do not repeat each other's work.
+#[derive(Clone, Default)]
+pub(super) struct SharedWork {
+    patches: SharedPatches,
+    upload_pause: UploadPause,
 }
 
 /// The result of an assignment, of its retry, or of the reload that was scheduled for it.
@@ -115,10 +124,17 @@ enum DeployError {
 // === impl PodActor ===
 
 impl PodActor {
-    pub(super) fn new(pod: Pod, agent: Arc<dyn Agent>, inbox: Arc<Inbox>, results: mpsc::Sender<PodResult>) -> Self {
+    pub(super) fn new(
+        pod: Pod,
+        agent: Arc<dyn Agent>,
+        inbox: Arc<Inbox>,
+        results: mpsc::Sender<PodResult>,
+        shared: SharedWork,
+    ) -> Self {
         Self {
             pod,
-            upload: PlanUpload::new(agent.clone()),
+            upload: PlanUpload::new(agent.clone(), shared.upload_pause),
+            patches: shared.patches,
             agent,
             inbox,
             results,
@@ -357,7 +373,7 @@ impl PodActor {
             if decision.verdict == Verdict::Noop && is_current && missing.is_empty() {
                 return Ok(self.unchanged(report, plan));
             }
-            let removed = deleted_names(&decision.ops);
+            let tracked: Vec<_> = decision.ops.iter().filter(|op| is_tracked(op)).cloned().collect();
             let validated = validated_plan(self.validated.as_ref(), baseline);
             let inputs = ApplyInputs {
                 render,
@@ -365,6 +381,7 @@ impl PodActor {
                 token: *token,
                 validated,
                 missing: &missing,
+                patches: &self.patches,
             };
             let promotion = Promotion::of(validated, baseline);
             let (manifest, parts) = request::apply(&inputs, decision, baseline);
@@ -377,7 +394,7 @@ impl PodActor {
             match response.map_err(|error| failed(&report, &error))? {
                 ApplyResponse::Processed(result) => {
                     self.sent_promotion = promotion;
-                    return self.handle_result(report, assignment, *result, &removed);
+                    return self.handle_result(report, assignment, *result, &tracked);
                 }
                 ApplyResponse::Conflict(conflict) => missing = self.conflict(*conflict)?.into_iter().collect(),
             }
@@ -391,7 +408,7 @@ impl PodActor {
         mut report: PodReport,
         Assignment { render, token, .. }: &Assignment,
         result: ApplyResult,
-        removed: &[String],
+        tracked: &[Op],
     ) -> Result<PodReport, DeployError> {
         let plan = &render.output.rendered.plan;
         report.mode = Some(result.mode);
@@ -412,7 +429,7 @@ impl PodActor {
             return Err(DeployError::Failed { report: Box::new(report), rejected: true });
         }
         let baseline = self.baseline.as_mut().expect("an apply requires a baseline");
-        baseline.acknowledge(plan, &result, removed);
+        baseline.acknowledge(plan, &result, tracked);
         baseline.epoch = token.leader_epoch;
         self.drift.clear();
         self.poll = baseline.has_pending_work().then(|| Instant::now() + POLL_INTERVAL);
@@ -490,6 +507,14 @@ impl PodActor {
     /// Polls the agent for the result of a scheduled reload and for finished deletions.
     async fn poll_pending_work(&mut self) {
         let pending = self.baseline.as_ref().is_some_and(|baseline| baseline.reload_pending);
+        // The summary usually suffices for deletions, and unlike the state it does not list every file.
+        if let Some(baseline) =
+            self.baseline.as_mut().filter(|baseline| !pending && baseline.haproxy != UNKNOWN_VERSION)
+            && self.agent.serving().await.is_ok_and(|now| baseline.update_deletions(&now))
+        {
+            self.poll = baseline.has_pending_work().then(|| Instant::now() + POLL_INTERVAL);
+            return;
+        }
         let Ok(state) = self.agent.state(StateQuery::Recorded).await else {
             self.poll = Some(Instant::now() + POLL_INTERVAL);
             return;
@@ -497,7 +522,10 @@ impl PodActor {
         let last_apply = state.last_apply.clone();
         let running = state.running_plan;
         let before = self.baseline.as_ref().map(|baseline| baseline.applied);
-        let baseline = PodBaseline::from_state(state, &self.cached_plans);
+        let mut baseline = PodBaseline::from_state(state, &self.cached_plans);
+        if let Some(earlier) = self.baseline.take() {
+            baseline.inherit(earlier);
+        }
         let still_pending = baseline.reload_pending;
         if baseline.has_pending_work() {
             self.poll = Some(Instant::now() + POLL_INTERVAL);
@@ -553,6 +581,7 @@ impl PodActor {
         let (Some(baseline), Some(last)) = (&mut self.baseline, &self.last) else { return };
         let Some(document) = baseline.plans().find(|document| Some(document.id) == baseline.applied) else { return };
         let manifest = request::promotion(document, baseline, last.token, promotion.plan);
+        let is_delta = manifest.delta.is_some();
         self.sent_promotion = Some(promotion);
         match self.agent.apply(manifest, Vec::new()).await {
             Ok(ApplyResponse::Processed(result)) if result.ok && result.mode != Mode::Scheduled => {
@@ -561,6 +590,10 @@ impl PodActor {
             }
             response => {
                 tracing::debug!(pod = %self.pod.name, ?response, "failed to promote the plan; deploying again");
+                if is_delta {
+                    // A restarted agent rejects a delta, so the promotion is repeated with a complete manifest.
+                    self.sent_promotion = None;
+                }
                 if self.retry.is_none() {
                     self.retry = self.desired().map(|desired| (Instant::now(), desired));
                 }
@@ -681,15 +714,4 @@ fn validated_plan(validated: Option<&Validated>, baseline: &PodBaseline) -> Opti
 fn failed(report: &PodReport, error: &AgentError) -> DeployError {
     let report = PodReport { error: Some(error.to_string()), ..report.clone() };
     DeployError::Failed { report: Box::new(report), rejected: false }
-}
-
-/// Returns the names that these operations delete, which stay in use until the deletion finishes.
-fn deleted_names(ops: &[Op]) -> Vec<String> {
-    ops.iter()
-        .filter_map(|op| match op {
-            Op::ServerDel { backend, server, .. } => Some(format!("{backend}/{server}")),
-            Op::BackendDel { name, .. } => Some(name.to_string()),
-            _ => None,
-        })
-        .collect()
 }

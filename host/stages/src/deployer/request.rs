@@ -1,14 +1,16 @@
-//! Builds apply requests: a manifest of all files by path and digest, and the content that the agent lacks.
+//! Builds apply requests: a manifest of the files by path and digest, and the content that the agent lacks. The
+//! manifest lists only the changes if the agent acknowledged the previous one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use haptic_haproxy::plan::Diff;
-use haptic_model::{CONFIG_PATH, Digest, File, FilePath, Plan, PlanId, Verdict};
-use haptic_wire::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FilePatch, ManifestFile, Token};
+use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, Plan, PlanId, Verdict};
+use haptic_wire::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, FilePatch, ManifestFile, Token};
+use imbl::ordmap::DiffItem;
 
 use crate::{
-    deployer::{baseline::PodBaseline, patch::patch},
+    deployer::{baseline::PodBaseline, patch::SharedPatches},
     events::Render,
 };
 
@@ -21,6 +23,7 @@ pub(super) struct ApplyInputs<'a> {
     pub(super) validated: Option<PlanId>,
     /// Files that the agent reported as missing.
     pub(super) missing: &'a BTreeSet<FilePath>,
+    pub(super) patches: &'a SharedPatches,
 }
 
 /// Builds the request that applies the render according to `diff`.
@@ -28,6 +31,10 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     let render = inputs.render;
     let plan = &render.output.rendered.plan;
     let mut manifest = base_manifest(plan, baseline, inputs.token, inputs.validated);
+    match baseline.delta_base().filter(|_| inputs.missing.is_empty()) {
+        Some(base) => manifest.delta = Some(delta(base, plan)),
+        None => manifest.files = all_files(plan),
+    }
     manifest.reload_interval_ms = Some(u64::try_from(render.pacing.reload_interval.as_millis()).unwrap_or(u64::MAX));
     manifest.correlation = Some(render.correlation.to_string());
     if diff.verdict == Verdict::Reload {
@@ -36,25 +43,32 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     manifest.ops = diff.ops;
     manifest.in_place_ops = diff.in_place_ops;
     manifest.reasons = diff.reasons;
-    manifest.parts = parts(plan, &baseline.files, inputs.missing);
-    let mut content = Vec::with_capacity(manifest.parts.len());
-    for path in &manifest.parts {
-        let Some(file) = render.output.rendered.files.get(path) else { continue };
-        let Some((patch, part)) = inputs.file_patch(file, baseline) else {
-            content.push(file.content.clone());
-            continue;
-        };
-        if let Ok(position) = manifest.files.binary_search_by(|named| named.path.cmp(path)) {
-            manifest.files[position].patch = Some(patch);
-        }
-        content.push(part);
+    let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
+    let mut absent: Vec<_> = listed
+        .iter_mut()
+        .filter(|file| baseline.files.get(&file.path) != Some(&file.digest) || inputs.missing.contains(&file.path))
+        .collect();
+    // The configuration comes last, because it references the other files.
+    absent.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
+    let mut content = Vec::with_capacity(absent.len());
+    for entry in absent {
+        manifest.parts.push(entry.path.clone());
+        let Some(file) = render.output.rendered.files.get(&entry.path) else { continue };
+        let (patch, part) = inputs.file_patch(file, baseline).unzip();
+        entry.patch = patch;
+        content.push(part.unwrap_or_else(|| file.content.clone()));
     }
     (manifest, content)
 }
 
-/// Builds a no-op request that makes the agent promote `validated`.
+/// Builds a no-op request that makes the agent promote `validated`. `plan` is the applied plan.
 pub(super) fn promotion(plan: &Plan, baseline: &PodBaseline, token: Token, validated: PlanId) -> ApplyManifest {
-    base_manifest(plan, baseline, token, Some(validated))
+    let mut manifest = base_manifest(plan, baseline, token, Some(validated));
+    match baseline.delta_base() {
+        Some(_) => manifest.delta = Some(FileDelta::default()),
+        None => manifest.files = all_files(plan),
+    }
+    manifest
 }
 
 /// Builds a request that promotes `validated_plan` and then reverts to the last known good set. `rejected` is the
@@ -74,6 +88,7 @@ pub(super) fn revert(
         validated_plan,
         mode: ApplyMode::RevertLkg,
         files: Vec::new(),
+        delta: None,
         parts: Vec::new(),
         binds: Vec::new(),
         ops: Vec::new(),
@@ -85,14 +100,6 @@ pub(super) fn revert(
 }
 
 fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_plan: Option<PlanId>) -> ApplyManifest {
-    let files = plan.files.iter().map(|(path, file)| ManifestFile {
-        path: path.clone(),
-        digest: file.digest,
-        size: file.size,
-        kind: file.kind,
-        sensitive: file.sensitive,
-        patch: None,
-    });
     let mut binds: Vec<_> =
         plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect();
     binds.sort();
@@ -105,7 +112,8 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
         expected_worker: baseline.worker,
         validated_plan,
         mode: ApplyMode::Auto,
-        files: files.collect(),
+        files: Vec::new(),
+        delta: None,
         parts: Vec::new(),
         binds,
         ops: Vec::new(),
@@ -124,15 +132,28 @@ impl ApplyInputs<'_> {
             .get(&file.path)
             .filter(|_| baseline.accepts_patches && !self.missing.contains(&file.path))?;
         let old = self.previous?.output.rendered.files.get(&file.path).filter(|old| old.digest == *on_disk)?;
-        patch(old, file)
+        self.patches.patch(old, file)
     }
 }
 
-/// Returns the files that the agent lacks. The configuration comes last, because it references the others.
-fn parts(plan: &Plan, on_disk: &BTreeMap<FilePath, Digest>, missing: &BTreeSet<FilePath>) -> Vec<FilePath> {
-    let absent = |path: &FilePath, digest: Digest| on_disk.get(path) != Some(&digest) || missing.contains(path);
-    let mut parts: Vec<_> =
-        plan.files.iter().filter(|(path, file)| absent(path, file.digest)).map(|(path, _)| path.clone()).collect();
-    parts.sort_by_key(|path| path.as_str() == CONFIG_PATH);
-    parts
+fn all_files(plan: &Plan) -> Vec<ManifestFile> {
+    plan.files.iter().map(|(path, file)| manifest_file(path, file)).collect()
+}
+
+fn delta(base: &Plan, plan: &Plan) -> FileDelta {
+    let mut delta = FileDelta::default();
+    for difference in base.files.diff(&plan.files) {
+        match difference {
+            DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. } => {
+                delta.changed.push(manifest_file(path, file));
+            }
+            DiffItem::Remove(path, _) => delta.removed.push(path.clone()),
+        }
+    }
+    delta
+}
+
+fn manifest_file(path: &FilePath, file: &FileRecord) -> ManifestFile {
+    let FileRecord { digest, size, kind, sensitive, .. } = *file;
+    ManifestFile { path: path.clone(), digest, size, kind, sensitive, patch: None }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_model::{Digest, MinorVersion};
+use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MinorVersion, Plan};
 use haptic_pipeline::config::Pacing;
 use haptic_wire::{ApplyMode, WorkerAudit};
 use tokio::{task::JoinHandle, time::Instant};
@@ -440,13 +440,68 @@ async fn detects_restart_while_deletion_is_pending() {
 async fn reloads_drifted_worker_without_new_render() {
     let mut fixture = Fixture::new();
     fixture.deploy_all(&[render(1, "a")]).await;
-    let differing = vec![haptic_model::FilePath::new(haptic_model::CONFIG_PATH).unwrap()];
+    let differing = vec![FilePath::new(haptic_model::CONFIG_PATH).unwrap()];
     fixture.agent.modify_state(|state| state.audit = Some(WorkerAudit { differing, ..WorkerAudit::default() }));
     fixture.bus.publish(Event::DriftPreventionTriggered { correlation: Correlation(0) });
     fixture.agent.fail_next(Fault::Unreachable);
     assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
     assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
     assert_eq!(fixture.agent.state_now().reloads, 2, "the drift is remembered across the failed attempt");
+}
+
+#[tokio::test(start_paused = true)]
+async fn manifest_size_follows_the_change() {
+    let mut sizes = Vec::new();
+    for count in [10, 1_000] {
+        let mut fixture = Fixture::new();
+        let renders = [with_files(1, 0..count), with_files(2, 1..count + 2), with_files(3, 0..count)];
+        fixture.deploy_all(&renders).await;
+        let last = fixture.agent.applies().pop().unwrap();
+        assert_eq!((last.listed_files().len(), last.parts.len()), (1, 1));
+        assert!(fixture.agent.state_now().files.keys().eq(renders[2].output.rendered.files.keys()));
+        sizes.push(serde_json::to_vec(&last).unwrap().len());
+    }
+    assert_eq!(sizes[0], sizes[1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn older_agent_gets_complete_manifests() {
+    let mut fixture = Fixture::new();
+    fixture.agent.modify_state(|state| state.features.clear());
+    fixture.deploy_all(&[with_files(1, 0..3), with_files(2, 0..4)]).await;
+    let last = fixture.agent.applies().pop().unwrap();
+    assert_eq!((last.delta, last.files.len(), last.parts.len()), (None, 5, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarted_agent_gets_a_complete_manifest_without_a_reload() {
+    let mut fixture = Fixture::new();
+    fixture.deploy_all(&[render(1, "a")]).await;
+    let second = with_note(2, "a", "2");
+    fixture.agent.fail_next(Fault::Restart);
+    fixture.deploy_all(std::slice::from_ref(&second)).await;
+    fixture.agent.fail_next(Fault::Restart);
+    fixture.publish_verdict(&second, GateVerdict::Passed, MinorVersion::new(3, 2));
+    let deltas: Vec<_> = fixture.agent.applied(5).await.iter().map(|apply| apply.delta.is_some()).collect();
+    assert_eq!(deltas, [false, true, false, true, false]);
+    let state = fixture.agent.state_now();
+    assert_eq!((state.reloads, state.lkg_plan), (1, Some(second.plan())));
+}
+
+/// Builds a render with numbered files that no worker loads.
+fn with_files(seq: u64, numbers: std::ops::Range<usize>) -> Arc<Render> {
+    let mut render = Render::clone(&render(seq, "a"));
+    let rendered = &mut render.output.rendered;
+    let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+    for number in numbers {
+        let file = File::new(FilePath::new(&format!("general/{number:05}")).unwrap(), FileKind::General, "");
+        let (digest, kind, entries) = (file.digest, file.kind, haptic_model::Entries::Opaque);
+        let record = FileRecord { digest, size: 0, kind, reload_on_change: false, sensitive: false, entries };
+        plan.files.insert(file.path.clone(), Arc::new(record));
+        files.insert(file.path.clone(), file);
+    }
+    plan.id = Plan::identify(&plan.files);
+    Arc::new(render)
 }
 
 impl Fixture {

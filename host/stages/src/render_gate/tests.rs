@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use haptic_model::{FilePath, MinorVersion, ObjectRef, Origin, SourceMap, SourceSpans};
 use haptic_pipeline::{
@@ -109,7 +109,7 @@ fn with_unit(seq: u64) -> Render {
     };
     let mut spans = SourceSpans::default();
     spans.push(2, Arc::new(origin));
-    let files = BTreeMap::from([(FilePath::new("haproxy.cfg").unwrap(), Arc::new(spans))]);
+    let files = imbl::OrdMap::unit(FilePath::new("haproxy.cfg").unwrap(), Arc::new(spans));
     render.output.rendered.sources = Arc::new(SourceMap { files });
     render
 }

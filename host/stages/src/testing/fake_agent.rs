@@ -9,13 +9,13 @@ use std::{
 use bytes::Bytes;
 use haptic_model::{MinorVersion, Mode, Plan, PlanId};
 use haptic_wire::{
-    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, Conflict, ConflictReason, FEATURE_FILE_PATCH,
-    HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
+    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, Conflict, ConflictReason, FEATURE_FILE_DELTA,
+    FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
-use crate::agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, StateQuery};
+use crate::agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, PlanUploaded, StateQuery};
 
 /// A fault to inject into the next apply.
 #[derive(Clone, Debug)]
@@ -30,6 +30,8 @@ pub enum Fault {
     ConcurrentApply(PlanId),
     /// The agent has lost the content of its files.
     LoseFiles,
+    /// The agent has restarted, so it needs a complete manifest.
+    Restart,
     /// A newer leader has written.
     NewerLeader,
     /// The reload is deferred until the reload interval has elapsed.
@@ -80,7 +82,7 @@ impl Default for FakeAgent {
 impl FakeAgent {
     pub fn new() -> Self {
         let state = AgentState {
-            features: vec![FEATURE_FILE_PATCH.to_owned()],
+            features: vec![FEATURE_FILE_PATCH.to_owned(), FEATURE_FILE_DELTA.to_owned()],
             api_version: API_VERSION,
             agent_version: "0".to_owned(),
             haproxy: Some(HaproxyState {
@@ -221,6 +223,7 @@ impl Agent for FakeAgent {
                 running_plan: state.running_plan,
                 worker: state.haproxy.as_ref().map(|haproxy| haproxy.worker),
                 reload_pending: state.reload_pending,
+                pending_deletes: Some(state.pending_deletes.len()),
             })
         })
     }
@@ -240,7 +243,7 @@ impl Agent for FakeAgent {
                 Some(Fault::NewerLeader) => inner.state.token.leader_epoch = u64::MAX,
                 _ => {}
             }
-            if let Some(conflict) = inner.fence(&manifest) {
+            if let Some(conflict) = inner.fence(&manifest, fault.as_ref()) {
                 return Ok(ApplyResponse::Conflict(Box::new(conflict)));
             }
             assert_eq!(parts.len(), manifest.parts.len(), "every part has its content");
@@ -253,14 +256,14 @@ impl Agent for FakeAgent {
         })
     }
 
-    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanStored, AgentError>> {
+    fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanUploaded, AgentError>> {
         Box::pin(async move {
             let mut inner = self.inner.lock();
             if inner.state.applied_plan != Some(plan.id) {
-                return Ok(PlanStored::Superseded);
+                return Ok(PlanUploaded { outcome: PlanStored::Superseded, bytes: 0 });
             }
             inner.document = Some(plan);
-            Ok(PlanStored::Stored)
+            Ok(PlanUploaded { outcome: PlanStored::Stored, bytes: 0 })
         })
     }
 }
@@ -268,7 +271,7 @@ impl Agent for FakeAgent {
 // === impl Inner ===
 
 impl Inner {
-    fn fence(&self, manifest: &ApplyManifest) -> Option<Conflict> {
+    fn fence(&self, manifest: &ApplyManifest, fault: Option<&Fault>) -> Option<Conflict> {
         let state = &self.state;
         let conflict = |reason, missing| {
             let message = format!("{reason:?}");
@@ -283,12 +286,15 @@ impl Inner {
         if manifest.expected_plan.is_none() && manifest.mode != ApplyMode::Reload {
             return conflict(ConflictReason::UnknownBaseline, Vec::new());
         }
+        if manifest.delta.is_some() && matches!(fault, Some(Fault::Restart | Fault::LoseFiles)) {
+            return conflict(ConflictReason::UnknownBaseline, Vec::new());
+        }
         let worker = state.haproxy.as_ref().map(|haproxy| haproxy.worker);
         if manifest.mode == ApplyMode::Auto && manifest.expected_worker != worker {
             return conflict(ConflictReason::WorkerMismatch, Vec::new());
         }
         let is_present = |path, digest| manifest.parts.contains(path) || state.files.get(path) == Some(digest);
-        let absent = manifest.files.iter().filter(|file| !is_present(&file.path, &file.digest));
+        let absent = manifest.listed_files().iter().filter(|file| !is_present(&file.path, &file.digest));
         let missing: Vec<_> = absent.map(|file| file.path.clone()).collect();
         if missing.is_empty() { None } else { conflict(ConflictReason::Missing, missing) }
     }
@@ -302,7 +308,8 @@ impl Inner {
         }
         let before = (state.applied_plan, state.files.clone());
         state.applied_plan = Some(manifest.plan_id);
-        state.files = manifest.files.iter().map(|file| (file.path.clone(), file.digest)).collect();
+        state.files.retain(|path, _| manifest.delta.as_ref().is_some_and(|delta| !delta.removed.contains(path)));
+        state.files.extend(manifest.listed_files().iter().map(|file| (file.path.clone(), file.digest)));
         let (mut mode, mut error) = (Mode::Runtime, None);
         match (manifest.mode, fault) {
             (ApplyMode::RevertLkg, _) => {

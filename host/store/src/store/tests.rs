@@ -227,18 +227,18 @@ fn incremental_selection_matches_fresh_selection() {
     for (changes, found) in steps.iter().zip(found) {
         store.sync(changes);
         let snapshot = store.snapshot();
-        let selection = snapshot.select("slices", &path, &wanted, previous.as_ref()).unwrap();
+        let selection = snapshot.select("slices", &path, &wanted, &[], previous.as_ref()).unwrap();
         let names: Vec<_> = selection.objects().map(|object| object.reference().name.to_string()).collect();
         assert_eq!(names.join(" "), found);
         assert_eq!(selection.len(), names.len());
-        let first = snapshot.select("slices", &path, &wanted, None).unwrap();
+        let first = snapshot.select("slices", &path, &wanted, &[], None).unwrap();
         assert!(selection.objects().eq(first.objects()));
         // The result of a different query must not be reused.
-        let other = snapshot.select("slices", &path, &[2.into()], Some(&selection)).unwrap();
-        assert!(other.objects().eq(snapshot.select("slices", &path, &[2.into()], None).unwrap().objects()));
+        let other = snapshot.select("slices", &path, &[2.into()], &[], Some(&selection)).unwrap();
+        assert!(other.objects().eq(snapshot.select("slices", &path, &[2.into()], &[], None).unwrap().objects()));
         previous = Some(selection);
     }
-    let unknown = store.snapshot().select("nothing", &path, &wanted, previous.as_ref()).unwrap_err();
+    let unknown = store.snapshot().select("nothing", &path, &wanted, &[], previous.as_ref()).unwrap_err();
     assert!(matches!(unknown, ReadError::UnknownResource { .. }));
 }
 

@@ -79,7 +79,7 @@ fn policy(subject: &Subject, host: &PluginHost) -> Result<()> {
     let section = "backend app from profile\n  server a 10.0.0.1:80 weight 100 check inter 5s\n";
     let config = section.repeat((3 << 19) / section.len());
     let file = File::new(FilePath::new("haproxy.cfg")?, FileKind::Config, config);
-    let files = FileSet::from([(file.path.clone(), file)]);
+    let files = FileSet::from_iter([(file.path.clone(), file)]);
     let scopes = vec![ValidatorScope::default()];
     let set = PluginSet::new(vec![PluginUse { plugin: Arc::clone(&plugin), validators: scopes }])?;
     let mut samples = Samples::default();

@@ -282,6 +282,7 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
         validated_plan: None,
         mode: ApplyMode::Reload,
         files: listed.collect(),
+        delta: None,
         parts: ordered.iter().map(|file| file.path.clone()).collect(),
         binds: checkpoint.binds.iter().cloned().collect(),
         ops: Vec::new(),

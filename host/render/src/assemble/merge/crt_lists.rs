@@ -1,20 +1,32 @@
 //! Merges crt-list entries. A host name is a claim, and a long list of names is split over several lines.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    cmp::Ordering::{Greater, Less},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
 };
 
-use haptic_model::{CrtListEntry, Entries, File, FileKind, FilePath, Origin, SourceSpans};
-use imbl::Vector;
+use haptic_model::{CrtListEntry, Entries, File, FileKind, FilePath, Finding, Origin, SourceSpans};
+use imbl::{OrdMap, OrdSet, Vector};
 
-use super::{Claimant, SharedFiles, TopLevel};
+use super::{Rank, SharedFiles, TopLevel, text::line_offset};
 use crate::{
-    assemble::{conflict, describe},
+    assemble::conflict,
     certificates::KeyAlgorithm,
     records::{CrtListClaim, UnitOutput},
     sink,
 };
+
+/// The claims of all crt-lists, indexed so that the lines of one certificate can be written again on their own.
+#[derive(Clone, Default)]
+pub(super) struct CrtListClaims {
+    /// By list, certificate, claimant and the claim's index among those of its claimant.
+    claims: OrdMap<(FilePath, FilePath, Rank, usize), Arc<CrtListClaim>>,
+    /// The certificate of each list and host name.
+    holders: OrdMap<(FilePath, Arc<str>), FilePath>,
+    /// The certificates with a name that is also claimed with other settings.
+    contested: OrdSet<FilePath>,
+}
 
 /// The parts of a crt-list line other than the claimed names.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,99 +40,222 @@ struct Group<'a> {
     names: Vec<Arc<str>>,
     /// Whether a claim had no names, in which case HAProxy reads them from the certificate.
     unnamed: bool,
-    first: Claimant<'a>,
+    oldest: &'a Rank,
 }
 
 /// The owner of a host name.
 struct Holder<'a> {
     settings: Settings<'a>,
     algorithm: Option<KeyAlgorithm>,
-    claimant: Claimant<'a>,
+    claimant: &'a Rank,
     /// The owner's second certificate, for clients that support only the other key algorithm.
     companion: Option<Settings<'a>>,
 }
 
+type Groups<'a> = BTreeMap<Settings<'a>, Group<'a>>;
+
+/// The outcome of a list of claims.
+#[derive(Default)]
+struct Resolution<'a> {
+    lists: BTreeMap<&'a FilePath, Groups<'a>>,
+    holders: HashMap<(&'a FilePath, &'a Arc<str>), Holder<'a>>,
+    contested: OrdSet<FilePath>,
+    findings: Vec<Finding>,
+}
+
+/// Consecutive lines of a crt-list.
+#[derive(Default)]
+struct Lines {
+    text: String,
+    entries: Vec<(CrtListEntry, Arc<Origin>)>,
+}
+
 pub(super) fn merge(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
-    let mut lists: BTreeMap<&FilePath, BTreeMap<Settings<'_>, Group<'_>>> = BTreeMap::new();
+    let claimants = units.iter().filter(|unit| !unit.claims.crt_list_entries.is_empty());
+    let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, Rank::of(Some(unit)))).collect();
+    // The first claim wins, so the configuration itself comes first and then the objects by age.
+    claimants.sort_by(|a, b| a.0.precedence.cmp(&b.0.precedence));
+    let outside = Rank::default();
+    let claimants = claimants.iter().map(|(unit, rank)| (&unit.claims.crt_list_entries, rank));
+    let mut resolution = Resolution::default();
+    for (claims, rank) in std::iter::once((&top_level.crt_list_entries, &outside)).chain(claimants) {
+        merged.crt_list_claims.insert(claims, rank);
+        for claim in claims {
+            resolution.add(claim, rank);
+        }
+    }
+    let Resolution { mut lists, holders, contested, findings } = resolution;
     for list in top_level.crt_lists.iter().chain(units.iter().flat_map(|unit| &unit.claims.crt_lists)) {
         lists.entry(list).or_default();
     }
-    let top_level_claims = top_level.crt_list_entries.iter().map(|claim| (claim, None));
-    let unit_claims =
-        units.iter().flat_map(|unit| unit.claims.crt_list_entries.iter().map(move |claim| (claim, Some(unit))));
-    let mut claims: Vec<(&CrtListClaim, Claimant<'_>)> = top_level_claims.chain(unit_claims).collect();
-    // The first claim wins, so sort the configuration itself first and then the objects by age.
-    claims.sort_by(|a, b| a.1.map(|unit| &unit.precedence).cmp(&b.1.map(|unit| &unit.precedence)));
-    let mut holders: HashMap<(&FilePath, &str), Holder<'_>> = HashMap::new();
-    for (claim, claimant) in claims {
-        let settings =
-            Settings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
-        let new_group = Group { names: Vec::new(), unnamed: false, first: claimant };
-        let group = lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
-        group.unnamed |= claim.sni.is_empty();
-        for name in &claim.sni {
-            match holders.get_mut(&(&claim.list, name.as_ref())) {
-                None => {
-                    holders.insert(
-                        (&claim.list, name),
-                        Holder { settings, algorithm: claim.algorithm, claimant, companion: None },
-                    );
-                    group.names.push(Arc::clone(name));
-                }
-                Some(holder) if holder.settings == settings || holder.companion == Some(settings) => {}
-                Some(holder) if holder.accepts_companion(claim, claimant) => {
-                    holder.companion = Some(settings);
-                    group.names.push(Arc::clone(name));
-                }
-                Some(holder) => {
-                    let message = format!(
-                        "the certificate for host `{name}` is already set by {} ({}), so {} is not used for it",
-                        describe(holder.claimant),
-                        holder.settings.certificate,
-                        claim.certificate
-                    );
-                    merged.findings.push(conflict(claimant, message));
-                }
+    let index = &mut merged.crt_list_claims;
+    for ((list, name), holder) in holders {
+        index.holders.insert((list.clone(), Arc::clone(name)), holder.settings.certificate.clone());
+    }
+    index.contested = contested;
+    merged.findings.extend(findings);
+    for (list, groups) in lists {
+        let lines = Lines::new(list, groups);
+        let (entries, origins) = lines.entries.into_iter().unzip();
+        merged.add_crt_list(list, lines.text, entries, origins);
+    }
+}
+
+// === impl SharedFiles ===
+
+impl SharedFiles {
+    /// Writes the lines of one certificate again. Returns `None` if its names concern another certificate, or if the list
+    /// may appear or disappear.
+    pub(super) fn patch_crt_list(&mut self, list: &FilePath, certificate: &FilePath) -> Option<()> {
+        let Entries::CrtList(mut entries) = self.records.get(list)?.entries.clone() else { return None };
+        let position = |is_before: fn(&FilePath, &FilePath) -> bool| {
+            let order = |entry: &CrtListEntry| if is_before(&entry.certificate, certificate) { Less } else { Greater };
+            entries.binary_search_by(order).unwrap_or_else(|position| position)
+        };
+        let (start, end) = (position(FilePath::lt), position(FilePath::le));
+        let before = (start..end).flat_map(|index| &entries[index].sni);
+        let lines = self.crt_list_claims.resolve(list, certificate, &before.collect())?;
+
+        let old = std::str::from_utf8(&self.files.get(list)?.content).ok()?;
+        let (head, rest) = old.split_at(line_offset(old, certificate.as_str()));
+        let replaced: usize = rest.split_inclusive('\n').take(end - start).map(str::len).sum();
+        let text = [head, &lines.text, &rest[replaced..]].concat();
+        let mut origins = self.sources.get(list)?.origins.clone();
+        for _ in start..end {
+            entries.remove(start);
+            origins.remove(start);
+        }
+        for (position, (entry, origin)) in (start..).zip(lines.entries) {
+            entries.insert(position, entry);
+            origins.insert(position, origin);
+        }
+        if entries.is_empty() {
+            return None;
+        }
+        self.add_crt_list(list, text, entries, origins);
+        Some(())
+    }
+
+    fn add_crt_list(
+        &mut self,
+        list: &FilePath,
+        text: String,
+        entries: Vector<CrtListEntry>,
+        origins: Vector<Arc<Origin>>,
+    ) {
+        let first_lines = (1..).take(entries.len()).collect();
+        self.sources.insert(list.clone(), Arc::new(SourceSpans { first_lines, origins }));
+        self.add(File::new(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries));
+    }
+}
+
+// === impl CrtListClaims ===
+
+impl CrtListClaims {
+    pub(super) fn insert(&mut self, claims: &[CrtListClaim], rank: &Rank) {
+        for (index, claim) in claims.iter().enumerate() {
+            let key = (claim.list.clone(), claim.certificate.clone(), rank.clone(), index);
+            self.claims.insert(key, Arc::new(claim.clone()));
+        }
+    }
+
+    pub(super) fn remove(&mut self, claims: &[CrtListClaim], rank: &Rank) {
+        for (index, claim) in claims.iter().enumerate() {
+            self.claims.remove(&(claim.list.clone(), claim.certificate.clone(), rank.clone(), index));
+        }
+    }
+
+    /// Returns the lines of a certificate, which had the names `before`, and records its new names.
+    fn resolve(&mut self, list: &FilePath, certificate: &FilePath, before: &HashSet<&Arc<str>>) -> Option<Lines> {
+        let mut resolution = Resolution::default();
+        let claims = self.claims.range((list.clone(), certificate.clone(), Rank::default(), 0)..);
+        for ((_, _, rank, _), claim) in claims.take_while(|(key, _)| key.0 == *list && key.1 == *certificate) {
+            resolution.add(claim, rank);
+        }
+        if self.contested.contains(certificate) || !resolution.contested.is_empty() {
+            return None;
+        }
+        for name in before.iter().filter(|name| !resolution.holders.contains_key(&(list, **name))) {
+            self.holders.remove(&(list.clone(), Arc::clone(name)));
+        }
+        for (_, name) in resolution.holders.keys().filter(|(_, name)| !before.contains(name)) {
+            if self.holders.insert((list.clone(), Arc::clone(name)), certificate.clone()).is_some() {
+                return None;
             }
         }
-    }
-    for (list, groups) in lists {
-        write(list, groups, merged);
+        Some(Lines::new(list, resolution.lists.remove(list).unwrap_or_default()))
     }
 }
 
-fn write(list: &FilePath, groups: BTreeMap<Settings<'_>, Group<'_>>, merged: &mut SharedFiles) {
-    let top_level = Arc::new(Origin { template: list.as_str().into(), unit: None, object: None });
-    let (mut entries, mut spans, mut text) = (Vec::new(), SourceSpans::default(), String::new());
-    for (settings, mut group) in groups {
-        group.names.sort();
-        for names in group.unnamed.then_some(&[][..]).into_iter().chain(sink::crt_list_lines(&group.names)) {
-            let entry = CrtListEntry {
-                certificate: settings.certificate.clone(),
-                options: Arc::clone(settings.options),
-                // An exclusion applies to its own line only.
-                sni: [settings.exclusions, names].concat(),
+// === impl Resolution ===
+
+impl<'a> Resolution<'a> {
+    /// Adds a claim, which loses the names that earlier claims have.
+    fn add(&mut self, claim: &'a CrtListClaim, claimant: &'a Rank) {
+        let settings =
+            Settings { certificate: &claim.certificate, options: &claim.options, exclusions: &claim.exclusions };
+        let new_group = Group { names: Vec::new(), unnamed: false, oldest: claimant };
+        let group = self.lists.entry(&claim.list).or_default().entry(settings).or_insert(new_group);
+        group.oldest = group.oldest.min(claimant);
+        group.unnamed |= claim.sni.is_empty();
+        for name in &claim.sni {
+            let Some(holder) = self.holders.get_mut(&(&claim.list, name)) else {
+                let holder = Holder { settings, algorithm: claim.algorithm, claimant, companion: None };
+                self.holders.insert((&claim.list, name), holder);
+                group.names.push(Arc::clone(name));
+                continue;
             };
-            write_line(&entry, &mut text);
-            entries.push(entry);
-            let line = u32::try_from(entries.len()).unwrap_or(u32::MAX);
-            spans.push(line, Arc::clone(group.first.map_or(&top_level, |unit| &unit.origin)));
+            if holder.settings == settings || holder.companion == Some(settings) {
+                continue;
+            }
+            self.contested.extend([holder.settings.certificate.clone(), claim.certificate.clone()]);
+            if holder.accepts_companion(claim, claimant) {
+                holder.companion = Some(settings);
+                group.names.push(Arc::clone(name));
+                continue;
+            }
+            let owner = holder.claimant.object().map_or_else(|| crate::assemble::describe(None), |it| it.to_string());
+            let message = format!(
+                "the certificate for host `{name}` is already set by {owner} ({}), so {} is not used for it",
+                holder.settings.certificate, claim.certificate
+            );
+            self.findings.push(conflict(None, message).about(claimant.object()));
         }
     }
-    merged.sources.insert(list.clone(), Arc::new(spans));
-    merged.add(File::new(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries.into()));
 }
 
-fn write_line(entry: &CrtListEntry, text: &mut String) {
-    text.push_str(entry.certificate.as_str());
-    if !entry.options.is_empty() {
-        text.push_str(&format!(" [{}]", entry.options));
+// === impl Lines ===
+
+impl Lines {
+    fn new(list: &FilePath, groups: Groups<'_>) -> Self {
+        let mut lines = Self::default();
+        for (settings, mut group) in groups {
+            group.names.sort();
+            for names in group.unnamed.then_some(&[][..]).into_iter().chain(sink::crt_list_lines(&group.names)) {
+                let entry = CrtListEntry {
+                    certificate: settings.certificate.clone(),
+                    options: Arc::clone(settings.options),
+                    // An exclusion applies to its own line only.
+                    sni: [settings.exclusions, names].concat(),
+                };
+                lines.push(entry, group.oldest.origin(list));
+            }
+        }
+        lines
     }
-    for name in &entry.sni {
-        text.push(' ');
-        text.push_str(name);
+
+    fn push(&mut self, entry: CrtListEntry, origin: Arc<Origin>) {
+        self.text.push_str(entry.certificate.as_str());
+        if !entry.options.is_empty() {
+            self.text.push_str(&format!(" [{}]", entry.options));
+        }
+        for name in &entry.sni {
+            self.text.push(' ');
+            self.text.push_str(name);
+        }
+        self.text.push('\n');
+        self.entries.push((entry, origin));
     }
-    text.push('\n');
 }
 
 // === impl Holder ===
@@ -128,9 +263,9 @@ fn write_line(entry: &CrtListEntry, text: &mut String) {
 impl Holder<'_> {
     /// Returns whether the claim completes a pair of an RSA and an ECDSA certificate. Both must come from the owner and
     /// have the same options, because the client chooses between them.
-    fn accepts_companion(&self, claim: &CrtListClaim, claimant: Claimant<'_>) -> bool {
+    fn accepts_companion(&self, claim: &CrtListClaim, claimant: &Rank) -> bool {
         self.companion.is_none()
-            && self.claimant.map(|unit| &unit.origin) == claimant.map(|unit| &unit.origin)
+            && self.claimant == claimant
             && *self.settings.options == claim.options
             && self.algorithm.zip(claim.algorithm).is_some_and(|(own, other)| own != other)
     }

@@ -1,4 +1,5 @@
-//! Patches the merged files after some units changed. This works only if the changes are limited to map entries.
+//! Patches the merged files after some units changed. A change that affects the outcome for other units
+//! in a way that is not remembered needs a full merge.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
@@ -9,9 +10,9 @@ use haptic_model::{Entries, File, FileKind, FilePath, MapEntry, SourceSpans};
 use imbl::Vector;
 
 use super::{
-    Line, SharedFiles, TopLevel,
+    Line, Rank, SharedFiles, TopLevel,
     keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines},
-    line_size,
+    text::line_offset,
 };
 use crate::{
     align::UnitChange,
@@ -56,6 +57,7 @@ impl SharedFiles {
             collect(before.map(|index| &*old[index]), now.map(|index| &*new[index]), &mut changes)?;
         }
         let mut patched = self.clone();
+        patched.patch_whole_files(old, new, steps, self)?;
         let units = UnitOrder::new(new);
         for (path, changes) in changes {
             patched.edit_map(path, changes, &units, self)?;
@@ -63,10 +65,48 @@ impl SharedFiles {
         Some(patched)
     }
 
+    /// Patches the declared files and the crt-lists.
+    fn patch_whole_files(
+        &mut self,
+        old: &Vector<Arc<UnitOutput>>,
+        new: &Vector<Arc<UnitOutput>>,
+        steps: &[UnitChange],
+        earlier: &Self,
+    ) -> Option<()> {
+        let (mut files, mut certificates) = (BTreeSet::new(), BTreeSet::new());
+        let nothing = Claims::default();
+        for step in steps {
+            let (before, now) = step.indexes();
+            let (before, now) = (before.map(|index| &*old[index]), now.map(|index| &*new[index]));
+            let [withdrawn, added] = [before, now].map(|unit| unit.map_or(&nothing, |unit| &unit.claims));
+            if std::ptr::eq(withdrawn, added) {
+                continue;
+            }
+            let rank = Rank::of(now.or(before));
+            if withdrawn.files != added.files {
+                for file in &withdrawn.files {
+                    self.file_claims.remove(&(file.path.clone(), rank.clone()));
+                }
+                for file in &added.files {
+                    self.file_claims.insert((file.path.clone(), rank.clone()), file.clone());
+                }
+                files.extend(withdrawn.files.iter().chain(&added.files).map(|file| file.path.clone()));
+            }
+            if withdrawn.crt_list_entries != added.crt_list_entries {
+                self.crt_list_claims.remove(&withdrawn.crt_list_entries, &rank);
+                self.crt_list_claims.insert(&added.crt_list_entries, &rank);
+                let claims = withdrawn.crt_list_entries.iter().chain(&added.crt_list_entries);
+                certificates.extend(claims.map(|claim| (claim.list.clone(), claim.certificate.clone())));
+            }
+        }
+        files.iter().try_for_each(|path| self.patch_file(path, earlier))?;
+        certificates.iter().try_for_each(|(list, certificate)| self.patch_crt_list(list, certificate))
+    }
+
     fn edit_map(&mut self, path: &FilePath, changes: Changes<'_>, units: &UnitOrder<'_>, earlier: &Self) -> Option<()> {
         let declared = self.declared_maps.get(path).copied();
         let ordered = declared == Some(true);
-        let mut entries = match self.files.get(path).map(|shared| &shared.record.entries) {
+        let mut entries = match self.records.get(path).map(|record| &record.entries) {
             Some(Entries::Map { entries, .. }) => entries.clone(),
             Some(_) => return None,
             None => Vector::new(),
@@ -111,15 +151,14 @@ impl SharedFiles {
         let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
         self.apply(path, &mut entries, &edits)?;
         if entries.is_empty() && declared.is_none() && !self.resolved_keys.contains_key(path) {
-            self.files.remove(path);
-            self.sources.remove(path);
+            self.remove(path);
         }
         Some(())
     }
 
     /// Applies edits, which are in map order, to an unordered map.
     fn apply(&mut self, path: &FilePath, entries: &mut Vector<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
-        let file = self.files.get(path).map(|shared| &shared.file);
+        let file = self.files.get(path);
         let is_unchanged = |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|it| it.is(&entries[edit.position]));
         let text = if file.is_some() && edits.iter().all(is_unchanged) {
             None
@@ -155,7 +194,7 @@ impl SharedFiles {
     }
 }
 
-/// Adds the differences between two versions of a unit to `changes`. Returns `None` if more than map entries differ.
+/// Adds the differences between two versions of a unit to `changes`. Returns `None` if it declares other maps or lists.
 fn collect<'a>(
     old: Option<&'a UnitOutput>,
     new: Option<&'a UnitOutput>,
@@ -170,14 +209,18 @@ fn collect<'a>(
         }
     }
     let nothing = Claims::default();
-    if !old.map_or(&nothing, |unit| &unit.claims).only_map_entries_differ(new.map_or(&nothing, |unit| &unit.claims)) {
+    let [before, now] = [old, new].map(|unit| unit.map_or(&nothing, |unit| &unit.claims));
+    if before.maps != now.maps || before.crt_lists != now.crt_lists {
         return None;
     }
-    let [before, now] = [old, new].map(|unit| unit.map(|unit| unit.claims.map_entries.as_slice()).unwrap_or_default());
-    for path in before.iter().chain(now).map(|claim| &claim.map).collect::<BTreeSet<_>>() {
-        let before = before.iter().filter(|claim| claim.map == *path);
-        let now = now.iter().filter(|claim| claim.map == *path);
-        if before.clone().eq(now.clone()) {
+    let mut by_map = BTreeMap::<_, [Vec<&MapClaim>; 2]>::new();
+    for (side, unit) in [old, new].into_iter().enumerate() {
+        for claim in unit.iter().flat_map(|unit| &unit.claims.map_entries) {
+            by_map.entry(&claim.map).or_default()[side].push(claim);
+        }
+    }
+    for (path, [before, now]) in by_map {
+        if before == now {
             continue;
         }
         let changes = changes.entry(path).or_default();
@@ -185,7 +228,7 @@ fn collect<'a>(
         for claim in before {
             changes.keys.entry(&claim.key).or_default();
         }
-        for (index, claim) in now.enumerate() {
+        for (index, claim) in now.into_iter().enumerate() {
             changes.keys.entry(&claim.key).or_default().push(Arc::new(KeyClaim::new(claim.clone(), new, index)));
         }
     }
@@ -196,17 +239,12 @@ fn collect<'a>(
 fn edited(text: &str, entries: &Vector<MapEntry>, edits: &[Edit<'_>]) -> String {
     let grown: usize = edits.iter().filter_map(|edit| edit.now).map(|line| line.size()).sum();
     let mut new = String::with_capacity(text.len() + grown);
-    let mut sizes = entries.iter().map(|entry| line_size(&entry.key, &entry.value));
-    let (mut position, mut offset, mut copied) = (0, 0, 0);
+    let mut copied = 0;
     for edit in edits {
-        offset += sizes.by_ref().take(edit.position - position).sum::<usize>();
-        position = edit.position;
+        let offset = entries.get(edit.position).map_or(text.len(), |entry| line_offset(text, &entry.key));
         new.push_str(&text[copied..offset]);
-        if edit.existed {
-            offset += sizes.next().unwrap_or_default();
-            position += 1;
-        }
-        copied = offset;
+        let replaced = text[offset..].split_inclusive('\n').next().filter(|_| edit.existed);
+        copied = offset + replaced.map_or(0, str::len);
         if let Some(line) = edit.now {
             line.write(&mut new);
         }

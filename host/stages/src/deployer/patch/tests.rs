@@ -39,6 +39,17 @@ fn sends_whole_file_when_most_of_it_differs() {
     assert!(patch(&file(b""), &file(b"new")).is_none());
 }
 
+#[test]
+fn pods_share_one_comparison_of_a_large_file() {
+    let padding = "#".repeat(MIN_SHARED_BYTES);
+    let [old, new] = ["old", "newer"].map(|text| file(format!("{padding}{text}\n").as_bytes()));
+    let shared = SharedPatches::default();
+    for _ in 0..20 {
+        assert_eq!(shared.patch(&old, &new), patch(&old, &new));
+    }
+    assert_eq!(shared.0.lock().len(), 1);
+}
+
 proptest! {
     #[test]
     fn patch_reproduces_new_content(

@@ -7,8 +7,9 @@ use std::{
 };
 
 use haptic_api::ConfigReason;
-use haptic_model::{Finding, FindingCode, Mode, ReasonCode, Severity};
+use haptic_model::{FilePath, FileRecord, Finding, FindingCode, Mode, ReasonCode, Severity};
 use haptic_pipeline::clock::WallClock;
+use imbl::{OrdMap, ordmap::DiffItem};
 
 use crate::{
     bus::{EventBus, Subscription},
@@ -38,6 +39,14 @@ pub struct MetricsObserver {
     metrics: Metrics,
     clock: WallClock,
     fleet: FleetState,
+    output: OutputSize,
+}
+
+/// The total size of the newest render's files.
+#[derive(Default)]
+struct OutputSize {
+    files: OrdMap<FilePath, Arc<FileRecord>>,
+    bytes: u64,
 }
 
 // === impl MetricsObserver ===
@@ -55,7 +64,13 @@ impl MetricsObserver {
             EventKind::ConfigValidated,
             EventKind::ConfigInvalid,
         ];
-        Self { events: bus.observe("Metrics", &kinds), metrics, clock, fleet: FleetState::default() }
+        Self {
+            events: bus.observe("Metrics", &kinds),
+            metrics,
+            clock,
+            fleet: FleetState::default(),
+            output: OutputSize::default(),
+        }
     }
 
     /// Runs until the bus is closed.
@@ -74,6 +89,7 @@ impl MetricsObserver {
             Event::TemplateRendered { render, .. } => {
                 metrics.in_flight.set(0);
                 metrics.count_render(render);
+                metrics.output_bytes.set(self.output.update(&render.output.rendered.plan.files));
                 self.fleet.rendered(render.plan());
                 self.update_converged();
             }
@@ -134,6 +150,23 @@ impl MetricsObserver {
     }
 }
 
+// === impl OutputSize ===
+
+impl OutputSize {
+    /// Returns the total size of `files`, visiting only those that changed since the last call.
+    fn update(&mut self, files: &OrdMap<FilePath, Arc<FileRecord>>) -> u64 {
+        for item in self.files.diff(files) {
+            match item {
+                DiffItem::Add(_, file) => self.bytes += file.size,
+                DiffItem::Update { old: (_, old), new: (_, new) } => self.bytes = self.bytes - old.size + new.size,
+                DiffItem::Remove(_, file) => self.bytes -= file.size,
+            }
+        }
+        self.files.clone_from(files);
+        self.bytes
+    }
+}
+
 // === impl Metrics ===
 
 impl Metrics {
@@ -148,7 +181,6 @@ impl Metrics {
         let plan = &output.rendered.plan;
         self.profiles.set(plan.profiles.len() as u64);
         self.output_files.set(plan.files.len() as u64);
-        self.output_bytes.set(plan.files.values().map(|file| file.size).sum());
         self.update_findings(&output.findings);
     }
 

@@ -204,6 +204,7 @@ impl Pod {
             validated_plan: None,
             mode: ApplyMode::Reload,
             files: vec![file],
+            delta: None,
             parts: vec![path],
             binds: vec![BindAddress { address: Some(self.traffic().ip()), port: self.traffic().port() }],
             ops: Vec::new(),

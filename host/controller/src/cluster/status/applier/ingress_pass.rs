@@ -102,10 +102,10 @@ impl IngressPass {
         let served = served(render);
         let none: Arc<BTreeSet<Arc<str>>> = Arc::default();
         let mut tasks = Vec::new();
-        let mut present = BTreeSet::new();
+        let mut present = HashSet::new();
         for object in render.snapshot.of_kind(INGRESS.name).filter(|object| is_of_group(object)) {
             let reference = object.reference();
-            if !present.insert(reference.clone()) {
+            if !present.insert(reference) {
                 continue;
             }
             let addresses = if served.contains(reference) { wanted } else { &none };
@@ -311,11 +311,12 @@ fn next(entries: &[Entry], own_addresses: &BTreeSet<Arc<str>>, wanted: &BTreeSet
 
 /// Returns the Ingresses that contribute to the render.
 fn served(render: &Render) -> HashSet<&ObjectRef> {
-    let mut seen = HashSet::new();
     let origins = render.output.rendered.sources.files.values().flat_map(|spans| &spans.origins);
-    // All lines of a unit share one origin.
-    let objects = origins.filter(|origin| seen.insert(Arc::as_ptr(origin))).filter_map(|origin| origin.object.as_ref());
-    objects.filter(|object| &*object.kind == INGRESS.name).collect()
+    let objects = origins.filter_map(|origin| origin.object.as_ref());
+    let mut objects: Vec<_> = objects.filter(|object| &*object.kind == INGRESS.name).collect();
+    // The spans of a unit are usually adjacent and share one origin.
+    objects.dedup_by(|a, b| std::ptr::eq(*a, *b));
+    objects.into_iter().collect()
 }
 
 fn is_of_group(object: &Arc<Object>) -> bool {

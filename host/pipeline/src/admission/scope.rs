@@ -1,0 +1,232 @@
+//! Reduces a large output to the part that a write affects, so that `haproxy -c` fits into the webhook's timeout.
+//!
+//! A scope has the core sections, the profiles, everything that differs from the other state, and whatever those refer
+//! to. Its size follows the change. Locating backends in the text is a byte search, which is linear but negligible.
+
+mod lists;
+mod messages;
+mod references;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered};
+use imbl::ordmap::DiffItem;
+use memchr::{memchr_iter, memmem};
+
+use references::{Reference, mentions, references};
+
+/// The longest estimated duration of a full check. It leaves 50 ms of 300 ms for the start of HAProxy.
+pub(super) const FULL_CHECK_LIMIT: Duration = Duration::from_millis(250);
+
+/// Estimates of the time that `haproxy -c` needs, including the time to write the files.
+const TIME_PER_CERTIFICATE: Duration = Duration::from_millis(1);
+const TIME_PER_FILE: Duration = Duration::from_micros(50);
+const TIME_PER_BACKEND: Duration = Duration::from_micros(100);
+const TIME_PER_BYTE: Duration = Duration::from_nanos(50);
+
+/// Maximum number of replaced files and removed files and backends in a scope. Each costs a search for its users.
+const MAX_SEARCHES: usize = 512;
+
+const BACKEND_HEADER: &str = "\nbackend ";
+
+/// A file set that HAProxy can check in place of a whole render.
+pub(super) struct Scope<'a> {
+    pub(super) files: FileSet,
+    rendered: &'a Rendered,
+    backends: BTreeMap<&'a str, &'a BackendRecord>,
+    changed_files: BTreeSet<&'a str>,
+    /// The lines of each file that was reduced.
+    lines: BTreeMap<&'a str, Vec<KeptLine>>,
+}
+
+#[derive(Clone, Copy)]
+struct KeptLine {
+    /// The 1-based number of the line in the whole render.
+    number: u32,
+    /// Whether the line is in an unchanged backend or entry, which the other state's scope may lack.
+    is_context: bool,
+}
+
+/// The difference of a render from the other state.
+#[derive(Default)]
+struct Changes<'a> {
+    /// Backends that are new or changed.
+    backends: BTreeSet<&'a str>,
+    /// Files that are new or changed.
+    files: BTreeSet<&'a str>,
+    /// The names of replaced files, and of removed files and backends. Unchanged text that uses them may break.
+    replaced: Vec<&'a str>,
+}
+
+/// Returns whether the estimated duration of a full check exceeds `limit`.
+pub(super) fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
+    let mut time = TIME_PER_BACKEND * saturated(rendered.plan.backends.len());
+    rendered.files.values().any(|file| {
+        time += if file.kind == FileKind::Cert { TIME_PER_CERTIFICATE } else { TIME_PER_FILE };
+        time += TIME_PER_BYTE * saturated(file.content.len());
+        time > limit
+    })
+}
+
+// === impl Scope ===
+
+impl<'a> Scope<'a> {
+    /// Reduces `after` to its difference from `before`. Returns `None` if only a full check can cover the change.
+    pub(super) fn of_change(before: &'a Rendered, after: &'a Rendered) -> Option<Self> {
+        Self::new(after, before, &[])
+    }
+
+    /// Returns the same scope of the state before the change.
+    pub(super) fn before(&self, before: &'a Rendered) -> Option<Self> {
+        Self::new(before, self.rendered, &self.backends.keys().copied().collect::<Vec<_>>())
+    }
+
+    fn new(rendered: &'a Rendered, other: &'a Rendered, backends: &[&'a str]) -> Option<Self> {
+        let changes = Changes::of(rendered, other);
+        if changes.replaced.len() > MAX_SEARCHES {
+            return None;
+        }
+        let config = rendered.files.get(CONFIG_PATH)?;
+        let text = std::str::from_utf8(&config.content).ok()?;
+        let core_end = match rendered.plan.backends.values().next() {
+            Some(first) => find_backend(text, first)?,
+            None => text.len(),
+        };
+        let (core, sections) = text.split_at(core_end);
+        let users = changes.replaced.iter().flat_map(|name| backends_using(sections, name));
+        let names = changes.backends.iter().chain(backends).copied().chain(users);
+        let records = names.filter_map(|name| rendered.plan.backends.get(name));
+        let mut pending: Vec<_> = records.map(|record| Reference::Backend(record.as_ref())).collect();
+        pending.extend(references(core, rendered));
+
+        let mut scope = Self {
+            files: FileSet::new(),
+            rendered,
+            backends: BTreeMap::new(),
+            changed_files: changes.files.clone(),
+            lines: BTreeMap::new(),
+        };
+        while let Some(reference) = pending.pop() {
+            if scope.contains(reference) {
+                continue;
+            }
+            pending.extend(match reference {
+                Reference::Backend(backend) => scope.add_backend(backend),
+                Reference::File(file) => scope.add_file(file, other, &changes),
+            });
+        }
+        scope.add_config(config, core, sections, &changes)?;
+        Some(scope)
+    }
+
+    fn contains(&self, reference: Reference<'_>) -> bool {
+        match reference {
+            Reference::Backend(backend) => self.backends.contains_key(&*backend.name),
+            Reference::File(file) => file.kind == FileKind::Config || self.files.contains_key(&file.path),
+        }
+    }
+
+    /// Adds a backend and returns its references.
+    fn add_backend(&mut self, backend: &'a BackendRecord) -> Vec<Reference<'a>> {
+        self.backends.insert(&backend.name, backend);
+        let mut text = backend.body.to_string();
+        for keyword in backend.servers.iter().flat_map(|server| &server.keywords) {
+            text.extend([" ", &*keyword.name, " ", keyword.value.as_deref().unwrap_or_default()]);
+        }
+        references(&text, self.rendered)
+    }
+
+    /// Adds a file, reduced if it consists of entries, and returns its references.
+    fn add_file(&mut self, file: &'a File, other: &Rendered, changes: &Changes<'_>) -> Vec<Reference<'a>> {
+        let kept = match lists::reduce(file, self.rendered, other, &changes.replaced) {
+            Some((text, lines)) => {
+                self.lines.insert(file.path.as_str(), lines);
+                with_content(file, text)
+            }
+            None => file.clone(),
+        };
+        // A general file may be a Lua script that loads other files.
+        let found = match (file.kind, std::str::from_utf8(&kept.content)) {
+            (FileKind::CrtList | FileKind::General, Ok(text)) => references(text, self.rendered),
+            _ => Vec::new(),
+        };
+        self.files.insert(file.path.clone(), kept);
+        found
+    }
+
+    /// Adds `haproxy.cfg`. The backends in `sections` are sorted by name, so one pass finds them all.
+    fn add_config(&mut self, config: &File, core: &str, mut sections: &str, changes: &Changes<'_>) -> Option<()> {
+        let mut text = core.to_owned();
+        let mut next = 1 + count_lines(core.as_bytes());
+        let mut lines: Vec<_> = (1..next).map(|number| KeptLine { number, is_context: false }).collect();
+        for (name, backend) in &self.backends {
+            let (skipped, rest) = sections.split_at(find_backend(sections, backend)?);
+            // A section starts with its blank line.
+            let end = rest[1..].find(BACKEND_HEADER).map_or(rest.len(), |end| end + 1);
+            let (section, rest) = rest.split_at(end);
+            let first = next + count_lines(skipped.as_bytes());
+            next = first + count_lines(section.as_bytes());
+            let is_context = !changes.backends.contains(name);
+            lines.extend((first..next).map(|number| KeptLine { number, is_context }));
+            text.push_str(section);
+            sections = rest;
+        }
+        self.lines.insert(CONFIG_PATH, lines);
+        self.files.insert(config.path.clone(), with_content(config, text));
+        Some(())
+    }
+}
+
+// === impl Changes ===
+
+impl<'a> Changes<'a> {
+    fn of(rendered: &'a Rendered, other: &'a Rendered) -> Self {
+        let mut changes = Self::default();
+        for item in other.plan.backends.diff(&rendered.plan.backends) {
+            match item {
+                DiffItem::Add(name, _) | DiffItem::Update { new: (name, _), .. } => {
+                    changes.backends.insert(name);
+                }
+                DiffItem::Remove(name, _) => changes.replaced.push(name),
+            }
+        }
+        for item in other.plan.files.diff(&rendered.plan.files) {
+            let (old, new) = match item {
+                DiffItem::Add(path, _) => (None, Some(path.as_str())),
+                DiffItem::Update { new: (path, _), .. } => (Some(path.as_str()), Some(path.as_str())),
+                DiffItem::Remove(path, _) => (Some(path.as_str()), None),
+            };
+            changes.files.extend(new);
+            changes.replaced.extend(old.filter(|path| *path != CONFIG_PATH).and_then(|path| path.rsplit('/').next()));
+        }
+        changes
+    }
+}
+
+/// Returns the offset of the blank line before a backend's section.
+fn find_backend(text: &str, backend: &BackendRecord) -> Option<usize> {
+    let header = format!("{BACKEND_HEADER}{} from {}\n", backend.name, backend.profile);
+    memmem::find(text.as_bytes(), header.as_bytes())
+}
+
+/// Returns the names of the first backends whose text mentions `name`.
+fn backends_using<'a>(sections: &'a str, name: &str) -> Vec<&'a str> {
+    let enclosing = |offset: usize| sections[sections[..offset].rfind(BACKEND_HEADER)?..].split_whitespace().nth(1);
+    mentions(sections.as_bytes(), name).into_iter().filter_map(enclosing).collect()
+}
+
+fn with_content(file: &File, content: String) -> File {
+    let reduced = File::new(file.path.clone(), file.kind, content);
+    File { reload_on_change: file.reload_on_change, sensitive: file.sensitive, ..reduced }
+}
+
+fn count_lines(text: &[u8]) -> u32 {
+    saturated(memchr_iter(b'\n', text).count())
+}
+
+fn saturated(count: usize) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
