@@ -259,8 +259,8 @@ bench-gateway: haproxies build-bench ## Benchmark route changes of Gateway API a
 	$(BENCH) gateway
 
 .PHONY: bench-kubernetes
-bench-kubernetes: haproxies cluster-tools build-bench ## Benchmark startup, endpoint changes, new routes and memory in a cluster
-	$(BENCH) kubernetes
+bench-kubernetes: haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); ARGS selects scenarios and sizes
+	$(BENCH) kubernetes $(ARGS)
 
 .PHONY: bench-admission
 bench-admission: haproxies cluster-tools build-bench ## Benchmark the admission webhook in a cluster

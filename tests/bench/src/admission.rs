@@ -1,5 +1,5 @@
 //! Measures the latency of API writes that pass through the admission webhook in a real cluster, with and without the
-//! time spent in `haproxy -c`.
+//! time spent in `haproxy -c`. Every route has its own TLS Secret.
 
 use std::{
     cell::Cell,
@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    Scrape,
+    Certificate, Scrape,
     cluster::{
         POD, PodState,
         stack::{HAPTIC, Stack, route},
@@ -23,9 +23,8 @@ use crate::{
     stats::{self, Samples},
 };
 
-const SEQUENTIAL_WRITES: usize = 200;
+const SEQUENTIAL_WRITES: usize = 30;
 const CONCURRENT_WRITES: usize = 50;
-const ROUNDS: usize = 4;
 const METRICS: u16 = 9090;
 const CHECK_SECONDS: &str = "haptic_admission_check_duration_seconds_sum";
 
@@ -59,8 +58,13 @@ async fn run(routes: &[usize]) -> Result<()> {
     change(&mut config);
     config["spec"]["validators"] = json!([]);
     let bench = AdmissionBench { stack, backend, config, routes: Cell::new(0) };
+    let mut medians = Vec::new();
     for route_count in routes {
-        bench.measure_with_routes(*route_count).await?;
+        medians.push((route_count, bench.measure_with_routes(*route_count).await?));
+    }
+    if let [(few, small), .., (many, large)] = medians[..] {
+        let ratio = format!("{:.2}×", large.div_duration_f64(small));
+        stats::print(&format!("one create among {many} routes against {few}"), &ratio, "3×");
     }
     bench.stack.env.close().await
 }
@@ -68,9 +72,13 @@ async fn run(routes: &[usize]) -> Result<()> {
 // === impl AdmissionBench ===
 
 impl AdmissionBench {
-    async fn measure_with_routes(&self, route_count: usize) -> Result<()> {
+    /// Returns the median latency of one validated write.
+    async fn measure_with_routes(&self, route_count: usize) -> Result<Duration> {
         println!("-- {route_count} routes");
-        let missing: Vec<Value> = (self.routes.get()..route_count).flat_map(|number| self.route(number)).collect();
+        let mut missing = Vec::new();
+        for number in self.routes.get()..route_count {
+            missing.extend(self.route(number)?);
+        }
         self.stack.env.objects.create_all(missing).await?;
         self.routes.set(self.routes.get().max(route_count));
         self.stack.env.scale("haptic", 1).await?;
@@ -85,19 +93,21 @@ impl AdmissionBench {
         without.print("one create, without the webhook", "");
         let webhook = Webhook::prepare(&self.stack).await?;
         webhook.register(&self.config, "fail").await?;
-        let mut bad = self.route(0)[2].clone();
+        let [.., mut bad] = self.route(0)?;
         bad["metadata"] = json!({
             "name": "bad", "namespace": self.stack.env.shop(), "annotations": { "haptic.rs/timeout-server": "soon" },
         });
         webhook.wait_until_enforced(&bad).await?;
-        self.measure_sequential(&controller).await?;
+        let median = self.measure_sequential(&controller).await?;
         self.measure_concurrent().await?;
         webhook.unregister().await?;
-        self.stack.env.scale("haptic", 0).await
+        self.stack.env.scale("haptic", 0).await?;
+        Ok(median)
     }
 
     /// Times sequential writes, both in total and without the `haproxy -c` time that the controller's metrics report.
-    async fn measure_sequential(&self, controller: &PodState) -> Result<()> {
+    /// Returns the median of the totals.
+    async fn measure_sequential(&self, controller: &PodState) -> Result<Duration> {
         let metrics = self.stack.env.tunnel(controller, METRICS).await?;
         let check_seconds = async || anyhow::Ok(Scrape::of(metrics.address()).await?.sum(CHECK_SECONDS, &[]));
         let (mut total, mut without_check) = (Samples::default(), Samples::default());
@@ -112,17 +122,14 @@ impl AdmissionBench {
         }
         total.print("one create, validated with haproxy -c", "1 s (p99)");
         without_check.print("  excluding the time in haproxy -c", "200 ms (p99)");
-        Ok(())
+        Ok(total.median())
     }
 
     async fn measure_concurrent(&self) -> Result<()> {
-        let (mut latencies, mut denied) = (Samples::default(), 0);
-        for _ in 0..ROUNDS {
-            let (samples, failed) = self.write_concurrently().await?;
-            for sample in samples {
-                latencies.push(sample);
-            }
-            denied += failed;
+        let (samples, denied) = self.write_concurrently().await?;
+        let mut latencies = Samples::default();
+        for sample in samples {
+            latencies.push(sample);
         }
         latencies
             .print(&format!("{CONCURRENT_WRITES} concurrent creates, each validated with haproxy -c"), "3 s (p99)");
@@ -130,15 +137,21 @@ impl AdmissionBench {
         Ok(())
     }
 
-    fn route(&self, number: usize) -> [Value; 3] {
+    /// Returns the Secret, Service, EndpointSlice and Ingress of a route.
+    fn route(&self, number: usize) -> Result<[Value; 4]> {
         let (name, env) = (format!("route-{number}"), &self.stack.env);
-        route(&name, &format!("{name}.localhost"), env.shop(), env.ingress_class(), &self.backend)
+        let host = format!("{name}.localhost");
+        let mut secret: Value = serde_norway::from_str(&Certificate::issue(&host)?.manifest(&name))?;
+        secret["metadata"]["namespace"] = json!(env.shop());
+        let [service, slice, mut ingress] = route(&name, &host, env.shop(), env.ingress_class(), &self.backend);
+        ingress["spec"]["tls"] = json!([{ "hosts": [host], "secretName": name }]);
+        Ok([secret, service, slice, ingress])
     }
 
-    /// Creates the Service and EndpointSlice of the next route, and returns its Ingress without creating it.
+    /// Creates the Secret, Service and EndpointSlice of the next route, and returns its Ingress without creating it.
     async fn prepare_route(&self) -> Result<Value> {
-        let [service, slice, ingress] = self.route(self.routes.replace(self.routes.get() + 1));
-        self.stack.env.objects.create_all(vec![service, slice]).await?;
+        let [secret, service, slice, ingress] = self.route(self.routes.replace(self.routes.get() + 1))?;
+        self.stack.env.objects.create_all(vec![secret, service, slice]).await?;
         Ok(ingress)
     }
 

@@ -7,8 +7,9 @@
 //! - `[ROUTES]`: standalone mode, with 5,000 routes by default.
 //! - `plugins [SECTION]`: plugins only.
 //! - `gateway [ROUTES]`: HTTPRoutes against Ingresses, in standalone mode.
-//! - `kubernetes [ROUTES]`: a real cluster. Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
-//! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 2,000 and 10,000 routes by default.
+//! - `kubernetes [SCENARIO...] [OPTION...]`: the Helm chart in a real cluster. `kubernetes --help` lists the arguments.
+//!   Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
+//! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 1,000 and 10,000 routes by default.
 //! - `requests [ROUNDS [REQUESTS]]`: HAProxy's CPU time per request. Requires wrk. A debug build is enough.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
@@ -32,7 +33,7 @@ use haptic_haproxy::version::HaproxyBinary;
 
 /// Default number of routes.
 const ROUTES: usize = 5_000;
-const ADMISSION_ROUTES: [usize; 2] = [2_000, 10_000];
+const ADMISSION_ROUTES: [usize; 2] = [1_000, 10_000];
 
 /// The binaries under test and the size of the workload.
 pub(crate) struct Subject {
@@ -50,10 +51,10 @@ fn main() -> Result<()> {
         ["idle", modules, cache, haptic] => {
             return plugins::idle::child(Path::new(modules), Path::new(cache), Path::new(haptic));
         }
-        [] | ["plugins" | "admission", ..] | ["kubernetes" | "gateway"] => ROUTES,
+        [] | ["plugins" | "admission" | "kubernetes", ..] | ["gateway"] => ROUTES,
         ["requests", ..] => requests::ROUTES,
-        [name @ ("kubernetes" | "gateway"), number, ..] => {
-            number.parse().with_context(|| format!("the argument after `{name}` must be a number of routes"))?
+        ["gateway", number, ..] => {
+            number.parse().context("the argument after `gateway` must be a number of routes")?
         }
         [number, ..] => number.parse().context(
             "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission` or `requests`",
@@ -70,7 +71,8 @@ fn main() -> Result<()> {
         haproxy,
         routes,
     };
-    let routes = if arguments.first() == Some(&"admission") { String::new() } else { format!(", {routes} routes") };
+    let has_own_sizes = matches!(arguments[..], ["admission" | "kubernetes", ..]);
+    let routes = if has_own_sizes { String::new() } else { format!(", {routes} routes") };
     print_heading(&subject, &routes);
     if let Some((&"requests", numbers)) = arguments.split_first() {
         return requests::measure(&subject, numbers);
@@ -84,8 +86,8 @@ fn main() -> Result<()> {
         let given = given.context("the arguments after `admission` must be numbers of routes")?;
         return admission::measure(if given.is_empty() { &ADMISSION_ROUTES } else { &given });
     }
-    if arguments.first() == Some(&"kubernetes") {
-        return kubernetes::measure(&subject);
+    if let Some((&"kubernetes", arguments)) = arguments.split_first() {
+        return kubernetes::measure(arguments);
     }
     if arguments.first() == Some(&"gateway") {
         return live::gateway::measure(&subject);

@@ -6,16 +6,17 @@
 use std::{
     fs::File,
     io::ErrorKind,
-    net::{IpAddr, SocketAddr},
+    net::SocketAddr,
     os::fd::AsFd as _,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    Connection, Load, Target,
-    cluster::{PodState, TestEnv, stack::HTTP},
+    Connection, HttpResponse, Load, Target,
+    cluster::stack::HTTPS,
+    tls::{self, Sni},
 };
 use rustix::{
     thread::{LinkNameSpaceType, move_into_link_name_space},
@@ -26,7 +27,7 @@ use tokio::{
     runtime::{Builder, Handle, Runtime},
 };
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// Polling interval while waiting for a response. Busy polling would take CPU from the system under test, and a longer
 /// interval would dominate the measurement.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 500_000 };
@@ -49,6 +50,16 @@ pub(crate) struct Client {
     poller: Poller,
 }
 
+/// The response that shows that a change is active.
+pub(crate) enum Expected {
+    /// An HTTP response from any backend pod.
+    AnyPod,
+    /// An HTTP response from the pod with this name.
+    Pod(String),
+    /// An HTTPS response from any backend pod, with this certificate in DER.
+    Certificate(Vec<u8>),
+}
+
 #[derive(Clone)]
 struct Poller {
     address: SocketAddr,
@@ -59,17 +70,15 @@ struct Poller {
 // === impl PodNetwork ===
 
 impl PodNetwork {
-    pub(crate) async fn enter(env: &TestEnv, pod: &PodState) -> Result<Self> {
-        let processes = env.cluster().processes(env.system(), &pod.name).await?;
-        let pid = processes.get("haproxy").context("the HAProxy container is not running")?;
+    /// Enters the network namespace of the process `pid`, which serves HTTP on `http`.
+    pub(crate) fn enter(pid: i32, http: SocketAddr) -> Result<Self> {
         let network = File::open(format!("/proc/{pid}/ns/net")).context("opening the pod's network namespace")?;
         let enter = move || {
             move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
                 .expect("root can enter any network namespace");
         };
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().on_thread_start(enter).build()?;
-        let ip: IpAddr = pod.ip.context("the pod has no IP address")?;
-        Ok(Self { runtime: Some(runtime), http: SocketAddr::new(ip, HTTP) })
+        Ok(Self { runtime: Some(runtime), http })
     }
 
     pub(crate) fn client(&self) -> Result<Client> {
@@ -126,23 +135,50 @@ impl PollTimer {
 // === impl Client ===
 
 impl Client {
-    /// Returns the name of the pod that serves the host, or `None` if no pod does.
-    pub(crate) async fn serving_pod(&self, host: &str) -> Result<Option<String>> {
+    /// Returns the time of the first response for `host` that meets the expectation.
+    pub(crate) async fn wait_for(&self, host: &str, expected: Expected) -> Result<Instant> {
         let (poller, host) = (self.poller.clone(), host.to_owned());
-        self.runtime.spawn(async move { poller.serving_pod(&host).await }).await?
-    }
-
-    /// Returns the time at which a pod other than `old` first served the host.
-    pub(crate) async fn wait_for_other_pod(&self, host: &str, old: Option<&str>) -> Result<Instant> {
-        let (poller, host, old) = (self.poller.clone(), host.to_owned(), old.map(str::to_owned));
-        self.runtime.spawn(async move { poller.wait_for_other_pod(&host, old.as_deref()).await }).await?
+        self.runtime.spawn(async move { poller.wait_for(&host, &expected).await }).await?
     }
 }
 
 // === impl Poller ===
 
 impl Poller {
-    async fn serving_pod(&self, host: &str) -> Result<Option<String>> {
+    async fn wait_for(&self, host: &str, expected: &Expected) -> Result<Instant> {
+        let start = Instant::now();
+        loop {
+            let Err(error) = self.check(host, expected).await else { return Ok(Instant::now()) };
+            let elapsed = start.elapsed();
+            if elapsed > TIMEOUT {
+                return Err(error.context(format!("{host} was not served as expected within {TIMEOUT:?}")));
+            }
+            // Poll less often during a long wait, which adds at most 2% per request.
+            self.timer.wait().await?;
+            while start.elapsed() < elapsed + elapsed / 50 {
+                self.timer.wait().await?;
+            }
+        }
+    }
+
+    async fn check(&self, host: &str, expected: &Expected) -> Result<()> {
+        let response = match expected {
+            Expected::AnyPod | Expected::Pod(_) => self.get(host).await?,
+            Expected::Certificate(der) => {
+                let address = SocketAddr::new(self.address.ip(), HTTPS);
+                let (response, leaf) = tls::get(address, Sni::Name(host), host).await?;
+                ensure!(leaf[..] == der[..], "the server presented another certificate");
+                response
+            }
+        };
+        let pod = response.pod().with_context(|| format!("the response has status {}", response.status))?;
+        if let Expected::Pod(name) = expected {
+            ensure!(pod == *name, "{pod} responded instead of {name}");
+        }
+        Ok(())
+    }
+
+    async fn get(&self, host: &str) -> Result<HttpResponse> {
         let mut cached = self.connection.lock().await;
         let mut connection = match cached.take() {
             Some(connection) if !connection.closed_while_idle() => connection,
@@ -152,18 +188,6 @@ impl Poller {
         if !response.wants_close() {
             *cached = Some(connection);
         }
-        Ok(response.pod())
-    }
-
-    async fn wait_for_other_pod(&self, host: &str, old: Option<&str>) -> Result<Instant> {
-        let start = Instant::now();
-        while start.elapsed() < TIMEOUT {
-            let pod = self.serving_pod(host).await?;
-            if pod.is_some() && pod.as_deref() != old {
-                return Ok(Instant::now());
-            }
-            self.timer.wait().await?;
-        }
-        bail!("{host} was not served by a new pod within {TIMEOUT:?}")
+        Ok(response)
     }
 }

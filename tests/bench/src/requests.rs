@@ -270,8 +270,10 @@ impl Variant {
                 ["log" | "log-format" | "error-log-format", ..] | ["option", "dontlognull"] => self.log,
                 ["http-request", action, ..] if action.starts_with("set-var(txn.log_") => self.log,
                 ["capture", ..] | ["http-request" | "declare", "capture", ..] => self.log,
-                ["http-request" | "http-response" | "http-after-response", ..]
-                | ["tcp-request" | "acl" | "use_backend", ..] => !no_rules,
+                [
+                    "http-request" | "http-response" | "http-after-response" | "tcp-request" | "acl" | "use_backend",
+                    ..,
+                ] => !no_rules,
                 ["default_backend", ..] if no_rules => {
                     edited += &format!("  default_backend {PLAIN_BACKEND}\n");
                     false

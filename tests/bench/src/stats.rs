@@ -31,9 +31,12 @@ impl Samples {
         self.percentile(0.5)
     }
 
+    pub(crate) fn p99(&self) -> Duration {
+        self.percentile(0.99)
+    }
+
     pub(crate) fn print(&self, label: &str, target: &str) {
-        let (median, p99, count) =
-            (format_duration(self.median()), format_duration(self.percentile(0.99)), self.0.len());
+        let (median, p99, count) = (format_duration(self.median()), format_duration(self.p99()), self.0.len());
         println!("{label:<62} {median:>10} {p99:>10} {target:>10} {count:>6}");
     }
 }

@@ -55,11 +55,11 @@ use tokio::{
 pub use audit::{AuditedRequest, Permission};
 pub use credentials::Credentials;
 pub use forward::PortForward;
-pub use images::previous_release;
+pub use images::{images_of, previous_release};
 pub use kinds::{
     CLUSTER_ROLE, CLUSTER_ROLE_BINDING, CONFIG_MAP, CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, ENDPOINT_SLICE, EVENT,
-    HAPROXY_PLUGIN, INGRESS, Kind, LEASE, NAMESPACE, NODE, POD, ROLE, ROLE_BINDING, SECRET, SERVICE, SERVICE_ACCOUNT,
-    TEMPLATE_CONFIG, TEMPLATE_LIBRARY, VALIDATING_WEBHOOK_CONFIGURATION, gadgets,
+    HAPROXY_PLUGIN, HTTP_ROUTE, INGRESS, Kind, LEASE, NAMESPACE, NODE, POD, ROLE, ROLE_BINDING, SECRET, SERVICE,
+    SERVICE_ACCOUNT, TEMPLATE_CONFIG, TEMPLATE_LIBRARY, VALIDATING_WEBHOOK_CONFIGURATION, gadgets,
 };
 pub use lease::{LeaseHistory, LeaseState};
 pub use objects::Objects;

@@ -17,7 +17,9 @@
 
 pub mod artifacts;
 pub mod cluster;
+pub mod helm;
 pub mod tls;
+pub mod usage;
 
 mod authority;
 mod browser;

@@ -85,6 +85,7 @@ fn exchange(
     let mut config = client_config(identity)?;
     config.enable_sni = enable_sni;
     let tcp = TcpStream::connect_timeout(&address, TIMEOUT).with_context(|| format!("connect to {address}"))?;
+    tcp.set_nodelay(true).context("set TCP_NODELAY")?;
     tcp.set_read_timeout(Some(TIMEOUT)).context("set the read timeout")?;
     let session = ClientConnection::new(Arc::new(config), name).context("start a TLS session")?;
     let mut stream = StreamOwned::new(session, tcp);

@@ -41,7 +41,7 @@ pub fn previous_release() -> PathBuf {
 }
 
 /// Returns the controller and HAProxy images of one haptic binary.
-fn images_of(haptic: &Path) -> Result<Map<String, Value>> {
+pub fn images_of(haptic: &Path) -> Result<Map<String, Value>> {
     let mut images = Map::new();
     let mut binds = json!({ "/haptic": haptic });
     for build in builds(&VERSIONS) {

@@ -24,6 +24,7 @@ pub const DEPLOYMENT: Kind = namespaced_kind("apps", "v1", "Deployment", "deploy
 pub const ENDPOINT_SLICE: Kind = namespaced_kind("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices");
 pub const EVENT: Kind = namespaced_kind("", "v1", "Event", "events");
 pub const HAPROXY_PLUGIN: Kind = namespaced_kind("haptic.rs", "v1alpha1", "HAProxyPlugin", "haproxyplugins");
+pub const HTTP_ROUTE: Kind = namespaced_kind("gateway.networking.k8s.io", "v1", "HTTPRoute", "httproutes");
 pub const INGRESS: Kind = namespaced_kind("networking.k8s.io", "v1", "Ingress", "ingresses");
 pub const LEASE: Kind = namespaced_kind("coordination.k8s.io", "v1", "Lease", "leases");
 pub const NAMESPACE: Kind = cluster_kind("", "v1", "Namespace", "namespaces");
@@ -45,7 +46,7 @@ pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "validatingwebhookconfigurations",
 );
 
-const ALL: [Kind; 26] = [
+const ALL: [Kind; 28] = [
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CONFIG_MAP,
@@ -54,7 +55,9 @@ const ALL: [Kind; 26] = [
     DEPLOYMENT,
     ENDPOINT_SLICE,
     EVENT,
+    namespaced_kind("gateway.networking.k8s.io", "v1", "Gateway", "gateways"),
     HAPROXY_PLUGIN,
+    HTTP_ROUTE,
     INGRESS,
     cluster_kind("networking.k8s.io", "v1", "IngressClass", "ingressclasses"),
     namespaced_kind("autoscaling", "v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),

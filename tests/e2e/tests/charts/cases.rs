@@ -8,10 +8,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{binary, builds};
+use haptic_e2e::{artifacts::expect, binary, builds};
 use serde_json::Value;
 
-use crate::helm::{Helm, chart, documents, expect, identity, root};
+use crate::helm::{Helm, chart, documents, identity, root};
 
 /// A test case: one directory under `cases/`.
 pub(crate) struct Case {

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     cases::Case,
-    helm::{Helm, NAMESPACE, chart, identity},
-    release::install_crds,
+    helm::{Helm, NAMESPACE, chart, identity, install_crds},
 };
 
 /// Third-party kinds that the test cluster lacks, with the fields that each object must have.

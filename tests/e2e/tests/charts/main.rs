@@ -10,7 +10,6 @@ mod cases;
 mod daemon_set;
 mod doctor;
 mod dry_run;
-mod helm;
 mod images;
 mod install;
 mod invalid_values;
@@ -22,3 +21,5 @@ mod reference;
 mod release;
 mod traffic;
 mod webhook;
+
+use haptic_e2e::helm;

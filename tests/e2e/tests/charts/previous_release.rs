@@ -14,8 +14,8 @@ use haptic_e2e::{
 use serde_json::{Value, json};
 
 use crate::{
-    helm::{Helm, chart},
-    release::{CONTROLLERS, HAPROXIES, HTTP, Release, install_crds},
+    helm::{Helm, chart, install_crds},
+    release::{CONTROLLERS, HAPROXIES, HTTP, Release},
 };
 
 /// The `imageRegistry` under which the test cluster has the previous release.

@@ -3,9 +3,10 @@
 use std::fs;
 
 use anyhow::{Context as _, Result};
+use haptic_e2e::artifacts::expect;
 use serde_json::{Map, Value, json};
 
-use crate::helm::{expect, root};
+use crate::helm::root;
 
 /// Configuration fields that the chart sets itself.
 const CHART_MANAGED_FIELDS: [&str; 2] = ["podSelector", "credentialsSecretRef"];

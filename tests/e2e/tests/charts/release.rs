@@ -5,14 +5,14 @@ use std::{collections::BTreeSet, fs, time::Duration};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Certificate, Target,
-    cluster::{CUSTOM_RESOURCE_DEFINITION, POD, PodState, TestEnv, Tunnel, condition, stack::HOSTS},
+    cluster::{POD, PodState, TestEnv, Tunnel, condition, stack::HOSTS},
     get, within,
 };
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 use tokio::task::block_in_place;
 
-use crate::helm::{Helm, chart};
+use crate::helm::{Helm, chart, install_crds};
 
 /// The timeout for `helm --wait`, generous enough for a busy machine.
 const HELM_TIMEOUT: &str = "300s";
@@ -26,18 +26,6 @@ pub(crate) struct Release {
     pub helm: Helm,
     /// The values shared by all revisions.
     values: Value,
-}
-
-/// Installs a CRD chart, or upgrades it if it is already installed.
-pub(crate) async fn install_crds(helm: &Helm, env: &TestEnv, chart: &str) -> Result<()> {
-    block_in_place(|| {
-        let arguments = ["upgrade", "--install", "haptic-crds", chart, "--namespace", "default"];
-        helm.run(&arguments).map(|_| ())
-    })?;
-    let established =
-        |found: &Value| condition(found, "Established").is_some_and(|it| it["status"] == "True").then_some(());
-    let description = (CUSTOM_RESOURCE_DEFINITION, "", "haproxytemplateconfigs.haptic.rs");
-    env.objects.until(description, "the CRD to be established", established).await
 }
 
 // === impl Release ===

@@ -6,10 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{cluster::TestEnv, exclusive, within};
 use serde_json::{Value, json};
 
-use crate::{
-    helm::{Helm, chart},
-    release::install_crds,
-};
+use crate::helm::{Helm, chart, install_crds};
 
 /// The `spec.ingressClassName` and the class annotation of an Ingress.
 #[derive(Clone, Copy, Debug)]

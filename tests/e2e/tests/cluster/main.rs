@@ -21,6 +21,7 @@ mod retained;
 mod scale;
 mod secrets;
 mod serving;
+mod soak;
 mod status_page;
 mod versions;
 mod webhook;

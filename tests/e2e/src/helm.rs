@@ -7,35 +7,37 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-pub(crate) use haptic_e2e::artifacts::expect;
 use serde::Deserialize as _;
 use serde_json::Value;
 use tempfile::TempDir;
+use tokio::task::block_in_place;
+
+use crate::cluster::{CUSTOM_RESOURCE_DEFINITION, TestEnv, condition};
 
 /// A Helm binary with its own cache, config and data directories.
-pub(crate) struct Helm {
-    pub(crate) name: &'static str,
+pub struct Helm {
+    pub name: &'static str,
     program: PathBuf,
     home: TempDir,
     kubeconfig: Option<PathBuf>,
 }
 
 /// The namespace used when rendering without a cluster.
-pub(crate) const NAMESPACE: &str = "edge";
-pub(crate) const RELEASE: &str = "haptic";
+pub const NAMESPACE: &str = "edge";
+pub const RELEASE: &str = "haptic";
 
 // === impl Helm ===
 
 impl Helm {
-    pub(crate) fn three() -> Result<Self> {
+    pub fn three() -> Result<Self> {
         Self::open("helm3")
     }
 
-    pub(crate) fn four() -> Result<Self> {
+    pub fn four() -> Result<Self> {
         Self::open("helm4")
     }
 
-    pub(crate) fn both() -> Result<[Self; 2]> {
+    pub fn both() -> Result<[Self; 2]> {
         Ok([Self::three()?, Self::four()?])
     }
 
@@ -48,7 +50,8 @@ impl Helm {
     }
 
     /// Points Helm at the cluster in `kubeconfig`.
-    pub(crate) fn with_cluster(mut self, kubeconfig: &Path) -> Self {
+    #[must_use]
+    pub fn with_cluster(mut self, kubeconfig: &Path) -> Self {
         self.kubeconfig = Some(kubeconfig.to_owned());
         self
     }
@@ -67,7 +70,7 @@ impl Helm {
     }
 
     /// Runs a command that must succeed and returns its stdout.
-    pub(crate) fn run(&self, arguments: &[&str]) -> Result<String> {
+    pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = self.output(arguments)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{} {}: {stderr}", self.name, arguments.join(" "));
@@ -75,7 +78,7 @@ impl Helm {
     }
 
     /// Runs a command that must fail and returns its stderr.
-    pub(crate) fn run_to_failure(&self, arguments: &[&str]) -> Result<String> {
+    pub fn run_to_failure(&self, arguments: &[&str]) -> Result<String> {
         let output = self.output(arguments)?;
         ensure!(!output.status.success(), "{} {} unexpectedly succeeded", self.name, arguments.join(" "));
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
@@ -86,30 +89,42 @@ impl Helm {
     }
 
     /// Renders the chart with `values` and returns the sorted objects.
-    pub(crate) fn render(&self, values: &Path) -> Result<Vec<Value>> {
+    pub fn render(&self, values: &Path) -> Result<Vec<Value>> {
         self.render_with(values, &[])
     }
 
     /// Like [`Self::render`], with further flags.
-    pub(crate) fn render_with(&self, values: &Path, flags: &[&str]) -> Result<Vec<Value>> {
+    pub fn render_with(&self, values: &Path, flags: &[&str]) -> Result<Vec<Value>> {
         let (chart, values) = (chart("haptic"), values.to_string_lossy().into_owned());
         let arguments = ["template", RELEASE, &chart, "--namespace", NAMESPACE, "--values", &values];
         documents(&self.run(&[&arguments, flags].concat())?)
     }
 }
 
+/// Installs a CRD chart, or upgrades it if it is already installed.
+pub async fn install_crds(helm: &Helm, env: &TestEnv, chart: &str) -> Result<()> {
+    block_in_place(|| {
+        let arguments = ["upgrade", "--install", "haptic-crds", chart, "--namespace", "default"];
+        helm.run(&arguments).map(|_| ())
+    })?;
+    let established =
+        |found: &Value| condition(found, "Established").is_some_and(|it| it["status"] == "True").then_some(());
+    let description = (CUSTOM_RESOURCE_DEFINITION, "", "haproxytemplateconfigs.haptic.rs");
+    env.objects.until(description, "the CRD to be established", established).await
+}
+
 /// Returns the directory of a chart.
-pub(crate) fn chart(name: &str) -> String {
+pub fn chart(name: &str) -> String {
     root().join("charts").join(name).to_string_lossy().into_owned()
 }
 
-pub(crate) fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Parses YAML documents and sorts them by kind, namespace and name, because the Helm versions order and format them
 /// differently.
-pub(crate) fn documents(text: &str) -> Result<Vec<Value>> {
+pub fn documents(text: &str) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
     for document in serde_norway::Deserializer::from_str(text) {
         let object = Value::deserialize(document).context("parse Helm's output")?;
@@ -123,7 +138,7 @@ pub(crate) fn documents(text: &str) -> Result<Vec<Value>> {
 }
 
 /// Returns an object's kind, namespace and name.
-pub(crate) fn identity(object: &Value) -> [String; 3] {
+pub fn identity(object: &Value) -> [String; 3] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     [text(&object["kind"]), text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"])]
 }

@@ -1,0 +1,157 @@
+//! Installs and removes the product under test.
+
+use std::{fs, path::Path, process::Command, time::Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::{
+    cluster::{
+        Kind, POD, PodState, TestEnv,
+        stack::{HTTP, HTTPS},
+    },
+    helm::{chart, root},
+};
+use serde_json::{Value, json};
+use tokio::task::block_in_place;
+
+use super::{
+    options::{Options, Product, RouteForm, Scenario},
+    testbed::Testbed,
+};
+
+/// The prefix of the baseline's images.
+pub(super) const BASELINE_REGISTRY: &str = "baseline";
+const BASELINE_COMMIT: &str = "64ddbf795dab13732c9440e931bcca5f17196f15";
+const CONTROLLERS: &str = "app.kubernetes.io/component=controller";
+const HAPROXIES: &str = "app.kubernetes.io/component=haproxy";
+const TRAEFIK: &str = "app=traefik";
+/// The chart's memory limits are too low for more routes than this.
+const DEFAULT_LIMITS_ROUTES: usize = 5_000;
+
+/// A product whose pods are ready. Traefik is its own controller.
+pub(super) struct Proxy {
+    /// The time at which the API server had all of the product's objects.
+    pub(super) installed: Instant,
+    pub(super) controller: Container,
+    /// The first of the pods that serve traffic.
+    pub(super) server: Container,
+}
+
+pub(super) struct Container {
+    pub(super) pod: PodState,
+    pub(super) pid: i32,
+}
+
+pub(super) async fn install(testbed: &Testbed, scenario: &Scenario, options: &Options) -> Result<Proxy> {
+    let env = &testbed.env;
+    let (controller, server) = if scenario.product == Product::Traefik {
+        env.apply(&traefik(env)).await?;
+        ((TRAEFIK, "traefik"), (TRAEFIK, "traefik"))
+    } else {
+        block_in_place(|| install_chart(testbed, scenario, options))?;
+        ((CONTROLLERS, "haptic"), (HAPROXIES, "haproxy"))
+    };
+    let installed = Instant::now();
+    let controller = wait_until_ready(env, controller, 1).await?;
+    Ok(Proxy { installed, controller, server: wait_until_ready(env, server, scenario.pods).await? })
+}
+
+pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<()> {
+    let env = &testbed.env;
+    if scenario.product == Product::Traefik {
+        for object in traefik(env).iter().rev() {
+            let name = object["metadata"]["name"].as_str().unwrap_or_default();
+            env.objects.delete(Kind::of(object)?, env.system(), name).await?;
+        }
+    } else {
+        block_in_place(|| testbed.helm.run(&["uninstall", &release(scenario), "--namespace", env.system()]))?;
+    }
+    let is_empty = |pods: &[&Value]| pods.is_empty().then_some(());
+    env.objects.until_all((POD, env.system(), ""), "the pods to be deleted", is_empty).await
+}
+
+fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> Result<()> {
+    let env = &testbed.env;
+    let mut values = json!({
+        "controller": { "replicas": 1 },
+        "haproxy": { "replicas": scenario.pods, "image": { "tag": "3.4" }, "drainSeconds": 10 },
+        "ingressClass": { "name": env.ingress_class() },
+        "webhook": { "enabled": options.webhook },
+    });
+    if scenario.form == RouteForm::HttpRoute {
+        // Without a Service, the listener binds its own port.
+        values["gateway"] = json!({ "enabled": true, "service": { "enabled": false } });
+    }
+    if scenario.routes > DEFAULT_LIMITS_ROUTES {
+        for component in ["controller", "haproxy"] {
+            values[component]["resources"] = json!({ "limits": { "memory": "2Gi" } });
+        }
+    }
+    let directory = tempfile::tempdir().context("creating a temporary directory")?;
+    let chart = if scenario.product == Product::Baseline {
+        values["imageRegistry"] = BASELINE_REGISTRY.into();
+        extract_baseline_chart(directory.path())?
+    } else {
+        chart("haptic")
+    };
+    let file = directory.path().join("values.json");
+    fs::write(&file, values.to_string()).context("writing the values")?;
+    let (release, file) = (release(scenario), file.to_string_lossy());
+    testbed.helm.run(&["install", &release, &chart, "--namespace", env.system(), "--values", &file]).map(|_| ())
+}
+
+/// Each scenario has its own release, so that it starts without the retained configuration of the previous one.
+fn release(scenario: &Scenario) -> String {
+    format!("haptic-{}", scenario.name)
+}
+
+/// Extracts the baseline's chart from git history and returns its path.
+fn extract_baseline_chart(directory: &Path) -> Result<String> {
+    let script = format!("git archive {BASELINE_COMMIT} charts | tar -x -C \"$0\"");
+    let status = Command::new("sh").args(["-c", &script]).arg(directory).current_dir(root()).status()?;
+    ensure!(status.success(), "cannot extract the chart of commit {BASELINE_COMMIT}: run `git fetch --unshallow`");
+    Ok(directory.join("charts/haptic").to_string_lossy().into_owned())
+}
+
+/// Waits for `count` ready pods, and returns the container of the first one.
+async fn wait_until_ready(env: &TestEnv, (labels, container): (&str, &str), count: usize) -> Result<Container> {
+    let pod = env.ready_pods(labels, count).await?.remove(0);
+    let processes = env.cluster().processes(env.system(), &pod.name).await?;
+    let pid = *processes.get(container).with_context(|| format!("{} is not running", pod.name))?;
+    Ok(Container { pod, pid })
+}
+
+/// Returns the objects that run Traefik for the routes' IngressClass, with its throttling turned off.
+fn traefik(env: &TestEnv) -> [Value; 5] {
+    let rbac = "rbac.authorization.k8s.io/v1";
+    let rule = |group: &str, resources: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": ["get", "list", "watch"] });
+    let rules = [
+        rule("", &["services", "secrets", "configmaps", "namespaces", "nodes", "pods"]),
+        rule("discovery.k8s.io", &["endpointslices"]),
+        rule("networking.k8s.io", &["ingresses", "ingressclasses"]),
+    ];
+    let arguments = [
+        "--providers.kubernetesingress=true",
+        "--providers.providersThrottleDuration=0s",
+        &format!("--entrypoints.web.address=:{HTTP}"),
+        &format!("--entrypoints.websecure.address=:{HTTPS}"),
+        "--entrypoints.websecure.http.tls=true",
+        "--global.checknewversion=false",
+        "--global.sendanonymoususage=false",
+    ];
+    [
+        json!({ "apiVersion": "v1", "kind": "ServiceAccount",
+            "metadata": { "name": "traefik", "namespace": env.system() } }),
+        json!({ "apiVersion": rbac, "kind": "ClusterRole", "metadata": { "name": "traefik" }, "rules": rules }),
+        json!({ "apiVersion": rbac, "kind": "ClusterRoleBinding", "metadata": { "name": "traefik" },
+            "roleRef": { "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "traefik" },
+            "subjects": [{ "kind": "ServiceAccount", "name": "traefik", "namespace": env.system() }] }),
+        json!({ "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+            "metadata": { "name": env.ingress_class() }, "spec": { "controller": "traefik.io/ingress-controller" } }),
+        json!({ "apiVersion": "v1", "kind": "Pod",
+            "metadata": { "name": "traefik", "namespace": env.system(), "labels": { "app": "traefik" } },
+            "spec": { "serviceAccountName": "traefik", "terminationGracePeriodSeconds": 1, "containers": [{
+                "name": "traefik", "image": "traefik", "args": arguments,
+                "readinessProbe": { "tcpSocket": { "port": HTTP }, "periodSeconds": 1 },
+            }] } }),
+    ]
+}

@@ -1,0 +1,72 @@
+//! Starts a cluster with the CRDs, the images and the backend pods of a scenario.
+
+use anyhow::{Context as _, Result};
+use haptic_e2e::{
+    cluster::{TestEnv, images_of, tool},
+    helm::{Helm, chart, install_crds},
+};
+use serde_json::{Map, json};
+
+use super::{
+    options::{Options, RouteForm, Scenario},
+    proxy::{self, BASELINE_REGISTRY},
+    workload::{GATEWAY, GATEWAY_PORT, Workload},
+};
+
+pub(super) struct Testbed {
+    pub(super) env: TestEnv,
+    pub(super) helm: Helm,
+    pub(super) workload: Workload,
+    /// Whether a scenario failed in this cluster. Its logs are then saved.
+    pub(super) has_failed: bool,
+}
+
+// === impl Testbed ===
+
+impl Testbed {
+    pub(super) async fn start(form: RouteForm, options: &Options) -> Result<Self> {
+        let mut images = Map::new();
+        if let Some(path) = &options.traefik {
+            let image = json!({ "entrypoint": ["/traefik"], "user": 65532, "binds": { "/traefik": path } });
+            images.insert("traefik".to_owned(), image);
+        }
+        if let Some(path) = &options.baseline {
+            let baseline = images_of(path)?.into_iter();
+            images.extend(baseline.map(|(name, image)| (format!("{BASELINE_REGISTRY}/{name}"), image)));
+        }
+        let env = TestEnv::open_with_images("bench", images).await?;
+        let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());
+        install_crds(&helm, &env, &chart("haptic-crds")).await?;
+        if form == RouteForm::HttpRoute {
+            create_gateway(&env).await?;
+        }
+        let workload = Workload::start(&env, form, options).await?;
+        Ok(Self { env, helm, workload, has_failed: false })
+    }
+
+    /// Removes the proxy and the routes that a scenario added.
+    pub(super) async fn reset(&self, scenario: &Scenario) -> Result<()> {
+        proxy::uninstall(self, scenario).await?;
+        self.workload.delete_new_routes(&self.env, scenario).await
+    }
+
+    pub(super) async fn close(self) -> Result<()> {
+        if self.has_failed { Ok(()) } else { self.env.close().await }
+    }
+}
+
+/// Installs the Gateway API CRDs and creates the Gateway. The chart creates its class.
+async fn create_gateway(env: &TestEnv) -> Result<()> {
+    let crds = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    env.cluster().kubectl(&["apply", "--server-side", "-f", &crds.to_string_lossy()]).await?;
+    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    let gateway = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+        "metadata": { "name": GATEWAY, "namespace": env.shop() },
+        "spec": {
+            "gatewayClassName": "haptic",
+            "listeners": [{ "name": "http", "protocol": "HTTP", "port": GATEWAY_PORT }],
+        },
+    });
+    env.objects.apply(&gateway).await.map(|_| ())
+}

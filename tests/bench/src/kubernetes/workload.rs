@@ -1,0 +1,191 @@
+//! Creates and changes the routes of a cluster. Each route has its own Service and three endpoints.
+
+use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::{
+    Certificate, Target,
+    cluster::{DEPLOYMENT, HTTP_ROUTE, INGRESS, POD, TestEnv, stack::route},
+};
+use serde_json::{Value, json};
+
+use super::options::{Options, RouteForm, Scenario};
+use crate::pod_network::Expected;
+
+pub(super) const GATEWAY: &str = "edge";
+pub(super) const GATEWAY_PORT: u16 = 9080;
+/// Each route uses all but one of the pods, so that an endpoint change can bring in a pod that did not serve it.
+const PODS: usize = 4;
+/// The number of routes whose objects are built in memory at a time.
+const BATCH: usize = 1_000;
+
+pub(super) struct Workload {
+    form: RouteForm,
+    annotations: bool,
+    pods: Vec<Pod>,
+    /// The routes `0..routes` have an Ingress or HTTPRoute.
+    routes: usize,
+    /// The routes that have a Service. There are more than `routes`, so that a new route takes a single write.
+    services: Vec<ServiceState>,
+}
+
+/// A write, and the response that shows that it is active.
+pub(super) struct Change {
+    pub(super) object: Value,
+    pub(super) host: String,
+    pub(super) expected: Expected,
+}
+
+struct Pod {
+    name: String,
+    address: String,
+}
+
+struct ServiceState {
+    /// The index of the pod that is not an endpoint.
+    unused_pod: usize,
+    /// The route's certificate in DER, if it has one.
+    certificate: Option<Vec<u8>>,
+}
+
+// === impl Workload ===
+
+impl Workload {
+    /// Starts the backend pods.
+    pub(super) async fn start(env: &TestEnv, form: RouteForm, options: &Options) -> Result<Self> {
+        let web = env.example("cluster/backends.yaml")?.into_iter().find(|object| object["metadata"]["name"] == "web");
+        let mut web = web.context("the example has no Deployment `web`")?;
+        web["spec"]["replicas"] = PODS.into();
+        env.objects.apply(&web).await?;
+        let is_ready = |deployment: &Value| (deployment["status"]["readyReplicas"] == PODS).then_some(());
+        env.objects.until((DEPLOYMENT, env.shop(), "web"), "the backend pods to be ready", is_ready).await?;
+        let read = |pod: &Value| {
+            let name = pod["metadata"]["name"].as_str()?.to_owned();
+            Some(Pod { name, address: pod["status"]["podIP"].as_str()?.to_owned() })
+        };
+        let pods: Vec<_> = env.objects.list(POD, env.shop(), "app=web").await?.iter().filter_map(read).collect();
+        ensure!(pods.len() == PODS, "the Deployment `web` has {} pods instead of {PODS}", pods.len());
+        Ok(Self { form, annotations: options.annotations, pods, routes: 0, services: Vec::new() })
+    }
+
+    pub(super) fn can_extend_to(&self, scenario: &Scenario) -> bool {
+        self.form == scenario.form && self.routes <= scenario.routes
+    }
+
+    /// Creates the scenario's missing routes, and the Services and Secrets of the routes that it will add.
+    pub(super) async fn extend_to(&mut self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
+        let numbers: Vec<_> = (self.routes..scenario.routes + scenario.changes).collect();
+        for batch in numbers.chunks(BATCH) {
+            let mut objects = Vec::new();
+            for &number in batch {
+                if number == self.services.len() {
+                    self.services.push(ServiceState { unused_pod: number % PODS, certificate: None });
+                    let [service, ..] = template(env, number);
+                    objects.extend([service, self.slice(env, number)]);
+                    if self.form == RouteForm::TlsIngress {
+                        objects.push(self.renew_certificate(env, number)?.object);
+                    }
+                }
+                if number < scenario.routes {
+                    objects.push(self.new_route(env, number).object);
+                }
+            }
+            env.objects.create_all(objects).await?;
+        }
+        self.routes = scenario.routes;
+        Ok(())
+    }
+
+    pub(super) async fn delete_new_routes(&self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
+        let kind = if self.form == RouteForm::HttpRoute { HTTP_ROUTE } else { INGRESS };
+        for number in self.routes..self.routes + scenario.changes {
+            env.objects.delete(kind, env.shop(), &name(number)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the routes that serve plain HTTP. Endpoint changes use these, so that all scenarios poll in the same way.
+    pub(super) fn http_routes(&self) -> Vec<usize> {
+        (0..self.routes).filter(|number| !may_redirect(*number)).collect()
+    }
+
+    /// Returns the targets of the load. The last one has annotations.
+    pub(super) fn targets() -> [Target; 3] {
+        [1, 2, 3].map(|number| Target { host: host(number), served_by: "web-".to_owned() })
+    }
+
+    /// Returns the Ingress or HTTPRoute of a route.
+    pub(super) fn new_route(&self, env: &TestEnv, number: usize) -> Change {
+        let (name, host) = (name(number), host(number));
+        let [.., mut object] = template(env, number);
+        let is_tls = self.form == RouteForm::TlsIngress;
+        if is_tls {
+            object["spec"]["tls"] = json!([{ "hosts": [host], "secretName": name }]);
+        }
+        if self.form == RouteForm::HttpRoute {
+            object = json!({
+                "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+                "metadata": { "name": name, "namespace": env.shop() },
+                "spec": {
+                    "parentRefs": [{ "name": GATEWAY }], "hostnames": [host],
+                    "rules": [{ "backendRefs": [{ "name": name, "port": 80 }] }],
+                },
+            });
+        } else if self.annotations && number.is_multiple_of(3) {
+            object["metadata"]["annotations"] = json!({
+                "haptic.rs/max-body-size": "8m",
+                "haptic.rs/response-timeout": "120s",
+                "haptic.rs/allow-list": "10.0.0.0/8,127.0.0.0/8",
+                "haptic.rs/https-redirect": (is_tls && may_redirect(number)).to_string(),
+            });
+        }
+        let expected = self.services[number].certificate.clone().map_or(Expected::AnyPod, Expected::Certificate);
+        Change { object, host, expected }
+    }
+
+    /// Replaces one of the route's three endpoints.
+    pub(super) fn replace_endpoint(&mut self, env: &TestEnv, number: usize) -> Change {
+        let added = self.services[number].unused_pod;
+        self.services[number].unused_pod = (added + 1) % PODS;
+        let expected = Expected::Pod(self.pods[added].name.clone());
+        Change { object: self.slice(env, number), host: host(number), expected }
+    }
+
+    pub(super) fn renew_certificate(&mut self, env: &TestEnv, number: usize) -> Result<Change> {
+        let host = host(number);
+        let certificate = Certificate::issue(&host)?;
+        let object = env.manifest(&certificate.manifest(&name(number)))?.pop().context("the manifest is empty")?;
+        self.services[number].certificate = Some(certificate.der.to_vec());
+        Ok(Change { object, host, expected: Expected::Certificate(certificate.der.to_vec()) })
+    }
+
+    fn slice(&self, env: &TestEnv, number: usize) -> Value {
+        let [_, mut slice, _] = template(env, number);
+        let pods = self.pods.iter().enumerate().filter(|(index, _)| *index != self.services[number].unused_pod);
+        let endpoint = |(_, pod): (usize, &Pod)| {
+            json!({
+                "addresses": [pod.address],
+                "conditions": { "ready": true, "serving": true, "terminating": false },
+                "targetRef": { "kind": "Pod", "namespace": env.shop(), "name": pod.name },
+            })
+        };
+        slice["endpoints"] = pods.map(endpoint).collect();
+        slice
+    }
+}
+
+/// Returns whether the route redirects to HTTPS if it has a certificate, as half of the annotated routes do.
+fn may_redirect(number: usize) -> bool {
+    number.is_multiple_of(6)
+}
+
+/// Returns the route's Service, EndpointSlice and Ingress, without endpoints, TLS and annotations.
+fn template(env: &TestEnv, number: usize) -> [Value; 3] {
+    route(&name(number), &host(number), env.shop(), env.ingress_class(), "")
+}
+
+fn name(number: usize) -> String {
+    format!("route-{number}")
+}
+
+fn host(number: usize) -> String {
+    format!("route-{number}.localhost")
+}
