@@ -47,12 +47,14 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
         Ok(())
     })?;
     let body = options.body(state);
-    let open = with(|session| session.frame().backend.take())?.unwrap_or_default();
+    let mut open = with(|session| session.frame().backend.take())?.unwrap_or_default();
+    open.servers.shrink_to_fit();
     let body = body?;
     let lines = body_lines(&body);
     let hoistable = lines.iter().all(|line| is_hoistable(line));
     let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
     let profile = profile_section(&options, profile_lines)?;
+    let profile = with(|session| session.memo.profiles.intern(profile))?;
     let record = BackendRecord {
         name: name.into(),
         profile: Arc::clone(&profile.record.name),
@@ -67,7 +69,7 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let section = Arc::new(BackendSection { record: Arc::new(record), text, digest });
     try_with(|session| {
         let records = session.records();
-        records.add_profile(&Arc::new(profile));
+        records.add_profile(&profile);
         records.add_backend(&section)
     })?;
     Ok(safe(""))
@@ -111,6 +113,7 @@ pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) ->
             ServerAddress::Host(address.into())
         }
     };
+    keywords.shrink_to_fit();
     let weight = weight.unwrap_or(1);
     if weight > 256 {
         return Err(Cause::data(FindingCode::InvalidValue, format!("server weight {weight} is over 256")).into());
@@ -153,7 +156,7 @@ pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) ->
 pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, Error> {
     let mut names: Vec<String> = kwargs.args().filter(|name| !known.contains(name)).map(str::to_owned).collect();
     names.sort();
-    let mut keywords = Vec::with_capacity(names.len());
+    let mut keywords = Vec::new();
     for name in names {
         let value: Value = kwargs.get(&name)?;
         let keyword = name.replace('_', "-");

@@ -26,6 +26,7 @@ mod locate;
 mod map_entry;
 mod memo;
 mod part;
+mod profiles;
 mod quarantine;
 mod readers;
 mod records;

@@ -18,6 +18,7 @@ use crate::{
     assemble::Assembled,
     history::History,
     http::HttpCalls,
+    profiles::ProfileInterner,
     readers::number,
     records::UnitOutput,
     snippet::{PreviousResult, SnippetResult},
@@ -43,7 +44,7 @@ pub struct Memo {
     /// The result of each hook snippet. The next render takes it out of this map.
     snippet_results: HashMap<Arc<str>, SnippetResult>,
     /// The snippets of this render whose units were reused as a whole, without being registered individually.
-    replayed: HashSet<Arc<str>>,
+    replayed: HashSet<Arc<str>, foldhash::fast::RandomState>,
     /// The snippets that lost a unit to another snippet in this render.
     lost_units: HashSet<Arc<str>>,
     /// The last result of `select`, by resource, path and conditions.
@@ -56,6 +57,7 @@ pub struct Memo {
     changes: Option<Changes>,
     pub(crate) assembled: Option<Assembled>,
     pub(crate) history: History,
+    pub(crate) profiles: ProfileInterner,
     pub(crate) values: Collections,
     pub(crate) http: HttpCalls,
     hits: u64,

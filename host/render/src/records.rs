@@ -85,9 +85,9 @@ pub(crate) struct UnitOutput {
     pub(crate) text: Arc<str>,
     pub(crate) origin: Arc<Origin>,
     pub(crate) precedence: Precedence,
-    pub(crate) profiles: Arc<Vec<Arc<ProfileSection>>>,
-    pub(crate) backends: Arc<Vec<Arc<BackendSection>>>,
-    pub(crate) binds: Arc<Vec<BindLine>>,
+    pub(crate) profiles: Arc<[Arc<ProfileSection>]>,
+    pub(crate) backends: Arc<[Arc<BackendSection>]>,
+    pub(crate) binds: Arc<[BindLine]>,
     pub(crate) claims: Arc<Claims>,
     pub(crate) emissions: Arc<[Emission]>,
     pub(crate) findings: Arc<Vec<Finding>>,
@@ -229,21 +229,28 @@ impl Precedence {
 
 impl UnitOutput {
     pub(crate) fn finish(text: String, origin: Arc<Origin>, precedence: Precedence, records: Records) -> Self {
+        // The default does not allocate.
+        fn shared<T>(items: Vec<T>) -> Arc<[T]> {
+            if items.is_empty() { Arc::default() } else { items.into() }
+        }
+        fn shrunk<T>(mut items: Vec<T>) -> Vec<T> {
+            items.shrink_to_fit();
+            items
+        }
         Self {
             text: text.into(),
             origin,
             precedence,
-            profiles: Arc::new(records.profiles),
-            backends: Arc::new(records.backends),
-            binds: Arc::new(records.binds),
-            // The default does not allocate.
-            emissions: if records.emissions.is_empty() { Arc::default() } else { records.emissions.into() },
+            profiles: shared(records.profiles),
+            backends: shared(records.backends),
+            binds: shared(records.binds),
+            emissions: shared(records.emissions),
             claims: Arc::new(Claims {
-                maps: records.maps,
-                map_entries: records.map_entries,
-                crt_lists: records.crt_lists,
-                crt_list_entries: records.crt_list_entries,
-                files: records.files,
+                maps: shrunk(records.maps),
+                map_entries: shrunk(records.map_entries),
+                crt_lists: shrunk(records.crt_lists),
+                crt_list_entries: shrunk(records.crt_list_entries),
+                files: shrunk(records.files),
             }),
             findings: Arc::new(records.findings),
             declared: records.declared.shared(),
@@ -304,7 +311,7 @@ impl UnitOutput {
             let kept = |section: &Arc<BackendSection>| {
                 earlier.backends.iter().find(|old| ***old == **section).unwrap_or(section).clone()
             };
-            self.backends = Arc::new(self.backends.iter().map(kept).collect());
+            self.backends = self.backends.iter().map(kept).collect();
         }
         self
     }

@@ -238,7 +238,8 @@ impl Frame {
     }
 
     pub(crate) fn of_snippet(snippet: &Arc<str>, earlier: Option<PreviousResult>) -> Self {
-        Self { snippet: Some(Arc::clone(snippet)), earlier, ..Self::default() }
+        let emitted = Vec::with_capacity(earlier.as_ref().map_or(0, PreviousResult::expected_units));
+        Self { snippet: Some(Arc::clone(snippet)), earlier, emitted, ..Self::default() }
     }
 
     /// Adds a unit that was not reused.

@@ -249,7 +249,12 @@ impl PreviousResult {
     pub(crate) fn new(cached: SnippetResult, touched: Option<Vec<usize>>) -> Self {
         let SnippetResult { units, outputs, readers, .. } = cached;
         let units = units.into_iter().map(Some).collect();
-        Self { units, outputs, taken: Kept::new(), readers, touched, next: 0 }
+        Self { units, taken: Kept::with_capacity(outputs.len()), outputs, readers, touched, next: 0 }
+    }
+
+    /// Returns the likely upper limit for the number of units in the next result.
+    pub(crate) fn expected_units(&self) -> usize {
+        if self.units.is_empty() { 0 } else { self.units.len() + MAX_EDITS }
     }
 
     /// Returns the index of the previous unit for `item`, and its use of collections. Calls must follow unit order.

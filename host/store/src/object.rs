@@ -64,7 +64,7 @@ impl Object {
         self.serial
     }
 
-    /// Returns the memory use, excluding shared data and allocator overhead.
+    /// Returns the memory use as if no values were shared, excluding field names and allocator overhead.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

@@ -6,6 +6,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
+    hash::BuildHasher as _,
     sync::Arc,
 };
 
@@ -37,7 +38,15 @@ pub(crate) struct Interner {
     shapes: HashMap<Box<[Arc<str>]>, Arc<Shape>>,
     /// The size at which unused entries are next removed.
     sweep_at: usize,
+    /// Recent small lists and objects by slot. Parts such as ports and endpoint conditions are equal in most objects,
+    /// and a fixed number of slots finds them without an entry for each unique part.
+    recent: HashMap<u64, Value>,
+    hasher: foldhash::fast::RandomState,
 }
+
+const RECENT_SLOTS: u64 = 4096;
+/// The size limit in bytes for a part that objects share.
+const MAX_SHARED_BYTES: usize = 512;
 
 // === impl Shaped ===
 
@@ -151,9 +160,37 @@ impl Interner {
             Json::Bool(flag) => Value::from(flag),
             Json::Number(number) => self::number(&number),
             Json::String(text) => Value::from(text),
-            Json::Array(items) => Value::from_object(List(items.into_iter().map(|item| self.value(item)).collect())),
-            Json::Object(fields) => Value::from_object(self.shaped(fields)),
+            Json::Array(items) => {
+                let list = List(items.into_iter().map(|item| self.value(item)).collect());
+                self.shared(Value::from_object(list))
+            }
+            Json::Object(fields) => {
+                let fields = self.shaped(fields);
+                self.shared(Value::from_object(fields))
+            }
         }
+    }
+
+    /// Returns an equal recent list or object in place of `value`, if there is one.
+    fn shared(&mut self, value: Value) -> Value {
+        let mut budget = MAX_SHARED_BYTES;
+        let Some(hash) = self.hash(&value, &mut budget) else { return value };
+        let recent = self.recent.entry(hash % RECENT_SLOTS).or_default();
+        if !same(recent, &value) {
+            *recent = value;
+        }
+        recent.clone()
+    }
+
+    /// Hashes a value, or returns `None` if it has more than `budget` bytes.
+    fn hash(&self, value: &Value, budget: &mut usize) -> Option<u64> {
+        *budget = budget.checked_sub(size_of::<Value>() + value.as_str().map_or(0, str::len))?;
+        let (seed, children) = match (value.downcast_object_ref::<Shaped>(), value.downcast_object_ref::<List>()) {
+            (Some(fields), _) => (self.hasher.hash_one(Arc::as_ptr(&fields.shape)), &fields.values),
+            (_, Some(list)) => (0, &list.0),
+            _ => return Some(self.hasher.hash_one(value)),
+        };
+        children.iter().try_fold(seed, |hash, child| Some(self.hasher.hash_one((hash, self.hash(child, budget)?))))
     }
 
     #[cfg(test)]
@@ -167,6 +204,7 @@ impl Interner {
         if self.shapes.len() + self.names.len() < self.sweep_at.max(4096) {
             return;
         }
+        self.recent.clear();
         self.shapes.retain(|_, shape| Arc::strong_count(shape) > 1);
         self.names.retain(|name| Arc::strong_count(name) > 1);
         self.sweep_at = 2 * (self.shapes.len() + self.names.len());
@@ -215,4 +253,25 @@ fn same(a: &Value, b: &Value) -> bool {
         return a.0.len() == b.0.len() && a.0.iter().zip(&b.0).all(|(a, b)| same(a, b));
     }
     a.kind() == b.kind() && (a.kind() != ValueKind::Number || a.is_integer() == b.is_integer()) && a == b
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn shares_only_parts_that_no_template_can_tell_apart() {
+        let mut interner = Interner::default();
+        let mut is_shared = |a: Json, b: Json| {
+            let [a, b] = [a, b].map(|json| interner.value(json).downcast_object::<Shaped>().expect("an object"));
+            Arc::ptr_eq(&a, &b)
+        };
+        assert!(is_shared(json!({"ports": [{"port": 80}]}), json!({"ports": [{"port": 80}]})));
+        assert!(!is_shared(json!({"ready": true}), json!({"ready": 1})));
+        assert!(!is_shared(json!({"ready": true}), json!({"serving": true})));
+        let large = json!({"text": "x".repeat(MAX_SHARED_BYTES)});
+        assert!(!is_shared(large.clone(), large));
+    }
 }

@@ -175,8 +175,8 @@ impl Layout {
 
     /// Collects the edits for one unit's backends. Returns `None` if they affect another unit's backend.
     fn edits_of(&self, versions: &UnitVersions<'_>, edits: &mut Vec<Edit>) -> Option<()> {
-        let before = versions.old.map(|(_, unit)| unit.backends.as_slice()).unwrap_or_default();
-        let now = versions.new.map(|(_, unit)| unit.backends.as_slice()).unwrap_or_default();
+        let before = versions.old.map(|(_, unit)| &*unit.backends).unwrap_or_default();
+        let now = versions.new.map(|(_, unit)| &*unit.backends).unwrap_or_default();
         let named = |sections: &[Arc<BackendSection>], name: &str| {
             sections.iter().find(|section| *section.record.name == *name).cloned()
         };
