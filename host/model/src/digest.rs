@@ -29,7 +29,13 @@ pub struct InvalidDigest(String);
 /// A hasher for a list of fields. Each field is prefixed with its length, so that different lists never hash the same
 /// bytes.
 #[derive(Default)]
-pub struct Framer(Sha256);
+pub struct Framer {
+    hasher: Sha256,
+    /// The fields that are not hashed yet. SHA-256 is much faster on long inputs than on many short ones.
+    pending: Vec<u8>,
+}
+
+const MAX_PENDING: usize = 4 << 10;
 
 // === impl Digest ===
 
@@ -69,7 +75,9 @@ impl Digest {
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(self.0))
+        let mut digits = [0; 64];
+        hex::encode_to_slice(self.0, &mut digits).map_err(|_| fmt::Error)?;
+        f.write_str(str::from_utf8(&digits).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -123,19 +131,36 @@ impl FromStr for PlanId {
 impl Framer {
     pub fn field(&mut self, content: impl AsRef<[u8]>) -> &mut Self {
         let content = content.as_ref();
-        self.0.update((content.len() as u64).to_be_bytes());
-        self.0.update(content);
+        self.pending.extend_from_slice(&(content.len() as u64).to_be_bytes());
+        if self.pending.len() + content.len() < MAX_PENDING {
+            self.pending.extend_from_slice(content);
+        } else {
+            self.hasher.update(&self.pending);
+            self.hasher.update(content);
+            self.pending.clear();
+        }
         self
     }
 
     pub fn finish(self) -> Digest {
-        Digest(self.0.finalize().into())
+        Digest(self.hasher.chain_update(self.pending).finalize().into())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn framer_hashes_each_field_after_its_length() {
+        let (mut framer, mut framed) = (Framer::default(), Vec::new());
+        for length in [0, 1, 100, MAX_PENDING - 200, 150, 3 * MAX_PENDING, 7] {
+            let field = vec![b'x'; length];
+            framer.field(&field);
+            framed.extend((length as u64).to_be_bytes().into_iter().chain(field));
+        }
+        assert_eq!(framer.finish(), Digest::of(&framed));
+    }
 
     #[test]
     fn resuming_from_a_checkpoint_equals_a_full_hash() {
