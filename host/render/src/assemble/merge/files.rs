@@ -36,7 +36,8 @@ pub(super) fn merge(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merge
                 if !newcomer_wins {
                     continue;
                 }
-            } else if holder.is_some_and(|holder| Rank::of(Some(holder)) < rank) {
+            } else if merged.files.contains_key(&file.path) && holder.is_none_or(|it| Rank::of(Some(it)) < rank) {
+                // An equal declaration does not take the file from an older unit or from the configuration itself.
                 continue;
             }
             holders.insert(&file.path, unit);

@@ -90,3 +90,17 @@ fn a_change_rebuilds_the_same_files_at_any_size() {
         assert_eq!((rebuilt(&renewed, &removed), units), (1, 0), "the list, among {size}");
     }
 }
+
+#[test]
+fn units_cannot_take_a_file_from_the_configuration() {
+    let fixture = Fixture::new(
+        "global\n# {{ file('page', 'own') }}\n{{ render_each('site', resources.things.list()) }}",
+        &[("site", "{% set _ = file('page', item.options) %}")],
+    );
+    let mut store = Store::new(fixture.resources.clone());
+    // The second site is the older one.
+    put(&mut store, "things", &[site(0, 0, 0, &[], "own"), site(1, 0, 0, &[], "theirs")]);
+    let rendered = fixture.renderer().render(&inputs(&store), &mut Memo::default()).unwrap();
+    assert_eq!(rendered.files["general/page"].content, "own");
+    assert_eq!(rendered.findings.len(), 1, "{:?}", rendered.findings);
+}
