@@ -49,7 +49,7 @@ impl PatchCache {
         let offset = usize::try_from(patch.offset).ok()?;
         let rest = offset.checked_add(usize::try_from(patch.replaced).ok()?)?;
         let before = content.len();
-        let after = offset + part.len() + before.checked_sub(rest)?;
+        let after = before.checked_sub(rest)? + offset + part.len();
         if after > content.capacity() {
             content.reserve_exact(after - before + SPARE_BYTES.min(after / 8));
         }

@@ -265,10 +265,11 @@ fn check_scope(
         let units = rejection(&messages, after, renderer).units;
         return Ok((!units.is_empty()).then_some(CheckOutcome::AlreadyRejected(units)));
     }
-    if new.iter().any(|message| scope.is_about_context(message)) {
+    let rejection = rejection(&new, after, renderer);
+    if rejection.units.is_empty() || new.iter().any(|message| scope.is_about_context(message)) {
         return Ok(None);
     }
-    Err(EarlyExit::rejected(rejection(&new, after, renderer).findings))
+    Err(EarlyExit::rejected(rejection.findings))
 }
 
 /// HAProxy's warnings if it accepts a file set, or its errors.

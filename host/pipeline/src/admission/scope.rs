@@ -8,11 +8,11 @@ mod messages;
 mod references;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     time::Duration,
 };
 
-use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered};
+use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered, SectionKind, SectionRecord};
 use imbl::ordmap::DiffItem;
 use memchr::{memchr_iter, memmem};
 
@@ -27,7 +27,7 @@ const TIME_PER_FILE: Duration = Duration::from_micros(50);
 const TIME_PER_BACKEND: Duration = Duration::from_micros(100);
 const TIME_PER_BYTE: Duration = Duration::from_nanos(50);
 
-/// Maximum number of replaced files and removed files and backends in a scope. Each costs a search for its users.
+/// Maximum number of replaced or removed parts in a scope. Each costs a search for its users.
 const MAX_SEARCHES: usize = 512;
 
 const BACKEND_HEADER: &str = "\nbackend ";
@@ -57,7 +57,7 @@ struct Changes<'a> {
     backends: BTreeSet<&'a str>,
     /// Files that are new or changed.
     files: BTreeSet<&'a str>,
-    /// The names of replaced files, and of removed files and backends. Unchanged text that uses them may break.
+    /// The names of replaced or removed files, backends and core sections. Unchanged text that uses them may break.
     replaced: Vec<&'a str>,
 }
 
@@ -187,12 +187,19 @@ impl<'a> Changes<'a> {
         let mut changes = Self::default();
         for item in other.plan.backends.diff(&rendered.plan.backends) {
             match item {
-                DiffItem::Add(name, _) | DiffItem::Update { new: (name, _), .. } => {
+                DiffItem::Add(name, _) => {
                     changes.backends.insert(name);
+                }
+                DiffItem::Update { old: (_, old), new: (name, new) } => {
+                    changes.backends.insert(name);
+                    changes.replaced.extend(may_break_users(old, new).then_some(&**name));
                 }
                 DiffItem::Remove(name, _) => changes.replaced.push(name),
             }
         }
+        let kept: HashSet<_> = core_sections(rendered).map(|section| section.text).collect();
+        let replaced = core_sections(other).filter(|section| !kept.contains(&section.text));
+        changes.replaced.extend(replaced.filter_map(|section| Some(section.name.split_once(' ')?.1)));
         for item in other.plan.files.diff(&rendered.plan.files) {
             let (old, new) = match item {
                 DiffItem::Add(path, _) => (None, Some(path.as_str())),
@@ -200,10 +207,25 @@ impl<'a> Changes<'a> {
                 DiffItem::Remove(path, _) => (Some(path.as_str()), None),
             };
             changes.files.extend(new);
-            changes.replaced.extend(old.filter(|path| *path != CONFIG_PATH).and_then(|path| path.rsplit('/').next()));
+            // HAProxy loads `site.pem.key` together with `site.pem`, so no line names it.
+            let stem = old.or(new).and_then(|path| Some(path.rsplit_once('.')?.0));
+            let stem = stem.filter(|stem| rendered.files.contains_key(*stem));
+            let paths = old.filter(|path| *path != CONFIG_PATH).into_iter().chain(stem);
+            changes.replaced.extend(paths.filter_map(|path| path.rsplit('/').next()));
         }
         changes
     }
+}
+
+fn core_sections(rendered: &Rendered) -> impl Iterator<Item = &SectionRecord> {
+    rendered.plan.sections.iter().take_while(|section| section.kind == SectionKind::Core)
+}
+
+/// Returns whether a backend may have lost something that others use, such as a stick table or a tracked server.
+fn may_break_users(old: &BackendRecord, new: &BackendRecord) -> bool {
+    let kept: HashSet<_> = new.servers.iter().map(|server| (&server.name, &server.keywords)).collect();
+    (&old.body, &old.profile) != (&new.body, &new.profile)
+        || old.servers.iter().any(|server| !kept.contains(&(&server.name, &server.keywords)))
 }
 
 /// Returns the offset of the blank line before a backend's section.
@@ -215,7 +237,7 @@ fn find_backend(text: &str, backend: &BackendRecord) -> Option<usize> {
 /// Returns the names of the first backends whose text mentions `name`.
 fn backends_using<'a>(sections: &'a str, name: &str) -> Vec<&'a str> {
     let enclosing = |offset: usize| sections[sections[..offset].rfind(BACKEND_HEADER)?..].split_whitespace().nth(1);
-    mentions(sections.as_bytes(), name).into_iter().filter_map(enclosing).collect()
+    mentions(sections.as_bytes(), name, BACKEND_HEADER).into_iter().filter_map(enclosing).collect()
 }
 
 fn with_content(file: &File, content: String) -> File {

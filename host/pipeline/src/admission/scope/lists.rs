@@ -29,7 +29,7 @@ pub(super) fn reduce(
         }
         Entries::CrtList(entries) => {
             let old = if let Some(Entries::CrtList(entries)) = old { Some(entries) } else { None };
-            let offsets = replaced.iter().flat_map(|name| mentions(&file.content, name));
+            let offsets = replaced.iter().flat_map(|name| mentions(&file.content, name, "\n"));
             let users = offsets.map(|offset| count_lines(&file.content[..offset]) as usize);
             // The first entry is the default certificate, and a `bind` line needs at least one.
             Some(select(entries, old, users.chain([0]), crt_list_line))

@@ -45,11 +45,19 @@ pub(super) fn references<'a>(text: &str, rendered: &'a Rendered) -> Vec<Referenc
     found
 }
 
-/// Returns the offsets of the first occurrences of `name` as a whole word.
-pub(super) fn mentions(text: &[u8], name: &str) -> Vec<usize> {
+/// Returns the offsets of the first occurrences of `name` as a whole word, at most one between two `separator`s.
+pub(super) fn mentions(text: &[u8], name: &str, separator: &str) -> Vec<usize> {
     let continues = |byte: Option<&u8>| byte.is_some_and(|byte| is_name_character(char::from(*byte)));
     let is_word = |offset: &usize| !continues(text[..*offset].last()) && !continues(text.get(offset + name.len()));
-    memmem::find_iter(text, name.as_bytes()).filter(is_word).take(MAX_MENTIONS).collect()
+    let mut next_part = 0;
+    let is_first_in_part = |offset: &usize| {
+        let is_first = *offset >= next_part;
+        if is_first {
+            next_part = memmem::find(&text[*offset..], separator.as_bytes()).map_or(text.len(), |end| offset + end);
+        }
+        is_first
+    };
+    memmem::find_iter(text, name.as_bytes()).filter(is_word).filter(is_first_in_part).take(MAX_MENTIONS).collect()
 }
 
 /// Adds the files that a relative or absolute path may mean.
@@ -72,4 +80,15 @@ fn add_files_with_prefix<'a>(prefix: &str, rendered: &'a Rendered, found: &mut V
 
 fn is_name_character(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '.' | '_' | '-' | ':')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_each_user_once() {
+        let text = format!("{}\na.map.old\nx a.map", "a.map ".repeat(20));
+        assert_eq!(mentions(text.as_bytes(), "a.map", "\n"), [0, text.len() - 5]);
+    }
 }

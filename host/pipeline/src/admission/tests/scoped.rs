@@ -22,8 +22,22 @@ const SITE: &str = "{% set name = item.metadata.name %}
 {% set pem = certificate(name ~ '.pem', item.spec.crt, item.spec.key) %}
 {{ crt_list_entry('all.crtlist', pem, sni=[name ~ '.example'], options=item.spec.options) }}
 {{ map_entry('hosts.map', key='host-' ~ name ~ item.spec.pattern, value=name) }}
+{% if item.spec.key_file is defined %}
+{% set _ = [file('client.pem', item.spec.crt), file('client.pem.key', item.spec.key_file)] %}
+{% endif %}
+{% if item.spec.userlist is defined %}
+userlist people
+{% endif %}
 {% call backend(name, from='base') %}
   description keeps the rules out of the profile
+  {% if item.spec.table is defined %}
+  stick-table type ip size 10
+  {% endif %}
+  {% if item.spec.uses is defined %}
+  http-request track-sc0 src table owner
+  http-request deny unless { http_auth(people) }
+  {{ server('b', '127.0.0.1', 8080, ssl=true, verify='none', crt='general/client.pem') }}
+  {% endif %}
   http-request {{ item.spec.action }}
   {% if item.spec.peer %}
   http-request deny if { nbsrv({{ item.spec.peer }}) eq 0 }
@@ -153,6 +167,24 @@ fn denies_deletion_of_a_backend_that_is_in_use() {
     for name in ["site-020", "site-030"] {
         denied(&sites.review(&delete(&named(&site, name)), Duration::ZERO).0);
     }
+}
+
+#[test]
+fn denies_a_write_that_breaks_an_unchanged_backend() {
+    let site = site();
+    let mut owner = named(&site, "owner");
+    (owner["spec"]["userlist"], owner["spec"]["table"]) = (json!(true), json!(true));
+    owner["spec"]["key_file"] = site["spec"]["key"].clone();
+    let mut user = named(&site, "user");
+    user["spec"]["uses"] = json!(true);
+    let mut sites = Sites::new(&[numbered(&site, 40), vec![owner.clone(), user]].concat());
+    allowed(&sites.review(&write(&with(owner.clone(), "/spec/action", "allow")), Duration::ZERO).0);
+    for field in ["userlist", "table"] {
+        let mut without = owner.clone();
+        without["spec"].as_object_mut().unwrap().remove(field);
+        denied(&sites.review(&write(&without), Duration::ZERO).0);
+    }
+    denied(&sites.review(&write(&with(owner, "/spec/key_file", "not a key")), Duration::ZERO).0);
 }
 
 #[test]
