@@ -31,6 +31,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// Polling interval while waiting for a response. Busy polling would take CPU from the system under test, and a longer
 /// interval would dominate the measurement.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 500_000 };
+const MAX_PAUSE: Duration = Duration::from_millis(2);
 
 /// A runtime whose threads all run in one pod's network namespace.
 pub(crate) struct PodNetwork {
@@ -148,14 +149,16 @@ impl Poller {
     async fn wait_for(&self, host: &str, expected: &Expected) -> Result<Instant> {
         let start = Instant::now();
         loop {
+            let sent = Instant::now();
             let Err(error) = self.check(host, expected).await else { return Ok(Instant::now()) };
             let elapsed = start.elapsed();
             if elapsed > TIMEOUT {
                 return Err(error.context(format!("{host} was not served as expected within {TIMEOUT:?}")));
             }
-            // Poll less often during a long wait, which adds at most 2% per request.
+            // Polling competes with the change for the CPU, so it pauses for as long as the request took, within limits.
+            let pause = sent.elapsed().min(MAX_PAUSE).max(elapsed / 20);
             self.timer.wait().await?;
-            while start.elapsed() < elapsed + elapsed / 50 {
+            while start.elapsed() < elapsed + pause {
                 self.timer.wait().await?;
             }
         }

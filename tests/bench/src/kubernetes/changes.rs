@@ -149,6 +149,7 @@ impl Probe<'_> {
         mut next: impl FnMut(usize) -> Result<Change>,
     ) -> Result<ChangeCost> {
         let (log_start, before) = (self.log().len(), usage::cpu_time(self.proxy.controller.pid)?);
+        let agent_log_start = self.agent_log().len();
         let mut latency = Samples::default();
         for round in 0..count {
             latency.push(self.time(next(round)?).await?);
@@ -161,6 +162,7 @@ impl Probe<'_> {
         if self.product != Product::Traefik {
             own_share.print("  haptic's share: watch event to acknowledgement", "");
             self.logged_times(log_start, "render_ms").print("  of which rendering", "");
+            self.print_agent_times(agent_log_start);
             let checks = after.children.saturating_sub(before.children) / count;
             stats::print("  CPU time of finished haproxy -c checks per change", &format_duration(checks), "");
         }
@@ -223,6 +225,27 @@ impl Probe<'_> {
 
     fn log(&self) -> String {
         self.env.log(&self.proxy.controller.pod.name, "haptic")
+    }
+
+    fn agent_log(&self) -> String {
+        self.env.log(&self.proxy.server.pod.name, "haproxy")
+    }
+
+    /// Prints the steps of the applies after byte `start` of the agent's log.
+    fn print_agent_times(&self, start: usize) {
+        let log = self.agent_log();
+        let lines = log.get(start..).unwrap_or_default().lines().filter(|line| line.contains("stage_us"));
+        let applies = lines.filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let applies: Vec<_> = applies.filter(|line| line["mode"] == "runtime").collect();
+        let steps = [("stage_us", "verifying and writing"), ("write_us", "renaming"), ("ops_us", "runtime commands")];
+        for (field, step) in steps {
+            let mut samples = Samples::default();
+            applies
+                .iter()
+                .filter_map(|line| line[field].as_u64())
+                .for_each(|us| samples.push(Duration::from_micros(us)));
+            samples.print(&format!("  of which in the agent: {step}"), "");
+        }
     }
 
     /// Reads a field in milliseconds from the reconciliations after byte `start` of the log that changed HAProxy.

@@ -24,6 +24,7 @@ options:
   --changes=N         changes of each kind [default: 50; at most 5 for traefik and baseline]
   --burst=N           endpoint changes in the burst; 0 skips it [default: 500]
   --webhook           enable the admission webhook, which runs before the measured time
+  --no-render-gate    skip the background `haproxy -c`, to see how much it competes for the CPU
   --no-annotations    annotate no Ingress, instead of every third";
 
 /// In the order in which they run, so that each can extend the routes of the previous one.
@@ -42,6 +43,7 @@ pub(super) struct Options {
     changes: usize,
     burst: usize,
     pub(super) webhook: bool,
+    pub(super) render_gate: bool,
     pub(super) annotations: bool,
     pub(super) traefik: Option<PathBuf>,
     pub(super) baseline: Option<PathBuf>,
@@ -87,6 +89,7 @@ impl Options {
             changes: 50,
             burst: 500,
             webhook: false,
+            render_gate: true,
             annotations: true,
             traefik: binary("TRAEFIK")?,
             baseline: binary("HAPTIC_BASELINE_BIN")?,
@@ -105,6 +108,7 @@ impl Options {
                 "--changes" => options.changes = number(1)?,
                 "--burst" => options.burst = number(0)?,
                 _ if argument == "--webhook" => options.webhook = true,
+                _ if argument == "--no-render-gate" => options.render_gate = false,
                 _ if argument == "--no-annotations" => options.annotations = false,
                 _ if SCENARIOS.contains(&argument) => {
                     ensure!(options.can_run(argument), "`{argument}` needs the path of its binary\n\n{USAGE}");

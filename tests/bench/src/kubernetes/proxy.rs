@@ -81,6 +81,9 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
         // Without a Service, the listener binds its own port.
         values["gateway"] = json!({ "enabled": true, "service": { "enabled": false } });
     }
+    if !options.render_gate {
+        values["config"] = json!({ "renderGate": { "enabled": false } });
+    }
     if scenario.routes > DEFAULT_LIMITS_ROUTES {
         for component in ["controller", "haproxy"] {
             values[component]["resources"] = json!({ "limits": { "memory": "2Gi" } });

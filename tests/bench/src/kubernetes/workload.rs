@@ -160,11 +160,12 @@ impl Workload {
     fn slice(&self, env: &TestEnv, number: usize) -> Value {
         let [_, mut slice, _] = template(env, number);
         let pods = self.pods.iter().enumerate().filter(|(index, _)| *index != self.services[number].unused_pod);
+        // Each route has its own pod names, as in a real cluster. Equal ones would share memory.
         let endpoint = |(_, pod): (usize, &Pod)| {
             json!({
                 "addresses": [pod.address],
                 "conditions": { "ready": true, "serving": true, "terminating": false },
-                "targetRef": { "kind": "Pod", "namespace": env.shop(), "name": pod.name },
+                "targetRef": { "kind": "Pod", "namespace": env.shop(), "name": format!("{}-{number}", pod.name) },
             })
         };
         slice["endpoints"] = pods.map(endpoint).collect();
