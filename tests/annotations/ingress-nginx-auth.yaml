@@ -422,18 +422,18 @@ cases:
       - {path: /private, scheme: https, http2: true, certificate: bob}
       - {path: /private, scheme: both, headers: *forged, expect: &rejected {status: {0: [0, 1], 400: [0, 1], 403: [0, 1], 421: [0, 1]}, backend: none}}
       - {path: /private, scheme: https, expect: {status: 400, backend: none}}
-      - {path: /private, scheme: https, certificate: stranger, expect: *rejected}
+      - {path: /private, scheme: https, certificate: mallory, expect: *rejected}
       - {path: /private, scheme: https, certificate: expired, expect: *rejected}
       - {path: /private, scheme: https, sni: plain.<host>, expect: *rejected}
       - {path: /private, scheme: https, sni: "", certificate: alice, expect: *rejected}
       # The handshake for another tenant's host verifies a certificate with that tenant's CA.
-      - {host: tenant.<host>, scheme: https, certificate: stranger, expect: {saw: {headers: {ssl-client-cert: null}}}}
-      - {path: /private, scheme: https, sni: tenant.<host>, certificate: stranger, expect: *rejected}
+      - {host: tenant.<host>, scheme: https, certificate: mallory, expect: {saw: {headers: {ssl-client-cert: null}}}}
+      - {path: /private, scheme: https, sni: tenant.<host>, certificate: mallory, expect: *rejected}
       - {path: /, scheme: https, expect: {backend: other}}
       # A resumed session keeps its certificate, but only for the CA that verified it.
       - {path: /private, scheme: https, certificate: alice}
       - {path: /private, scheme: https, resume: true, expect: {headers: {mock-resumed: true}, saw: {headers: {ssl-client-subject-dn: CN=alice}}}}
-      - {host: tenant.<host>, scheme: https, certificate: stranger}
+      - {host: tenant.<host>, scheme: https, certificate: mallory}
       - {path: /private, scheme: https, resume: true, expect: *rejected}
       - {host: plain.<host>, scheme: https}
       - {path: /private, scheme: https, resume: true, expect: *rejected}
@@ -467,7 +467,7 @@ cases:
     findings: [RouteConflict ingress-2]
     requests:
       - {path: /first, scheme: https, certificate: alice}
-      - {path: /first, scheme: https, certificate: stranger, expect: *rejected}
+      - {path: /first, scheme: https, certificate: mallory, expect: *rejected}
       - {path: /second, scheme: https, certificate: alice, expect: *rejected}
 
   - name: client-certificates-fail-closed

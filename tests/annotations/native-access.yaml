@@ -189,7 +189,7 @@ cases:
         headers: &forged {ssl-client-cert: forged, ssl-client-verify: SUCCESS, ssl-client-subject-dn: CN=root}
         expect: {saw: {headers: {ssl-client-cert: null, ssl-client-subject-dn: "~CN=alice"}}}
       - {scheme: both, headers: *forged, expect: &no-certificate {status: 400, backend: none}}
-      - {scheme: https, certificate: stranger, expect: &rejected {status: {0: [0, 1], 400: [0, 1], 403: [0, 1], 421: [0, 1]}, backend: none}}
+      - {scheme: https, certificate: mallory, expect: &rejected {status: {0: [0, 1], 400: [0, 1], 403: [0, 1], 421: [0, 1]}, backend: none}}
       - {scheme: https, certificate: expired, expect: *rejected}
       - {scheme: https, sni: "", certificate: alice, expect: *rejected}
       - {scheme: https, path: /optional, certificate: bob, expect: {saw: {headers: {ssl-client-cert: "~^-----BEGIN%20CERTIFICATE-----%0A"}}}}
@@ -206,8 +206,8 @@ cases:
     ingresses:
       - {namespace: <other_namespace>, host: tenant.<host>, tls: true, service: other, annotations: {client-ca-secret: ca}}
     requests:
-      - {scheme: https, host: tenant.<host>, certificate: stranger, expect: {backend: other}}
-      - {scheme: https, sni: tenant.<host>, certificate: stranger, expect: *rejected}
+      - {scheme: https, host: tenant.<host>, certificate: mallory, expect: {backend: other}}
+      - {scheme: https, sni: tenant.<host>, certificate: mallory, expect: *rejected}
 
   - name: client-ca-of-another-tenant
     tls: true
@@ -219,7 +219,7 @@ cases:
     findings: [RouteConflict ingress-2]
     requests:
       - {scheme: https, certificate: alice, expect: {backend: app}}
-      - {scheme: https, certificate: stranger, expect: *rejected}
+      - {scheme: https, certificate: mallory, expect: *rejected}
       - {scheme: https, path: /tenant, certificate: alice, expect: *rejected}
 
   - name: client-subject-and-error-page

@@ -81,7 +81,7 @@ impl Stage {
             ("alice", client_ca.issue(&client("alice"))?),
             ("bob", client_ca.issue(&client("bob"))?),
             ("expired", client_ca.issue(&client("expired").valid(Validity::Expired))?),
-            ("stranger", other_ca.issue(&client("stranger"))?),
+            ("mallory", other_ca.issue(&client("mallory"))?),
         ]);
         let backend = server_ca.issue(&Subject::agent().named(BACKEND_NAME))?;
         fs::write(directory.path().join("backend.pem"), format!("{}{}", backend.certificate, backend.key))?;
