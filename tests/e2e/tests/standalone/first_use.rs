@@ -132,7 +132,8 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
 #[test]
 fn library_prints_the_charts_files_and_nothing_is_overwritten() -> Result<()> {
     let directory = Directory::new()?;
-    assert!(directory.ok("haptic library list")?.lines().any(|line| line.starts_with("ingress  1 ")));
+    let list = directory.ok("haptic library list")?;
+    assert!(list.lines().any(|line| line.split_whitespace().take(2).eq(["ingress", "1"])), "{list}");
     let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/libraries/ssl.yaml");
     assert_eq!(directory.ok("haptic library show ssl")?, fs::read_to_string(chart)?);
     assert!(directory.ok("haptic library show ssl --snippet global/50-ssl")?.starts_with("ssl-default-bind-options"));
