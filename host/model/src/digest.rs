@@ -1,4 +1,4 @@
-use std::{fmt, str::FromStr};
+use std::{cell::Cell, fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
@@ -37,11 +37,28 @@ pub struct Framer {
 
 const MAX_PENDING: usize = 4 << 10;
 
+thread_local! {
+    static HASHED_BYTES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Runs `work`, and also returns the number of bytes that it hashed on this thread. Tests guard costs with it.
+pub fn count_hashed_bytes<T>(work: impl FnOnce() -> T) -> (T, usize) {
+    let before = HASHED_BYTES.get();
+    (work(), HASHED_BYTES.get().wrapping_sub(before))
+}
+
+fn update(hasher: &mut Sha256, content: &[u8]) {
+    HASHED_BYTES.set(HASHED_BYTES.get().wrapping_add(content.len()));
+    hasher.update(content);
+}
+
 // === impl Digest ===
 
 impl Digest {
     pub fn of(content: &[u8]) -> Self {
-        Self(Sha256::digest(content).into())
+        let mut hasher = Sha256::new();
+        update(&mut hasher, content);
+        Self(hasher.finalize().into())
     }
 
     /// Like [`Self::of`], but resumes from `checkpoints`. The first `unchanged` bytes must equal those of the content
@@ -51,7 +68,7 @@ impl Digest {
         states.truncate(unchanged.min(content.len()) / CHECKPOINT);
         let mut hasher = states.last().cloned().unwrap_or_default();
         for chunk in content[states.len() * CHECKPOINT..].chunks(CHECKPOINT) {
-            hasher.update(chunk);
+            update(&mut hasher, chunk);
             if chunk.len() == CHECKPOINT {
                 states.push(hasher.clone());
             }
@@ -135,15 +152,16 @@ impl Framer {
         if self.pending.len() + content.len() < MAX_PENDING {
             self.pending.extend_from_slice(content);
         } else {
-            self.hasher.update(&self.pending);
-            self.hasher.update(content);
+            update(&mut self.hasher, &self.pending);
+            update(&mut self.hasher, content);
             self.pending.clear();
         }
         self
     }
 
-    pub fn finish(self) -> Digest {
-        Digest(self.hasher.chain_update(self.pending).finalize().into())
+    pub fn finish(mut self) -> Digest {
+        update(&mut self.hasher, &self.pending);
+        Digest(self.hasher.finalize().into())
     }
 }
 

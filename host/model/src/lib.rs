@@ -20,7 +20,7 @@ mod rendered;
 mod version;
 
 pub use declared::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, StatusLayer, StatusPhase, StatusSubject};
-pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId};
+pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId, count_hashed_bytes};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};
 pub use list_diff::common_prefix_suffix;

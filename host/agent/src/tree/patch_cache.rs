@@ -111,4 +111,30 @@ mod tests {
         let patch = FilePatch { base: Digest::of(&expected), offset: 0, replaced: 0, length: 0 };
         assert_eq!(cache.patch(base.path(), &path, &patch, b"").unwrap().content, b"theirs");
     }
+
+    #[test]
+    fn hashes_a_cached_file_only_from_the_change_on() {
+        let hashed = |size: usize| {
+            let (base, path) = (tempfile::tempdir().unwrap(), FilePath::new("large").unwrap());
+            let content = vec![b'x'; size];
+            fs::write(base.path().join("large"), &content).unwrap();
+            let patch = FilePatch { base: Digest::of(&content), offset: size as u64 - 100, replaced: 1, length: 1 };
+            let mut cache = PatchCache::default();
+            let first = cache.patch(base.path(), &path, &patch, b"x").unwrap();
+            cache.insert(base.path(), path.clone(), first);
+            haptic_model::count_hashed_bytes(|| cache.patch(base.path(), &path, &patch, b"y").unwrap()).1
+        };
+        assert_eq!(hashed(2 * MIN_FILE_BYTES), hashed(20 * MIN_FILE_BYTES));
+    }
+
+    #[test]
+    fn rejects_a_patch_that_reaches_past_the_end_of_the_file() {
+        let base = tempfile::tempdir().unwrap();
+        fs::write(base.path().join("file"), "short").unwrap();
+        for (offset, replaced) in [(6, 0), (5, 1), (u64::MAX, 0), (u64::MAX, 1), (1, u64::MAX)] {
+            let patch = FilePatch { base: Digest::of(b"short"), offset, replaced, length: 3 };
+            let patched = PatchCache::default().patch(base.path(), &FilePath::new("file").unwrap(), &patch, b"new");
+            assert!(patched.is_none(), "{replaced} bytes at {offset}");
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use haptic_model::{MinorVersion, Rendered};
+use haptic_model::{MinorVersion, Rendered, count_hashed_bytes};
 use haptic_store::Store;
 use proptest::{collection::vec, option, prelude::*};
 use serde_json::{Value, json};
@@ -89,6 +89,29 @@ fn a_change_rebuilds_the_same_files_at_any_size() {
         let (removed, units) = render(&sites);
         assert_eq!((rebuilt(&renewed, &removed), units), (1, 0), "the list, among {size}");
     }
+}
+
+#[test]
+fn a_renewal_hashes_the_records_of_other_certificates_but_not_their_content() {
+    let hashed = |size: usize| {
+        let fixture = fixture();
+        let (renderer, mut store, mut memo) =
+            (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+        let mut sites: Vec<_> = (0..size).map(|number| site(number, number, 0, &[number], "")).collect();
+        let mut render = |sites: &[Value]| {
+            put(&mut store, "things", sites);
+            count_hashed_bytes(|| renderer.render(&inputs(&store), &mut memo).unwrap()).1
+        };
+        render(&sites);
+        let unchanged = render(&sites);
+        sites[3] = site(3, 3, 1, &[3], "");
+        (unchanged, render(&sites))
+    };
+    let (small, large) = (hashed(10), hashed(110));
+    assert_eq!(small.0, large.0, "a render without changes");
+    // The plan ID covers the path, size and digest of each file.
+    let per_file = (large.1 - small.1) / 100;
+    assert!((32..100).contains(&per_file), "{per_file} bytes for each unchanged certificate");
 }
 
 #[test]
