@@ -41,10 +41,14 @@ async fn no_output_contains_a_secret() -> Result<()> {
     stack.configure(&json!({ "spec": { "haproxyConfig": null } })).await?;
     stack.add_route("after", "after.localhost").await?;
 
-    let outputs = eventually("a published configuration with the userlist, and a warning", async || {
-        let outputs = collect_outputs(&stack).await.ok()?;
-        let objects = outputs.get("objects")?;
-        ["userlist staff", "HAProxyCfg", "Warning"].iter().all(|word| objects.contains(word)).then_some(outputs)
+    for word in ["userlist staff", "HAProxyCfg", "Warning"] {
+        eventually(&format!("an object that contains `{word}`"), async || {
+            written_objects(&stack).await.ok()?.contains(word).then_some(())
+        })
+        .await;
+    }
+    let outputs = eventually("every source to respond", async || {
+        collect_outputs(&stack).await.inspect_err(|error| println!("{error:#}")).ok()
     })
     .await;
     assert!(outputs.values().all(|text| !text.is_empty()), "an output is empty: {:?}", outputs.keys());
@@ -134,12 +138,16 @@ async fn collect_outputs(stack: &Stack) -> Result<BTreeMap<String, String>> {
             all.insert(format!("/metrics of {} at {port}", pod.name), Scrape::text(tunnel.address()).await?);
         }
     }
-    let mut objects = String::new();
+    all.insert("objects".to_owned(), written_objects(stack).await?);
+    Ok(all)
+}
+
+async fn written_objects(stack: &Stack) -> Result<String> {
+    let (env, mut objects) = (&stack.env, String::new());
     for namespace in [env.system(), env.shop()] {
         objects += &env.cluster().kubectl(&["get", WRITTEN, "-n", namespace, "-o", "yaml"]).await?;
     }
-    all.insert("objects".to_owned(), objects);
-    Ok(all)
+    Ok(objects)
 }
 
 /// Fetches `path` from the debug server, which listens only on the pod's loopback interface.

@@ -82,9 +82,11 @@ impl PublisherSettings {
         Self { compression_threshold: threshold, object_limit: MIB, min_interval, backoff: Backoff::default(), jitter }
     }
 
-    /// Returns how long to wait after a publication that lasted `took`.
-    fn delay_after(&self, took: Duration) -> Duration {
-        self.min_interval.max(took.saturating_mul(DELAY_FACTOR).min(MAX_DELAY))
+    /// Returns how long to wait after publishing a render of `bytes` lasted `took`. A small publication that took long
+    /// was only waiting for a busy API server.
+    fn delay_after(&self, took: Duration, bytes: u64) -> Duration {
+        let limit = Duration::from_micros(bytes.saturating_mul(MAX_DELAY_MICROS_PER_BYTE)).min(MAX_DELAY);
+        self.min_interval.max(took.saturating_mul(DELAY_FACTOR).min(limit))
     }
 }
 
@@ -94,6 +96,7 @@ const MIB: usize = 1 << 20;
 const DELAY_FACTOR: u32 = 20;
 /// Upper limit of that delay.
 const MAX_DELAY: Duration = Duration::from_secs(30);
+const MAX_DELAY_MICROS_PER_BYTE: u64 = 10;
 
 // === impl ConfigPublisher ===
 
@@ -187,7 +190,11 @@ async fn publish(
         match publish_once(&api, &mut cache, &newest, &settings, clock.timestamp()).await {
             Ok(()) => {
                 failures.reset();
-                sleep(settings.delay_after(started.elapsed())).await;
+                let files = newest.render.iter().flat_map(|render| render.output.rendered.plan.files.values());
+                let bytes = files.map(|file| file.size).sum();
+                // The render may be outdated long before the delay ends.
+                drop(newest);
+                sleep(settings.delay_after(started.elapsed(), bytes)).await;
                 if desired.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }

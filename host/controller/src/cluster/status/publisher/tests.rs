@@ -78,8 +78,16 @@ async fn deletes_unused_objects_even_if_the_status_write_fails() {
 #[test]
 fn publishing_takes_at_most_a_twentieth_of_the_time() {
     let settings = PublisherSettings::new(&Reporting::default(), Jitter::new(|| 0.5));
-    let delay = |took| settings.delay_after(Duration::from_millis(took));
+    let delay = |took| settings.delay_after(Duration::from_millis(took), 6_000_000);
     assert_eq!(delay(10), Duration::from_secs(1), "the minimum interval");
     assert_eq!(delay(500), Duration::from_secs(10));
     assert_eq!(delay(60_000), Duration::from_secs(30), "the maximum delay");
+}
+
+#[test]
+fn a_slow_api_server_does_not_postpone_small_publications() {
+    let settings = PublisherSettings::new(&Reporting::default(), Jitter::new(|| 0.5));
+    let delay = |bytes| settings.delay_after(Duration::from_secs(2), bytes);
+    assert_eq!(delay(0), Duration::from_secs(1), "nothing has been rendered yet");
+    assert_eq!(delay(300_000), Duration::from_secs(3));
 }
