@@ -65,7 +65,10 @@ async fn create_gateway(env: &TestEnv) -> Result<()> {
         "metadata": { "name": GATEWAY, "namespace": env.shop() },
         "spec": {
             "gatewayClassName": "haptic",
-            "listeners": [{ "name": "http", "protocol": "HTTP", "port": GATEWAY_PORT }],
+            "listeners": [{
+                "name": "http", "protocol": "HTTP", "port": GATEWAY_PORT,
+                "allowedRoutes": { "namespaces": { "from": "All" } },
+            }],
         },
     });
     env.objects.apply(&gateway).await.map(|_| ())

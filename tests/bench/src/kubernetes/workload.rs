@@ -14,6 +14,9 @@ pub(super) const GATEWAY: &str = "edge";
 pub(super) const GATEWAY_PORT: u16 = 9080;
 /// Each route uses all but one of the pods, so that an endpoint change can bring in a pod that did not serve it.
 const PODS: usize = 4;
+/// The routes are spread over this many namespaces. For each Service without a selector, Kubernetes' controller manager
+/// scans the EndpointSlices of its namespace, which takes a core for minutes if one namespace has all routes.
+const NAMESPACES: usize = 100;
 /// The number of routes whose objects are built in memory at a time.
 const BATCH: usize = 1_000;
 
@@ -51,6 +54,9 @@ struct ServiceState {
 impl Workload {
     /// Starts the backend pods.
     pub(super) async fn start(env: &TestEnv, form: RouteForm, options: &Options) -> Result<Self> {
+        let object =
+            |number| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace(number) } });
+        env.objects.create_all((0..NAMESPACES).map(object).collect::<Vec<_>>()).await?;
         let web = env.example("cluster/backends.yaml")?.into_iter().find(|object| object["metadata"]["name"] == "web");
         let mut web = web.context("the example has no Deployment `web`")?;
         web["spec"]["replicas"] = PODS.into();
@@ -97,14 +103,17 @@ impl Workload {
     pub(super) async fn delete_new_routes(&self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
         let kind = if self.form == RouteForm::HttpRoute { HTTP_ROUTE } else { INGRESS };
         for number in self.routes..self.routes + scenario.changes {
-            env.objects.delete(kind, env.shop(), &name(number)).await?;
+            env.objects.delete(kind, &namespace(number), &name(number)).await?;
         }
         Ok(())
     }
 
     /// Returns the routes that serve plain HTTP. Endpoint changes use these, so that all scenarios poll in the same way.
+    /// They are sorted by namespace, like the backends in `haproxy.cfg`.
     pub(super) fn http_routes(&self) -> Vec<usize> {
-        (0..self.routes).filter(|number| !may_redirect(*number)).collect()
+        let mut routes: Vec<_> = (0..self.routes).filter(|number| !may_redirect(*number)).collect();
+        routes.sort_by_cached_key(|number| namespace(*number));
+        routes
     }
 
     /// Returns the targets of the load. The last one has annotations.
@@ -123,9 +132,9 @@ impl Workload {
         if self.form == RouteForm::HttpRoute {
             object = json!({
                 "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
-                "metadata": { "name": name, "namespace": env.shop() },
+                "metadata": { "name": name, "namespace": namespace(number) },
                 "spec": {
-                    "parentRefs": [{ "name": GATEWAY }], "hostnames": [host],
+                    "parentRefs": [{ "name": GATEWAY, "namespace": env.shop() }], "hostnames": [host],
                     "rules": [{ "backendRefs": [{ "name": name, "port": 80 }] }],
                 },
             });
@@ -152,7 +161,8 @@ impl Workload {
     pub(super) fn renew_certificate(&mut self, env: &TestEnv, number: usize) -> Result<Change> {
         let host = host(number);
         let certificate = Certificate::issue(&host)?;
-        let object = env.manifest(&certificate.manifest(&name(number)))?.pop().context("the manifest is empty")?;
+        let mut object = env.manifest(&certificate.manifest(&name(number)))?.pop().context("the manifest is empty")?;
+        object["metadata"]["namespace"] = namespace(number).into();
         self.services[number].certificate = Some(certificate.der.to_vec());
         Ok(Change { object, host, expected: Expected::Certificate(certificate.der.to_vec()) })
     }
@@ -165,7 +175,7 @@ impl Workload {
             json!({
                 "addresses": [pod.address],
                 "conditions": { "ready": true, "serving": true, "terminating": false },
-                "targetRef": { "kind": "Pod", "namespace": env.shop(), "name": format!("{}-{number}", pod.name) },
+                "targetRef": { "kind": "Pod", "namespace": namespace(number), "name": format!("{}-{number}", pod.name) },
             })
         };
         slice["endpoints"] = pods.map(endpoint).collect();
@@ -180,11 +190,16 @@ fn may_redirect(number: usize) -> bool {
 
 /// Returns the route's Service, EndpointSlice and Ingress, without endpoints, TLS and annotations.
 fn template(env: &TestEnv, number: usize) -> [Value; 3] {
-    route(&name(number), &host(number), env.shop(), env.ingress_class(), "")
+    route(&name(number), &host(number), &namespace(number), env.ingress_class(), "")
 }
 
 fn name(number: usize) -> String {
     format!("route-{number}")
+}
+
+fn namespace(number: usize) -> String {
+    // With this stride, a few consecutive routes are already spread over the sorted namespaces.
+    format!("team-{:02}", number * 37 % NAMESPACES)
 }
 
 fn host(number: usize) -> String {
