@@ -47,10 +47,7 @@ async fn no_output_contains_a_secret() -> Result<()> {
         })
         .await;
     }
-    let outputs = eventually("every source to respond", async || {
-        collect_outputs(&stack).await.inspect_err(|error| println!("{error:#}")).ok()
-    })
-    .await;
+    let outputs = eventually("every source to respond", async || collect_outputs(&stack).await.ok()).await;
     assert!(outputs.values().all(|text| !text.is_empty()), "an output is empty: {:?}", outputs.keys());
     for (description, secret) in planted(&stack)? {
         for (place, text) in &outputs {
