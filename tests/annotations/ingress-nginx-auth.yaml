@@ -521,7 +521,7 @@ cases:
         path: /oauth2/sign_in
         headers: *form
         body: username=alice&password=secret&rd=%2Forders%3Fpage%3D2
-        expect: {status: 302, headers: {location: /orders?page=2, set-cookie: ~_oauth2_proxy=\w}}
+        expect: {status: 302, headers: {location: /orders?page=2, set-cookie: '~_oauth2_proxy=[\w-]'}}
       - scheme: https
         path: /orders?page=2
         cookies: true
