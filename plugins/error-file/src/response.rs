@@ -1,7 +1,7 @@
 //! Parses an HTTP response and reports errors with their positions.
 
 use haptic_plugin_sdk::{File, Position};
-use parts::{Findings, cut};
+use parts::{Findings, cut, cut_bytes};
 
 /// A status or header line, without its line ending.
 struct Line<'a> {
@@ -23,9 +23,9 @@ pub(crate) fn check(file: &File, content: &[u8], findings: &mut Findings) -> Opt
         return None;
     };
     if !matches!(first.text, [b'H', b'T', b'T', b'P', b'/', b'1'..=b'9', b'.', b'0'..=b'9', b' ' | b'\t', ..]) {
-        let text = String::from_utf8_lossy(first.text);
+        let text = cut_bytes(first.text);
         let example = "HTTP/1.0 503 Service Unavailable";
-        let message = format!("`{}` is not a status line; start the file with e.g. `{example}`", cut(&text));
+        let message = format!("`{text}` is not a status line; start the file with e.g. `{example}`");
         checker.error(first.offset, message);
         // The file is probably a body without headers, so one finding is enough.
         return None;
@@ -107,11 +107,9 @@ impl Checker<'_> {
     fn status(&mut self, line: &Line<'_>) -> Option<u16> {
         let start = VERSION_BYTES + line.text[VERSION_BYTES..].iter().take_while(|byte| is_blank(**byte)).count();
         let offset = line.offset + start;
-        let text = String::from_utf8_lossy(&line.text[start..]);
-        let code = text.split([' ', '\t']).next().unwrap_or_default();
+        let code = cut_bytes(line.text[start..].split(|byte| is_blank(*byte)).next().unwrap_or_default());
         let Some(status @ 200..) = (code.len() == 3).then(|| code.parse::<u16>().ok()).flatten() else {
-            let message =
-                format!("`{}` is not a final status code; use a code from 200 to 599 after the version", cut(code));
+            let message = format!("`{code}` is not a final status code; use a code from 200 to 599 after the version");
             self.error(offset, message);
             return None;
         };
@@ -133,9 +131,8 @@ impl Checker<'_> {
 
     fn header(&mut self, line: &Line<'_>, head: &mut Head) {
         let Some(colon) = line.text.iter().position(|byte| *byte == b':') else {
-            let text = String::from_utf8_lossy(line.text);
-            let message =
-                format!("`{}` is not a header; use `Name: value`, or add an empty line before the body", cut(&text));
+            let text = cut_bytes(line.text);
+            let message = format!("`{text}` is not a header; use `Name: value`, or add an empty line before the body");
             return self.error(line.offset, message);
         };
         let (name, value) = (&line.text[..colon], &line.text[colon + 1..]);

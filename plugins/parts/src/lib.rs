@@ -9,5 +9,5 @@ mod words;
 
 pub use buffer::{DEFAULT_BUFFER_BYTES, buffer_bytes};
 pub use findings::{Findings, Part};
-pub use quote::cut;
+pub use quote::{cut, cut_bytes};
 pub use words::{First, Words, first, is_blank};
