@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use haptic_model::ports::{Contract, FilterCall, FilterError, FilterSession as _, PluginFailureKind};
+use haptic_model::ports::{Contract, FilterCall, FilterError, PluginFailureKind};
 use haptic_plugins::{
     DirectFilters, HostError, Inspection, Limits, LoadError, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings,
     ProbeResult, ValidatorRequest,
@@ -15,10 +15,10 @@ use haptic_plugins::{
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::Project;
-
-/// Deadlines are wall-clock time and the machine may be busy, so a timeout counts only if it occurs on every attempt.
-const TRIES: usize = 3;
+use crate::{
+    Project,
+    retry::{self, TRIES, Timed},
+};
 
 /// Number of calls per measurement. The fastest one counts.
 const MEASURES: usize = 3;
@@ -121,13 +121,11 @@ impl<'p> Probe<'p> {
 
 /// Calls the validator within its limits, retrying on a timeout.
 pub(crate) fn validate(plugin: &LoadedPlugin, validator_request: &ValidatorRequest<'_>) -> ProbeResult {
-    for _ in 1..TRIES {
-        let result = plugin.probe(validator_request, plugin.limits());
-        if !timed_out(&result) {
-            return result;
-        }
-    }
-    plugin.probe(validator_request, plugin.limits())
+    let limits = plugin.limits();
+    let call = |timeout| plugin.probe(validator_request, Limits { timeout, ..limits });
+    let Timed { mut result, elapsed } = retry::within(limits.timeout, call, timed_out);
+    result.report.elapsed = result.report.elapsed.min(elapsed);
+    result
 }
 
 /// Calls the validator several times and returns the fastest call.
@@ -144,17 +142,13 @@ pub(crate) fn measure(plugin: &LoadedPlugin, validator_request: &ValidatorReques
 
 /// Calls a filter and times the call. A timeout destroys the instance, so each retry gets a new one.
 pub(crate) fn call(filters: &mut DirectFilters, call: FilterCall<'_>) -> (Result<String, FilterError>, Duration) {
-    for _ in 1..TRIES {
-        let (response, elapsed) = time(|| filters.call(call));
-        let timed_out = matches!(
-            &response,
-            Err(FilterError::Failed(failure)) if matches!(failure.kind, PluginFailureKind::Timeout { .. })
-        );
-        if !timed_out {
-            return (response, elapsed);
-        }
-    }
-    time(|| filters.call(call))
+    let timed_out = |response: &Result<String, FilterError>| match response {
+        Err(FilterError::Failed(failure)) => matches!(failure.kind, PluginFailureKind::Timeout { .. }),
+        _ => false,
+    };
+    let Timed { result, elapsed } =
+        retry::within(filters.timeout(), |timeout| filters.call_within(call, timeout), timed_out);
+    (result, elapsed)
 }
 
 pub(crate) fn time<T>(work: impl FnOnce() -> T) -> (T, Duration) {

@@ -108,8 +108,9 @@ fn deadline(timeout: Duration) -> Instant {
 
 impl Call {
     /// Resets the deadline and input budget for the next call on this instance. Allocated memory stays charged.
-    pub(crate) fn renew(&mut self, now: Instant) {
-        self.deadline = now.checked_add(self.limits.timeout).unwrap_or(now);
+    pub(crate) fn renew(&mut self, now: Instant, timeout: Duration) {
+        self.limits.timeout = timeout;
+        self.deadline = now.checked_add(timeout).unwrap_or(now);
         self.input_read = 0;
         self.panic = None;
     }

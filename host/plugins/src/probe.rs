@@ -96,14 +96,24 @@ impl DirectFilters {
     pub fn memory_bytes(&self) -> u64 {
         self.instance.as_ref().map_or(0, |instance| instance.store.data().limiter.held())
     }
+
+    /// Returns the plugin's timeout per call.
+    pub fn timeout(&self) -> Duration {
+        self.plugin.limits.timeout
+    }
+
+    /// Calls a filter with a custom `timeout`. Blocks.
+    pub fn call_within(&mut self, call: FilterCall<'_>, timeout: Duration) -> Result<String, FilterError> {
+        let started = Instant::now();
+        let outcome = session::apply(&mut self.instance, &self.plugin, call, started, timeout);
+        let result = self.plugin.count(Contract::TemplateFilter, started.elapsed(), outcome)?;
+        result.map_err(|message| FilterError::Rejected { filter: call.filter.to_owned(), message })
+    }
 }
 
 impl FilterSession for DirectFilters {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
-        let started = Instant::now();
-        let outcome = session::apply(&mut self.instance, &self.plugin, call, started);
-        let result = self.plugin.count(Contract::TemplateFilter, started.elapsed(), outcome)?;
-        result.map_err(|message| FilterError::Rejected { filter: call.filter.to_owned(), message })
+        self.call_within(call, self.timeout())
     }
 }
 

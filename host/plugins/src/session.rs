@@ -1,6 +1,10 @@
 //! The filter session of one render: one instance per plugin, and a result cache.
 
-use std::{collections::HashMap, sync::Arc, time::Instant};
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use foldhash::fast::RandomState;
 use haptic_model::ports::{Contract, FilterCall, FilterError, FilterSession, PluginFailure, PluginFailureKind};
@@ -10,6 +14,7 @@ use crate::{
     call::{self, Call},
     canonical,
     failure::classify,
+    limits::Limits,
     plugin::LoadedPlugin,
     report::printable,
     result_cache::ResultCache,
@@ -92,11 +97,11 @@ fn run(
         instances.resize_with(slot + 1, || None);
     }
     let started = Instant::now();
-    let outcome = apply(&mut instances[*slot], plugin, call, started);
+    let outcome = apply(&mut instances[*slot], plugin, call, started, plugin.limits.timeout);
     plugin.count(Contract::TemplateFilter, started.elapsed(), outcome)
 }
 
-/// Calls the instance in `slot`, creating it if necessary. The deadline runs from `started`.
+/// Calls the instance in `slot`, creating it if necessary. The deadline is `timeout` after `started`.
 ///
 /// A failure discards the instance, because a trapped instance cannot be re-entered and one that violated its contract
 /// is no longer trusted.
@@ -105,6 +110,7 @@ pub(crate) fn apply(
     plugin: &LoadedPlugin,
     call: FilterCall<'_>,
     started: Instant,
+    timeout: Duration,
 ) -> Result<Result<String, String>, PluginFailureKind> {
     let limit_bytes = plugin.limits.input_bytes;
     let bytes = arguments(call).map(str::len).sum::<usize>() as u64;
@@ -113,12 +119,12 @@ pub(crate) fn apply(
     } else {
         match slot {
             Some(instance) => {
-                instance.store.data_mut().renew(started);
-                instance.store.set_epoch_deadline(call::ticks(plugin.limits.timeout));
+                instance.store.data_mut().renew(started, timeout);
+                instance.store.set_epoch_deadline(call::ticks(timeout));
                 instance.invoke(call)
             }
             // Instantiation counts against the first call's timeout.
-            None => Instance::new(plugin).and_then(|instance| slot.insert(instance).invoke(call)),
+            None => Instance::new(plugin, timeout).and_then(|instance| slot.insert(instance).invoke(call)),
         }
     };
     if outcome.is_err() {
@@ -148,9 +154,9 @@ fn write_key(key: &mut Vec<u8>, filter: u32, call: FilterCall<'_>) {
 // === impl Instance ===
 
 impl Instance {
-    fn new(plugin: &LoadedPlugin) -> Result<Self, PluginFailureKind> {
+    fn new(plugin: &LoadedPlugin, timeout: Duration) -> Result<Self, PluginFailureKind> {
         let in_flight = plugin.ticker.enter();
-        let mut store = plugin.store();
+        let mut store = plugin.store_within(Limits { timeout, ..plugin.limits });
         let indices = plugin.exports.template_filters.as_ref().expect("only plugins with filters are in the index");
         let started = stack::with_guest_stack(|| {
             let instance = plugin.pre.instantiate(&mut store)?;

@@ -63,7 +63,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 fn runs_all_checks_in_the_current_project() -> Result<()> {
     let project = project()?;
     let tested = plugin(&project, &["test"])?;
-    ensure!(tested.code == 0, "{}{}", tested.out, tested.err);
+    let failed: Vec<_> = tested.out.lines().filter(|line| line.starts_with("  FAIL")).collect();
+    ensure!(tested.code == 0, "{failed:#?}\n{}{}", tested.out, tested.err);
     ensure!(tested.out.contains("ok    complete-response"), "{}", tested.out);
     ensure!(tested.out.contains("ok    bit-flips"), "{}", tested.out);
     ensure!(tested.out.contains(" 0 failed, "), "{}", tested.out);
