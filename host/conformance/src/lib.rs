@@ -22,7 +22,6 @@ mod output;
 mod probe;
 mod project;
 mod report;
-mod retry;
 mod run;
 mod sample;
 

@@ -11,14 +11,12 @@ use haptic_model::ports::{Contract, FilterCall, FilterError, PluginFailureKind};
 use haptic_plugins::{
     DirectFilters, HostError, Inspection, Limits, LoadError, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings,
     ProbeResult, ValidatorRequest,
+    retry::{self, Timed},
 };
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::{
-    Project,
-    retry::{self, TRIES, Timed},
-};
+use crate::Project;
 
 /// Number of calls per measurement. The fastest one counts.
 const MEASURES: usize = 3;
@@ -94,19 +92,7 @@ impl<'p> Probe<'p> {
             purity: self.project.purity,
             ..PluginSettings::default()
         };
-        let load = || host.load(&self.project.name, &self.bytes, None, &settings);
-        let timed_out = |loaded: &Result<_, LoadError>| match loaded {
-            Err(error) => matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Timeout { .. })),
-            Ok(_) => false,
-        };
-        let mut loaded = load();
-        for _ in 1..TRIES {
-            if !timed_out(&loaded) {
-                break;
-            }
-            loaded = load();
-        }
-        loaded
+        host.load(&self.project.name, &self.bytes, None, &settings)
     }
 
     /// Returns the exported contracts, or none if the module is not a valid component.

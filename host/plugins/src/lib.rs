@@ -19,6 +19,8 @@
 //! verified. Only this user can read the MAC key or write to the cache directory. No other code in this crate may allow
 //! `unsafe_code`.
 
+pub mod retry;
+
 mod cache;
 mod call;
 mod canonical;

@@ -1,6 +1,11 @@
 //! Loads a module's bytes into a callable plugin.
 
-use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Instant};
+use std::{
+    collections::HashMap,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use haptic_model::{
     Digest,
@@ -26,7 +31,7 @@ use crate::{
     metrics::PluginMetrics,
     plugin::{Exports, LoadedPlugin},
     report::printable,
-    stack,
+    retry, stack,
     ticker::Ticker,
     totals::{AllTotals, Origin, Totals},
     v1, wasi,
@@ -221,7 +226,13 @@ impl PluginHost {
             _component: component,
         };
         for contract in plugin.contracts() {
-            let filters = trial_run(&plugin, contract)?;
+            // A load error lasts until the plugin changes, so a moment without a CPU must not cause one.
+            let filters = retry::within(
+                plugin.limits.timeout,
+                |timeout| trial_run(&plugin, contract, timeout),
+                |trial| matches!(trial, Err(LoadErrorReason::Start(PluginFailureKind::Timeout { .. }))),
+            )
+            .result?;
             plugin.filters.extend(filters);
         }
         plugin.load_time = started.elapsed();
@@ -273,9 +284,13 @@ fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
 }
 
 /// Instantiates and configures the plugin as a real call would, and returns its filter declarations.
-pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
+pub(crate) fn trial_run(
+    plugin: &LoadedPlugin,
+    contract: Contract,
+    timeout: Duration,
+) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
     let _in_flight = plugin.ticker.enter();
-    let mut store = plugin.store();
+    let mut store = plugin.store_within(Limits { timeout, ..plugin.limits });
     let Exports { auxiliary_file, rendered_output, template_filters } = &plugin.exports;
     let result = stack::with_guest_stack(|| {
         let instance = plugin.pre.instantiate(&mut store)?;
