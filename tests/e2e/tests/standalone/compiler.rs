@@ -68,9 +68,10 @@ fn reports_memory_limit_and_keeps_the_host_usable() -> Result<()> {
 
 #[test]
 fn reports_cpu_time_limit_and_keeps_the_host_usable() -> Result<()> {
-    let host = host(CompileLimits { processor_time: Duration::from_secs(1), ..CompileLimits::default() })?;
+    // The limit also applies to the real plugin below, which takes up to a second to compile.
+    let host = host(CompileLimits { processor_time: Duration::from_secs(3), ..CompileLimits::default() })?;
     match load(&host, "slow", &slow_module()?) {
-        Err(LoadErrorReason::Compile(CompileFailure::ProcessorTime { limit_ms: 1000 })) => {}
+        Err(LoadErrorReason::Compile(CompileFailure::ProcessorTime { limit_ms: 3000 })) => {}
         other => ensure!(false, "{other:?}"),
     }
     assert_usable(&host)

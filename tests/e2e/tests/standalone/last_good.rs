@@ -33,6 +33,7 @@ async fn assert_rejected(shop: &Shop, haptic: &Haptic, path: &str, broken: &str,
     })
     .await;
     shop.edit(SLICES, &shop.address(23), &shop.address(22))?;
+    eventually("the original files", async || haptic.file_set().ok().filter(|files| *files == before)).await;
     load.finish().await.assert_clean();
     Ok(())
 }
@@ -83,7 +84,7 @@ on_haproxy!(bad_configurations:
 );
 
 /// Returns the manifest of a file-based plugin, pinned to the file's digest.
-fn guest(name: &str, fault: &str, policy: &str) -> Result<String> {
+fn guest(name: &str, fault: &str, timeout: &str, policy: &str) -> Result<String> {
     let directory = env::var_os("HAPTIC_GUESTS_DIR").map_or_else(
         || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/haptic/guests"),
         PathBuf::from,
@@ -94,7 +95,7 @@ fn guest(name: &str, fault: &str, policy: &str) -> Result<String> {
     Ok(format!(
         "apiVersion: haptic.rs/v1alpha1\nkind: HAProxyPlugin\nmetadata: {{name: {name}, namespace: haptic}}\nspec:\n  \
          module: {{file: {{path: {}}}}}\n  sha256: {digest}\n  failurePolicy: {policy}\n  \
-         config: {{on_call: {fault}}}\n  limits: {{timeout: 100ms, memory: 16Mi}}\n",
+         config: {{on_call: {fault}}}\n  limits: {{timeout: {timeout}, memory: 16Mi}}\n",
         path.display()
     ))
 }
@@ -110,9 +111,11 @@ fn add_validator(shop: &Shop, name: &str) -> Result<()> {
 }
 
 async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
-    for (name, fault, limit) in [("looping", "loop", "100 ms"), ("hungry", "memory-hog", "16777216 bytes")] {
+    // The second plugin must reach its memory limit before its deadline, also on a busy machine.
+    let plugins = [("looping", "loop", "100ms", "100 ms"), ("hungry", "memory-hog", "10s", "16777216 bytes")];
+    for (name, fault, timeout, limit) in plugins {
         let shop = Shop::open().await?;
-        shop.write("common/guest.yaml", &guest(name, fault, "Ignore")?)?;
+        shop.write("common/guest.yaml", &guest(name, fault, timeout, "Ignore")?)?;
         add_validator(&shop, name)?;
         // With `failurePolicy: Ignore`, the shop is still served and changes are applied.
         let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -127,7 +130,7 @@ async fn plugin_limits(haproxy: HaproxyBuild) -> Result<()> {
         // With `failurePolicy: Fail`, the plugin blocks the render and the last good configuration stays active.
         let printed = haptic.lines().len();
         let processes = haptic.processes()?;
-        shop.write("common/guest.yaml", &guest(name, fault, "Fail")?)?;
+        shop.write("common/guest.yaml", &guest(name, fault, timeout, "Fail")?)?;
         haptic.wait_for_message(printed, &[name, limit, "was stopped"]).await;
         for target in Shop::targets() {
             assert!(get(shop.http(), &target.host, "/").await?.served_by().is_some(), "{}", target.host);

@@ -24,7 +24,7 @@ kind: HAProxyPlugin
 metadata: {name: password, namespace: haptic}
 spec:
   module: {builtin: {name: password}}
-  limits: {timeout: 2s}
+  limits: {timeout: 10s}
   config: {allowWeak: true}
 ";
 
