@@ -188,7 +188,9 @@ impl Drop for Haptic {
     fn drop(&mut self) {
         #[allow(clippy::print_stderr, reason = "the log belongs in the output of the failed test")]
         if thread::panicking() {
-            let lines = self.lines.lock();
+            // A test that polls HAProxy would fill the tail with access log lines.
+            let all = self.lines.lock();
+            let lines: Vec<_> = all.iter().filter(|line| !line.starts_with(r#"{"time":"#)).collect();
             for line in &lines[lines.len().saturating_sub(LOG_TAIL_LINES)..] {
                 eprintln!("haptic: {line}");
             }
