@@ -22,6 +22,7 @@ mod output;
 mod probe;
 mod project;
 mod report;
+mod retry;
 mod run;
 mod sample;
 

@@ -11,12 +11,17 @@ use haptic_model::ports::{Contract, FilterCall, FilterError, PluginFailureKind};
 use haptic_plugins::{
     DirectFilters, HostError, Inspection, Limits, LoadError, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings,
     ProbeResult, ValidatorRequest,
-    retry::{self, Timed},
 };
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use crate::Project;
+use crate::{
+    Project,
+    retry::{self, Timed},
+};
+
+/// Number of attempts to load the plugin. A busy machine can make its start miss the wall-clock deadline.
+const TRIES: usize = 3;
 
 /// Number of calls per measurement. The fastest one counts.
 const MEASURES: usize = 3;
@@ -92,7 +97,19 @@ impl<'p> Probe<'p> {
             purity: self.project.purity,
             ..PluginSettings::default()
         };
-        host.load(&self.project.name, &self.bytes, None, &settings)
+        let load = || host.load(&self.project.name, &self.bytes, None, &settings);
+        let timed_out = |loaded: &Result<_, LoadError>| match loaded {
+            Err(error) => matches!(error.reason, LoadErrorReason::Start(PluginFailureKind::Timeout { .. })),
+            Ok(_) => false,
+        };
+        let mut loaded = load();
+        for _ in 1..TRIES {
+            if !timed_out(&loaded) {
+                break;
+            }
+            loaded = load();
+        }
+        loaded
     }
 
     /// Returns the exported contracts, or none if the module is not a valid component.

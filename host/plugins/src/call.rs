@@ -12,6 +12,7 @@ use wasmtime::{
 use wasmtime_wasi::{WasiCtx, WasiCtxView, WasiView};
 
 use crate::{
+    deadline::Deadline,
     failure::AbortReason,
     limits::{Limiter, Limits, MAX_HANDLES},
     ticker::TICK,
@@ -42,7 +43,7 @@ pub(crate) struct Call {
     /// The first panic that the guest logged in this call, truncated and without control characters.
     pub(crate) panic: Option<String>,
     totals: Arc<Totals>,
-    deadline: Instant,
+    deadline: Deadline,
     log_count: u32,
     dropped_logs: u64,
     /// Created lazily, because most calls never use WASI.
@@ -62,7 +63,7 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
         stderr: Stderr::default(),
         panic: None,
         totals: Arc::clone(totals),
-        deadline: deadline(limits.timeout),
+        deadline: Deadline::start(limits.timeout),
         log_count: 0,
         dropped_logs: 0,
         wasi: None,
@@ -76,7 +77,7 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
     store.epoch_deadline_callback(move |mut store| {
         let mut store = store.as_context_mut();
         let call = store.data_mut();
-        if Instant::now() < call.deadline {
+        if !call.deadline.has_expired() {
             return Ok(UpdateDeadline::Continue(ticks));
         }
         Err(call.abort(AbortReason::Timeout))
@@ -99,18 +100,13 @@ pub(crate) fn lend<T: Send + 'static>(store: &mut Store<Call>, resource: T) -> w
     Ok(table.push(resource)?)
 }
 
-fn deadline(timeout: Duration) -> Instant {
-    let now = Instant::now();
-    now.checked_add(timeout).unwrap_or(now)
-}
-
 // === impl Call ===
 
 impl Call {
     /// Resets the deadline and input budget for the next call on this instance. Allocated memory stays charged.
     pub(crate) fn renew(&mut self, now: Instant, timeout: Duration) {
         self.limits.timeout = timeout;
-        self.deadline = now.checked_add(timeout).unwrap_or(now);
+        self.deadline = Deadline::lazy(now, timeout);
         self.input_read = 0;
         self.panic = None;
     }
@@ -163,27 +159,30 @@ impl WasiView for Call {
 #[cfg(test)]
 mod tests {
     use std::{
-        sync::atomic::{AtomicBool, Ordering::SeqCst},
+        sync::{
+            atomic::{AtomicBool, Ordering::SeqCst},
+            mpsc,
+        },
         thread,
     };
 
     use wasmtime::component::{Component, Linker};
 
     use super::*;
-    use crate::engine::engine;
+    use crate::{deadline::thread_cpu_time, engine::engine};
 
     fn run(
         timeout: Duration,
         body: &str,
         tick: impl FnOnce(&Engine, &AtomicBool) + Send,
     ) -> (Duration, Option<AbortReason>) {
-        run_after(Duration::ZERO, timeout, body, tick)
+        run_after(|_| {}, timeout, body, tick)
     }
 
-    /// Runs a guest function `spent` after its store was created, while `tick` drives the epoch. The flag passed to
+    /// Creates a store, calls `before` and runs a guest function, while `tick` drives the epoch. The flag passed to
     /// `tick` is set when the guest returns. Returns the elapsed time and the abort reason.
     fn run_after(
-        spent: Duration,
+        before: impl FnOnce(&mut Store<Call>),
         timeout: Duration,
         body: &str,
         tick: impl FnOnce(&Engine, &AtomicBool) + Send,
@@ -202,9 +201,7 @@ mod tests {
             let started = Instant::now();
             let limits = Limits { timeout, ..Limits::default() };
             let mut store = store(&engine, &Arc::new(Totals::new("p".into())), limits);
-            while started.elapsed() < spent {
-                thread::yield_now();
-            }
+            before(&mut store);
             scope.spawn(|| tick(&engine, &aborted));
             let instance =
                 Linker::new(&engine).instantiate(&mut store, &component).expect("the component has no imports");
@@ -216,16 +213,18 @@ mod tests {
         })
     }
 
+    fn tick_until_done(engine: &Engine, done: &AtomicBool) {
+        while !done.load(SeqCst) {
+            engine.increment_epoch();
+        }
+    }
+
     const COUNT: &str = "(local $left i32) (local.set $left (i32.const 20000000)) \
         (loop $again (br_if $again (local.tee $left (i32.sub (local.get $left) (i32.const 1)))))";
 
     #[test]
     fn burst_of_ticks_does_not_cause_early_timeout() {
-        let (_, aborted) = run(Duration::from_mins(10), COUNT, |engine, aborted| {
-            while !aborted.load(SeqCst) {
-                engine.increment_epoch();
-            }
-        });
+        let (_, aborted) = run(Duration::from_mins(10), COUNT, tick_until_done);
         assert!(aborted.is_none(), "{aborted:?}");
     }
 
@@ -233,12 +232,42 @@ mod tests {
     fn time_before_the_call_counts_against_the_deadline() {
         // The loop needs only a fraction of the timeout, but the timeout has already expired.
         let timeout = Duration::from_secs(1);
-        let (_, aborted) = run_after(timeout, timeout, COUNT, |engine, aborted| {
-            while !aborted.load(SeqCst) {
-                engine.increment_epoch();
-            }
-        });
+        let compute = |_: &mut Store<Call>| {
+            let until = thread_cpu_time() + timeout;
+            while thread_cpu_time() < until {}
+        };
+        let (_, aborted) = run_after(compute, timeout, COUNT, tick_until_done);
         assert!(matches!(aborted, Some(AbortReason::Timeout)), "{aborted:?}");
+    }
+
+    /// Takes the thread off the CPU until its deadline has passed. Then makes the guest check that deadline.
+    fn run_after_suspension(body: &str, renewed: Option<Instant>) -> Option<AbortReason> {
+        let timeout = Duration::from_millis(400);
+        let suspend = |store: &mut Store<Call>| {
+            if let Some(now) = renewed {
+                store.data_mut().renew(now, timeout);
+            }
+            let (_sender, receiver) = mpsc::sync_channel::<()>(0);
+            assert!(receiver.recv_timeout(timeout).is_err());
+            store.engine().increment_epoch();
+        };
+        run_after(suspend, timeout, body, tick_until_done).1
+    }
+
+    #[test]
+    fn short_call_survives_a_suspension_past_its_deadline() {
+        for renewed in [None, Some(Instant::now())] {
+            let aborted = run_after_suspension("", renewed);
+            assert!(aborted.is_none(), "{aborted:?}");
+        }
+    }
+
+    #[test]
+    fn loop_is_stopped_after_a_suspension() {
+        for renewed in [None, Some(Instant::now())] {
+            let aborted = run_after_suspension("(loop $again (br $again))", renewed);
+            assert!(matches!(aborted, Some(AbortReason::Timeout)), "{aborted:?}");
+        }
     }
 
     #[test]
@@ -258,7 +287,7 @@ mod tests {
                 thread::yield_now();
             }
             assert!(!aborted.load(SeqCst), "the guest was stopped without a tick");
-            engine.increment_epoch();
+            tick_until_done(engine, aborted);
         });
         assert!(matches!(aborted, Some(AbortReason::Timeout)), "{aborted:?}");
         // Allow for the two timers starting at different moments.

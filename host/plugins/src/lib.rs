@@ -19,14 +19,13 @@
 //! verified. Only this user can read the MAC key or write to the cache directory. No other code in this crate may allow
 //! `unsafe_code`.
 
-pub mod retry;
-
 mod cache;
 mod call;
 mod canonical;
 mod compile_cost;
 mod compiler;
 mod component;
+mod deadline;
 mod engine;
 mod failure;
 mod globs;
@@ -55,6 +54,7 @@ pub const RUNTIME: &str = "wasmtime 48.0.8";
 pub use cache::CacheError;
 pub use compile_cost::TooCostly;
 pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent};
+pub use deadline::{GUARANTEED_CPU_DIVISOR, thread_cpu_time};
 pub use inspect::{Inspection, inspect};
 pub use limits::Limits;
 pub use load::{HostError, LoadError, LoadErrorReason, MAX_MODULE_BYTES, PluginHost, PluginSettings, Purity};

@@ -1,11 +1,6 @@
 //! Loads a module's bytes into a callable plugin.
 
-use std::{
-    collections::HashMap,
-    path::PathBuf,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::HashMap, path::PathBuf, sync::Arc, time::Instant};
 
 use haptic_model::{
     Digest,
@@ -31,7 +26,7 @@ use crate::{
     metrics::PluginMetrics,
     plugin::{Exports, LoadedPlugin},
     report::printable,
-    retry, stack,
+    stack,
     ticker::Ticker,
     totals::{AllTotals, Origin, Totals},
     v1, wasi,
@@ -226,13 +221,7 @@ impl PluginHost {
             _component: component,
         };
         for contract in plugin.contracts() {
-            // A load error lasts until the plugin changes, so a moment without a CPU must not cause one.
-            let filters = retry::within(
-                plugin.limits.timeout,
-                |timeout| trial_run(&plugin, contract, timeout),
-                |trial| matches!(trial, Err(LoadErrorReason::Start(PluginFailureKind::Timeout { .. }))),
-            )
-            .result?;
+            let filters = trial_run(&plugin, contract)?;
             plugin.filters.extend(filters);
         }
         plugin.load_time = started.elapsed();
@@ -284,13 +273,9 @@ fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
 }
 
 /// Instantiates and configures the plugin as a real call would, and returns its filter declarations.
-pub(crate) fn trial_run(
-    plugin: &LoadedPlugin,
-    contract: Contract,
-    timeout: Duration,
-) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
+pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
     let _in_flight = plugin.ticker.enter();
-    let mut store = plugin.store_within(Limits { timeout, ..plugin.limits });
+    let mut store = plugin.store();
     let Exports { auxiliary_file, rendered_output, template_filters } = &plugin.exports;
     let result = stack::with_guest_stack(|| {
         let instance = plugin.pre.instantiate(&mut store)?;

@@ -79,7 +79,7 @@ impl LoadedPlugin {
     pub fn try_start(&self, contract: Contract) -> Option<Duration> {
         let started = Instant::now();
         let exported = self.contracts().contains(&contract);
-        (exported && load::trial_run(self, contract, self.limits.timeout).is_ok()).then(|| started.elapsed())
+        (exported && load::trial_run(self, contract).is_ok()).then(|| started.elapsed())
     }
 
     /// Returns uncached access to the plugin's filters, or `None` if it exports none.
