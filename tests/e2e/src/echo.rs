@@ -75,10 +75,11 @@ async fn serve(mut stream: TcpStream, name: Arc<str>, served: Arc<AtomicU64>) {
             let head = String::from_utf8_lossy(&head);
             let reflected = head.contains("x-reflect:").then(|| response(&name, &head));
             let reply = if head.contains("upgrade: echo") { UPGRADED } else { reflected.as_ref().unwrap_or(&reply) };
+            // Count first, so that a client that has its response also sees the count.
+            served.fetch_add(1, Ordering::Relaxed);
             if stream.write_all(reply.as_bytes()).await.is_err() {
                 return;
             }
-            served.fetch_add(1, Ordering::Relaxed);
         }
         match stream.read(&mut chunk).await {
             Ok(0) | Err(_) => return,

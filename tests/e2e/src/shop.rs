@@ -122,6 +122,11 @@ impl Shop {
         self.backends.iter().find(|backend| backend.name == name).expect("the shop has a backend with this name")
     }
 
+    /// Returns the number of requests that all backends have served.
+    pub fn served(&self) -> u64 {
+        self.backends.iter().map(Echo::served).sum()
+    }
+
     /// Returns a load target for each of the example's two services.
     pub fn targets() -> [Target; 2] {
         [("shop.localhost", "web-"), ("api.shop.localhost", "api-")]

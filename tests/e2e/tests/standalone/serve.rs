@@ -78,14 +78,19 @@ on_haproxy!(error_page_is_served: serves_the_error_page_of_the_config = "3.4");
 async fn stop_breaks_no_request(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     let mut haptic = Haptic::serve(&shop, &haproxy).await?;
+    let served_before = shop.served();
     let load = Load::start(shop.http(), &Shop::targets());
     load.wait_for_requests(300).await;
     let status = haptic.stop().await;
     assert!(status.success(), "haptic exited with {status}");
     let report = load.finish().await;
-    // Connections that are refused after the listener has closed are not failed requests.
-    let broken: Vec<_> = report.samples.iter().filter(|sample| !sample.contains("refused")).collect();
+    // When the listener closes, Linux resets the new connections in its accept queue and refuses later ones.
+    let never_accepted =
+        |sample: &str| sample.contains("refused") || (sample.contains("single") && sample.contains("reset"));
+    let broken: Vec<_> = report.samples.iter().filter(|sample| !never_accepted(sample)).collect();
     assert!(broken.is_empty(), "{broken:#?}");
+    let received = report.requests - report.failed;
+    assert_eq!(shop.served() - served_before, received, "a forwarded request lost its response: {:#?}", report.samples);
     Ok(())
 }
 
