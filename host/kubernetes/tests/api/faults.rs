@@ -77,6 +77,8 @@ impl Fixture {
         self.env.delete_config_map("a").await?;
         self.env.patch_config_map("b", &json!({ "data": { "value": "2" } })).await?;
         self.env.create_config_map("c", "1").await?;
+        // A relist may be served from the API server's cache. This consistent read waits for that cache.
+        let _: Value = self.env.send(Method::GET, &self.env.path("api/v1", "configmaps"), &Value::Null).await?;
         Ok(())
     }
 }
@@ -221,6 +223,13 @@ async fn rejects_truncated_list_response() -> Result<()> {
                 4,
             )
             .await?;
+        // Between two of the changes, the list is so short that it would arrive complete. Fail every list meanwhile.
+        fixture.proxy.rule(|_| Some(Fault::Status(StatusCode::INTERNAL_SERVER_ERROR, None)));
+        let failed = |state: &ResourceState| {
+            let Some(ApiError::Rejected(response)) = state.api_error().map(AsRef::as_ref) else { return false };
+            response.to_string().starts_with("500")
+        };
+        fixture.watched.state("configmaps", failed).await?;
         fixture.change_everything().await?;
         fixture.proxy.heal();
         assert_eq!(fixture.watched.summary().await?, EVERYTHING);
