@@ -114,7 +114,7 @@ haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
 	tests/tools/install-haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
 
 .PHONY: registry-tools
-registry-tools: ## Build an OCI registry and cosign for the tests
+registry-tools: ## Install an OCI registry and cosign for the tests
 	tests/tools/install-registry-tools.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: oauth2-proxy
@@ -130,7 +130,7 @@ browser: ## Install Chromium and its driver for the status page tests
 	@tests/tools/install-browser.sh
 
 .PHONY: helm-tools
-helm-tools: ## Build Helm 3 and Helm 4 from their Go modules for the chart tests
+helm-tools: ## Install Helm 3 and Helm 4 for the chart tests
 	tests/tools/install-helm.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: conformance-tools

@@ -70,3 +70,28 @@ go_program() {
   rm -rf "$work" "$log"
   say "built $name in $((SECONDS - started)) s"
 }
+
+# packaged_program NAME PACKAGE=VERSION PROGRAM MODULE@VERSION [LDFLAGS]: installs ROOT/bin/NAME from conda-forge's static
+# build of PROGRAM, which takes seconds. Without micromamba, it builds the Go module instead.
+packaged_program() {
+  local name=$1 package=$2 program=$3 module=$4 ldflags=${5:-} staging
+  # A packaged binary may not report its version.
+  local stamp=$ROOT/$name.version
+  if [ -x "$ROOT/bin/$name" ] && [ "$(cat "$stamp" 2>/dev/null)" = "$package $module" ]; then
+    say "$name is already installed"
+    return
+  fi
+  staging=$(mktemp -d "$ROOT/.$name-XXXXXX")
+  if command -v micromamba >/dev/null &&
+    micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$package" </dev/null; then
+    # The file is a hard link into micromamba's cache, so it is copied first.
+    cp "$staging/env/bin/$program" "$staging/$name"
+    mv -f "$staging/$name" "$ROOT/bin/$name"
+    say "installed $package from conda-forge"
+  else
+    find_go
+    go_program "$name" "$module" "$ldflags"
+  fi
+  rm -rf "$staging"
+  echo "$package $module" >"$stamp"
+}

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Builds both major versions of Helm for the chart tests, from pinned Go modules:
+# Installs both major versions of Helm for the chart tests, from conda-forge or else from pinned Go modules:
 #
 #   ROOT/bin/helm3    Helm 3
 #   ROOT/bin/helm4    Helm 4
 #
 # usage: install-helm.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
-# Versions that are already installed are kept. Each build takes several minutes on two cores.
+# Versions that are already installed are kept. Each Go build takes several minutes on two cores.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
@@ -35,9 +35,7 @@ stamps() {
 
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
-GO=
-find_go
 v3=helm.sh/helm/v3
 v4=helm.sh/helm/v4
-go_program helm3 "$HELM3" "$(stamps $v3 "${HELM3#*@}" $v3/pkg/lint/rules $v3/pkg/chartutil)"
-go_program helm4 "$HELM4" "$(stamps $v4 "${HELM4#*@}")"
+packaged_program helm3 kubernetes-helm=3.19.0 helm "$HELM3" "$(stamps $v3 "${HELM3#*@}" $v3/pkg/lint/rules $v3/pkg/chartutil)"
+packaged_program helm4 kubernetes-helm=4.2.0 helm "$HELM4" "$(stamps $v4 "${HELM4#*@}")"

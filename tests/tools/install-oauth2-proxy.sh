@@ -20,24 +20,4 @@ fail() { printf 'oauth2-proxy: error: %s\n' "$*" >&2; exit 1; }
 
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
-# The packaged binary does not report its version.
-STAMP=$ROOT/oauth2-proxy.version
-if [ -x "$ROOT/bin/oauth2-proxy" ] && [ "$(cat "$STAMP" 2>/dev/null)" = "$PACKAGE $MODULE" ]; then
-  say "already installed"
-  exit
-fi
-
-staging=$(mktemp -d "$ROOT/.oauth2-proxy-XXXXXX")
-trap 'rm -rf "$staging"' EXIT
-if command -v micromamba >/dev/null &&
-  micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$PACKAGE" </dev/null; then
-  # The file is a hard link into micromamba's cache, so it is copied first.
-  cp "$staging/env/bin/oauth2-proxy" "$staging/oauth2-proxy"
-  mv -f "$staging/oauth2-proxy" "$ROOT/bin/oauth2-proxy"
-  say "installed $PACKAGE from conda-forge"
-else
-  GO=
-  find_go
-  go_program oauth2-proxy "$MODULE"
-fi
-echo "$PACKAGE $MODULE" >"$STAMP"
+packaged_program oauth2-proxy "$PACKAGE" oauth2-proxy "$MODULE"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Builds the tools for the plugin source tests, from pinned Go modules:
+# Installs the tools for the plugin source tests, from conda-forge or pinned Go modules:
 #
 #   ROOT/bin/registry    the CNCF Distribution registry
 #   ROOT/bin/cosign      Sigstore's cosign
 #
 # usage: install-registry-tools.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
-# Versions that are already installed are kept. Each build takes several minutes on two cores.
+# Versions that are already installed are kept. Each Go build takes several minutes on two cores.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
@@ -26,4 +26,4 @@ ROOT=$(cd "$ROOT" && pwd)
 GO=
 find_go
 go_program registry "$REGISTRY"
-go_program cosign "$COSIGN"
+packaged_program cosign cosign=3.0.4 cosign "$COSIGN"
