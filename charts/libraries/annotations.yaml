@@ -182,7 +182,7 @@ spec:
         properties:
           rank: {type: integer}
           prefixes: {type: array, minItems: 1, items: {type: string, pattern: "/$"}}
-          fallback_prefixes: {type: array, items: {type: string, pattern: "/$"}}
+          fallback_prefixes: {description: "Prefixes that yield to the same name under `prefixes`. `/` stands for no prefix.", type: array, items: {type: string, pattern: "/$"}}
           defaults: {type: object, x-kubernetes-preserve-unknown-fields: true}
           finish: {type: string}
           keys:
@@ -266,15 +266,16 @@ spec:
       template: |
         {% set result.options, result.handled, result.read, result.failed = {}, [], [], [] %}
         {% set result.closed, result.extended, result.vocabulary = false, false, none %}
-        {% set found = namespace(keys=[], prefixes=[], ignored=[], fallback=none, known=0) %}
+        {% set found = namespace(keys=[], prefixes=[], unprefixed=[], ignored=[], fallback=none, known=0) %}
         {% set vocabularies = annotation_vocabularies.values() | sort(attribute="rank") | list if source else [] %}
         {% for vocabulary in vocabularies %}
           {% set found.prefixes = found.prefixes + vocabulary.prefixes %}
+          {% set found.unprefixed = found.unprefixed + ([vocabulary["keys"]] if "/" in (vocabulary | dig("fallback_prefixes") or []) else []) %}
         {% endfor %}
         {% set claimed = hook("handled-annotations") | split | list if source and origin != "defaults" else [] %}
-        {% for full in source | sort if full not in claimed %}
+        {% for full in source | sort if full not in claimed and ("/" in full or found.unprefixed | map("dig", full) | select | list) %}
           {% set prefix, name = full.rpartition("/")[0] ~ "/", full.rpartition("/")[2] %}
-          {% if prefix != "ingress.kubernetes.io/" or not found.prefixes | map("replace", "/", "/" ~ name) | select("in", source) | list %}
+          {% if prefix not in ["ingress.kubernetes.io/", "/"] or not found.prefixes | map("replace", "/", "/" ~ name) | select("in", source) | list %}
             {% set found.keys = found.keys + [[full, prefix, name]] %}
           {% else %}
             {% set result.handled, found.ignored = result.handled + [full], found.ignored + [full] %}
@@ -282,14 +283,16 @@ spec:
         {% endfor %}
         {# Two controllers share the old prefix. Its keys go to the one that knows most of them. #}
         {% for vocabulary in vocabularies if vocabulary | dig("fallback_prefixes") %}
-          {% set known = found.keys | selectattr("1", "in", vocabulary.fallback_prefixes) | selectattr("2", "in", vocabulary["keys"]) | list %}
+          {% set known = found.keys | selectattr("1", "in", vocabulary.fallback_prefixes) | rejectattr("1", "eq", "/")
+              | selectattr("2", "in", vocabulary["keys"]) | list %}
           {% if known | length > found.known %}
             {% set found.fallback, found.known = vocabulary.rank, known | length %}
           {% endif %}
         {% endfor %}
         {% for vocabulary in vocabularies | reverse %}
           {% set read = namespace(options={}, closed=false, used=false) %}
-          {% set prefixes = vocabulary.prefixes + (vocabulary.fallback_prefixes if vocabulary.rank == found.fallback else []) %}
+          {% set fallbacks = vocabulary | dig("fallback_prefixes") or [] %}
+          {% set prefixes = vocabulary.prefixes + (fallbacks if vocabulary.rank == found.fallback else fallbacks | select("eq", "/") | list) %}
           {% for full, prefix, name in found.keys if prefix in prefixes %}
             {% set key, text = vocabulary["keys"] | dig(name), source[full] | string | trim %}
             {% set class = key | dig("class") %}

@@ -30,7 +30,6 @@ spec:
           redirect-from-code: 302
           hsts: max-age=15768000
           basic-auth-realm: localhost
-          cors-credentials: true
           cors-methods: [GET, PUT, POST, DELETE, PATCH, OPTIONS]
           cors-headers: [DNT, X-CustomHeader, Keep-Alive, User-Agent, X-Requested-With, If-Modified-Since, Cache-Control, Content-Type, Authorization]
           cors-max-age: 86400000
@@ -78,7 +77,7 @@ spec:
           cors-allow-methods: {option: cors-methods, form: names, service: true, text: "The allowed methods. The default is GET, PUT, POST, DELETE, PATCH and OPTIONS."}
           cors-allow-headers: {option: cors-headers, form: names, service: true, text: The allowed request headers. The default is nine common ones.}
           cors-expose-headers: {option: cors-expose, form: names, service: true, text: The response headers that scripts may read.}
-          cors-allow-credentials: {option: cors-credentials, form: boolean, service: true, text: Allows requests with credentials. It is on by default.}
+          cors-allow-credentials: {option: cors-credentials, form: boolean, service: true, text: Allows requests with credentials.}
           cors-max-age: {form: seconds, service: true, text: "How long a browser may cache the preflight response. The default is 86,400."}
           # Limits
           proxy-body-size: {option: max-body-size, form: haproxy-ingress-size, service: true, text: Rejects larger request bodies with 413. The default is `unlimited`.}
@@ -208,6 +207,10 @@ spec:
           http-response-503: *pages
           http-response-504: *pages
   templateSnippets:
+    # Backends trust these headers on every route, also without `auth-tls-secret`. CGI-style servers treat `_` as `-`.
+    frontend/11-haproxy-ingress:
+      template: |
+        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg
     # Each part adds to `derived.options`. A value of none sets nothing.
     haproxy-ingress-options:
       template: |
@@ -259,10 +262,11 @@ spec:
     haproxy-ingress-access:
       template: |
         {% set allowed = given | dig("ingress-allowlist") or given | dig("ingress-whitelist") or {"networks": [], "exceptions": []} %}
+        {% set denied = parameters.get("deny-list", []) if allowed.exceptions else given.get("deny-list", []) %}
         {% set rate = given | dig("ingress-rps") %}
         {% set derived.options = dict(derived.options, **{
           "allow-list": allowed.networks or none,
-          "deny-list": given.get("deny-list", []) + allowed.exceptions or none,
+          "deny-list": denied + allowed.exceptions or none,
           "rate-limit": [[rate, 1000, rate - 1]] if rate else none}) %}
     haproxy-ingress-authentication:
       template: |
@@ -303,13 +307,13 @@ spec:
           {% set protocol = "h2" if protocol in ["h2c", "h2"] else "https" %}
         {% endif %}
         {% if protocol in ["https", "h2"] %}
-          {% set name = given | dig("ingress-verify-name") or given | dig("ingress-sni") %}
+          {% set name = parameters | dig("ingress-verify-name") or given | dig("ingress-sni") %}
           {% if name in ["host", "sni"] %}
             {% set name = (item | dig("spec", "rules") or []) | map("dig", "host") | select | reject("startingwith", "*") | first | default(none) %}
           {% endif %}
           {% set derived.options = dict(derived.options, **{
             "backend-server-name": name | lower if name else none,
-            "backend-ca-secret": given | dig("ingress-ca-secret"),
+            "backend-ca-secret": parameters | dig("ingress-ca-secret"),
             "backend-client-secret": given | dig("ingress-client-secret")}) %}
         {% endif %}
         {% set directives = [given | dig("ingress-config-early"), given | dig("ingress-config"), given | dig("ingress-config-late")] %}

@@ -15,7 +15,7 @@ spec:
       haproxytech:
         rank: 20
         prefixes: [haproxy.org/, haproxy.com/]
-        fallback_prefixes: [ingress.kubernetes.io/]
+        fallback_prefixes: [ingress.kubernetes.io/, /]
         finish: haproxytech-options
         defaults:
           path-type: begin
@@ -131,7 +131,7 @@ spec:
           {% set read.closed = true %}
           {{ warn("annotation haproxy.org/auth-type has no auth-secret", reason="InvalidValue", severity="error", hint="add haproxy.org/auth-secret") }}
         {% endif %}
-        {% if origin is startingwith("Service ") and given | dig("tls-passthrough") and service_keys | select("endingwith", "/ssl-passthrough") | list %}
+        {% if origin is startingwith("Service ") and given | dig("tls-passthrough") and service_keys | select("endingwith", "ssl-passthrough") | list %}
           {% set read.closed = true %}
           {{ warn("annotation haproxy.org/ssl-passthrough of " ~ origin ~ " is not supported", reason="UnsupportedAnnotation", hint="move it to the Ingress") }}
         {% endif %}

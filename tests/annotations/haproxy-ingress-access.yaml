@@ -112,6 +112,37 @@ cases:
       - scheme: https
         headers: *forged
         expect: {saw: {headers: {X-SSL-Client-CN: null, X-SSL-Client-DN: null, X-SSL-Client-SHA1: null, X-SSL-Client-SHA2: null, X-SSL-Client-Cert: null}}}
+  - name: forged-certificate-headers
+    secrets: *ca
+    ingresses:
+      - {paths: [/], tls: true, annotations: {auth-tls-secret: ca}}
+      - {paths: [/sibling]}
+      - {host: open.<host>}
+    requests:
+      - path: /sibling
+        scheme: https
+        headers: {<<: *forged, X_SSL_Client_CN: forged, X-SSL_Client-DN: forged, X-SSL-Client-Note: kept}
+        expect: &removed
+          saw:
+            headers:
+              {X-SSL-Client-CN: null, X-SSL-Client-DN: null, X-SSL-Client-SHA1: null, X-SSL-Client-SHA2: null, X-SSL-Client-Cert: null,
+                X_SSL_Client_CN: null, X-SSL_Client-DN: null, X-SSL-Client-Note: kept}
+      - {host: open.<host>, scheme: both, headers: {<<: *forged, X_SSL_Client_CN: forged, X-SSL-Client-Note: kept}, expect: *removed}
+  - name: own-keys-keep-the-default-protection
+    settings:
+      default_annotations:
+        haproxy-ingress.github.io/denylist-source-range: <net>.9
+        haproxy-ingress.github.io/secure-verify-ca-secret: <namespace>/ca
+    secrets: {ca: {ca.crt: <other_ca>}}
+    reload: true
+    ingresses:
+      - {paths: [/list], annotations: {allowlist-source-range: "<net>.0/28, !<net>.8"}}
+      - {paths: [/tls], service: secure, annotations: {secure-backends: true, secure-sni: backend.test}}
+    requests:
+      - {path: /list, source: 7}
+      - {path: /list, source: 8, expect: 403}
+      - {path: /list, source: 9, expect: 403}
+      - {path: /tls, expect: {status: 503, backend: none}}
   - name: client-error-page
     secrets: *ca
     tls: true

@@ -133,7 +133,16 @@ cases:
         expect:
           status: 204
           backend: none
-          headers: {Access-Control-Allow-Origin: "*", Access-Control-Max-Age: "86400", Access-Control-Allow-Credentials: "true", Access-Control-Allow-Headers: "~X-CustomHeader"}
+          headers: {Access-Control-Allow-Origin: "*", Access-Control-Max-Age: "86400", Access-Control-Allow-Credentials: null, Access-Control-Allow-Headers: "~X-CustomHeader"}
+  - name: cors-credentials-are-off-by-default
+    ingresses:
+      - {paths: [/default], annotations: {cors-enable: true, cors-allow-origin: "https://a.example"}}
+      - {paths: [/on], annotations: {cors-enable: true, cors-allow-origin: "https://a.example", cors-allow-credentials: true}}
+    requests:
+      - path: /default
+        headers: {Origin: "https://a.example"}
+        expect: {headers: {Access-Control-Allow-Origin: "https://a.example", Access-Control-Allow-Credentials: null}}
+      - {path: /on, headers: {Origin: "https://a.example"}, expect: {headers: {Access-Control-Allow-Credentials: "true"}}}
   - name: cors
     annotations:
       cors-enable: true

@@ -20,6 +20,24 @@ cases:
       - {path: /com, expect: {saw: {headers: {Host: com.test}}}}
       - {path: /old, expect: {saw: {headers: {Host: old.test}}}}
       - {path: /both, expect: {saw: {headers: {Host: org.test}}}}
+  - name: keys-without-a-prefix
+    secrets: {users: {alice: <apr1>}}
+    ingresses:
+      - {paths: [/password], annotations: {/auth-type: basic-auth, /auth-secret: users}}
+      - {paths: [/list], annotations: {/allow-list: <net>.7, /owner: unrelated}}
+      - {paths: [/both], annotations: {/whitelist: <client>, whitelist: <net>.7}}
+      # The other HAProxy library reads the keys under the old prefix here.
+      - {paths: [/mixed], annotations: {/allow-list: <net>.7, ingress.kubernetes.io/hsts-preload: true, ingress.kubernetes.io/hsts: true}}
+      - {paths: [/invalid], annotations: {/deny-list: office}}
+      - {paths: [/service], service: other}
+    service_annotations: {other: {/route-acl: "src 192.0.2.1"}}
+    findings: [InvalidValue deny-list, UnsupportedAnnotation route-acl, RouteClosed, IgnoredAnnotation whitelist]
+    forbidden_findings: [IgnoredAnnotation owner]
+    requests:
+      - {path: /password, expect: 401}
+      - {path: /password, user: "alice:secret"}
+      - {path: [/list, /both, /mixed, /invalid, /service], expect: 403}
+      - {path: [/list, /both, /mixed], source: 7}
   - name: alone
     without: [ingress-nginx, haproxy-ingress]
     annotations: {request-set-header: "X-From %[src]", load-balance: source}

@@ -98,9 +98,14 @@ fn ingress(source: &Source, index: usize, ingress: &Ingress) -> Value {
         "name": ingress.name.clone().unwrap_or_else(|| format!("ingress-{}", index + 1)),
         "namespace": ingress.namespace.as_ref().unwrap_or(&source.namespace),
         "creationTimestamp": format!("{}-01-01T00:{index:02}:00Z", 2026 - u16::from(ingress.age)),
-        "annotations": ingress.annotations,
+        "annotations": annotations(&ingress.annotations),
     });
     json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec })
+}
+
+/// Turns the keys of the form `/NAME` into keys without a prefix.
+fn annotations(written: &Texts) -> Texts {
+    written.iter().map(|(key, text)| (key.trim_start_matches('/').to_owned(), text.clone())).collect()
 }
 
 fn backend(service: &str) -> Value {
@@ -112,14 +117,14 @@ fn service(
     namespace: &str,
     name: &str,
     fixture: &ServiceFixture,
-    annotations: Option<&Texts>,
+    written: Option<&Texts>,
 ) -> [Value; 2] {
     let cluster_ip = stage.shop.address(fixture.cluster_ip);
     let port =
         json!({ "name": "http", "port": fixture.service_port.unwrap_or(fixture.port), "targetPort": fixture.port });
     let service = json!({
         "apiVersion": "v1", "kind": "Service",
-        "metadata": { "name": name, "namespace": namespace, "annotations": annotations.cloned().unwrap_or_default() },
+        "metadata": { "name": name, "namespace": namespace, "annotations": written.map(annotations).unwrap_or_default() },
         "spec": { "clusterIP": cluster_ip, "clusterIPs": [cluster_ip], "ports": [port] },
     });
     let endpoint = |last: &u8| {

@@ -62,6 +62,7 @@ impl Vocabulary {
     fn section(&self) -> String {
         let mut parts = vec![format!("Prefix: {}.", code_list(texts(&self.definition["prefixes"])))];
         let fallbacks = code_list(texts(&self.definition["fallback_prefixes"]));
+        let fallbacks = fallbacks.replace(", `/`", " and without a prefix");
         if !fallbacks.is_empty() {
             parts.push(format!("A name that is not set under such a prefix is also read under {fallbacks}."));
         }
