@@ -1,9 +1,11 @@
 //! `haptic migrate`.
 
 mod controller;
+mod haproxy;
 mod hosts;
 mod input;
 mod placeholders;
+mod protection;
 mod render;
 mod report;
 mod selection;
@@ -18,7 +20,9 @@ use haptic_kubernetes::Access;
 
 use self::{
     controller::Controller,
+    haproxy::Installations,
     input::Input,
+    protection::Protection,
     render::Preview,
     report::{IngressReport, Report},
     selection::Selection,
@@ -29,8 +33,9 @@ use crate::{exit, offline, output};
 
 /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
 ///
-/// This renders the Ingresses with the bundled libraries and the settings from ingress-nginx's ConfigMap and flags. It
-/// needs no configuration and no HAProxy, and writes nothing to the cluster.
+/// This renders the Ingresses with the bundled libraries and the settings from ingress-nginx's ConfigMap and flags. Of
+/// the two HAProxy controllers' global keys, it takes those for access control. It needs no configuration and no
+/// HAProxy, and writes nothing to the cluster.
 ///
 /// To use a dump instead of a cluster, run `kubectl get
 /// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and pass
@@ -53,7 +58,7 @@ pub(crate) struct MigrateOptions {
     /// Check only the Ingresses of this class; can be repeated [default: every class]
     #[arg(long = "class", value_name = "NAME")]
     classes: Vec<String>,
-    /// ConfigMap of ingress-nginx [default: found by the controller's flags, or by its labels or name]
+    /// ConfigMap of the controller [default: found by the controller's flags, or by its labels or name]
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     configmap: Option<String>,
     /// Output format
@@ -108,11 +113,15 @@ impl MigrateOptions {
     }
 
     fn analyse(&self, input: &Input) -> anyhow::Result<Report> {
-        let controller = Controller::find(input, &self.classes, self.configmap.as_deref())?;
+        let installations = Installations::find(input, &self.classes, self.configmap.as_deref());
+        let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
+        let mut controller = Controller::find(input, &self.classes, config_map)?;
         let selection = Selection::new(input, &self.classes, &controller)?;
-        let vocabularies = Vocabularies::used_by(input, &selection, &controller);
+        let protection = Protection::new(input, &installations, &selection)?;
+        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &protection.libraries());
         let mut notes = report::missing_input(input, &controller, &vocabularies);
         let mut settings = Settings::translate(input, &controller, &vocabularies);
+        protection.carry(&mut settings, &vocabularies, &mut notes);
         let mut preview = Preview::new(input, &selection, &vocabularies)?;
 
         if let Some(probe) = settings.probe() {
@@ -128,10 +137,12 @@ impl MigrateOptions {
         }
         findings.extend(hosts::findings(&selection, &vocabularies));
         findings.extend(settings.replaced_by_ingresses(&selection));
+        findings.extend(protection.findings(&selection, &settings, &vocabularies));
 
         let (reports, mut findings) = IngressReport::all(&selection, findings, &vocabularies);
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
+        protection.describe(&mut controller);
         Ok(Report::new(controller, settings.reports, reports, &findings, notes, values))
     }
 }

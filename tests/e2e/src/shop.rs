@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::{Certificate, Curl, Echo, Network, Target, binary};
@@ -168,6 +169,47 @@ impl Shop {
         self.write(CONFIG, &serde_norway::to_string(&config)?)
     }
 
+    /// Adds these bundled libraries to the configuration, unless it already refers to them.
+    pub fn add_libraries(&self, names: &[&str]) -> Result<()> {
+        names.iter().try_for_each(|name| self.add_reference("libraryRefs", json!({ "name": name, "bundled": true })))
+    }
+
+    /// Adds a built-in plugin to the configuration.
+    pub fn add_plugin(&self, name: &str) -> Result<()> {
+        let plugin = json!({
+            "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin",
+            "metadata": { "name": name, "namespace": "haptic" }, "spec": { "module": { "builtin": { "name": name } } },
+        });
+        self.apply(&format!("plugin-{name}"), &[plugin])?;
+        self.add_reference("plugins", json!({ "name": name }))
+    }
+
+    /// Creates the Gateway `shop/edge`, with an HTTP listener for the routes of all namespaces.
+    pub fn add_gateway(&self, port: u16) -> Result<()> {
+        let version = "gateway.networking.k8s.io/v1";
+        let class = json!({
+            "apiVersion": version, "kind": "GatewayClass", "metadata": { "name": "haptic" },
+            "spec": { "controllerName": "haptic.rs/gateway" },
+        });
+        let routes = json!({ "namespaces": { "from": "All" } });
+        let listener = json!({ "name": "http", "protocol": "HTTP", "port": port, "allowedRoutes": routes });
+        let gateway = json!({
+            "apiVersion": version, "kind": "Gateway", "metadata": { "name": "edge", "namespace": "shop" },
+            "spec": { "gatewayClassName": "haptic", "listeners": [listener] },
+        });
+        self.apply("edge", &[class, gateway])
+    }
+
+    fn add_reference(&self, field: &str, reference: serde_json::Value) -> Result<()> {
+        let mut config: serde_json::Value = serde_norway::from_str(&self.read(CONFIG)?)?;
+        let references =
+            config["spec"][field].as_array_mut().with_context(|| format!("the configuration has no {field}"))?;
+        if references.iter().all(|other| other["name"] != reference["name"]) {
+            references.push(reference);
+        }
+        self.write(CONFIG, &serde_norway::to_string(&config)?)
+    }
+
     /// Creates or replaces a manifest with these objects.
     pub fn apply(&self, name: &str, objects: &[impl ToString]) -> Result<()> {
         let documents: Vec<_> = objects.iter().map(ToString::to_string).collect();
@@ -225,7 +267,7 @@ endpoints:
 pub fn ingress(name: &str, host: &str, path: &str, annotations: &[(&str, &str)], service: &str) -> String {
     let annotations: serde_json::Map<_, _> =
         annotations.iter().map(|(key, value)| ((*key).to_owned(), (*value).into())).collect();
-    let object = serde_json::json!({
+    let object = json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "Ingress",
         "metadata": { "name": name, "namespace": "shop", "annotations": annotations,
@@ -244,13 +286,12 @@ pub fn ingress(name: &str, host: &str, path: &str, annotations: &[(&str, &str)],
 
 /// Returns the manifests of a Service in the shop with port 80 and one endpoint.
 pub fn service(name: &str, endpoint: SocketAddr, app_protocol: Option<&str>) -> String {
-    let metadata =
-        serde_json::json!({ "name": name, "namespace": "shop", "labels": { "kubernetes.io/service-name": name } });
-    let service = serde_json::json!({
+    let metadata = json!({ "name": name, "namespace": "shop", "labels": { "kubernetes.io/service-name": name } });
+    let service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": metadata,
         "spec": { "ports": [{ "name": "http", "port": 80, "appProtocol": app_protocol }] },
     });
-    let slice = serde_json::json!({
+    let slice = json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata, "addressType": "IPv4",
         "ports": [{ "name": "http", "port": endpoint.port() }], "endpoints": [{ "addresses": [endpoint.ip()] }],
     });

@@ -99,18 +99,24 @@ impl Controller {
     fn of_workload(workload: &RawObject) -> Option<Self> {
         let value = workload.value();
         let container = items(&value["spec"]["template"]["spec"]["containers"]).find(|it| is_ingress_nginx(it))?;
-        let mut settings = BTreeMap::new();
-        let mut words = command_line(container).peekable();
-        while let Some(word) = words.next() {
-            if word.starts_with("--") {
-                let (flag, text) = word
-                    .split_once('=')
-                    .unwrap_or_else(|| (word, words.next_if(|next| !next.starts_with('-')).unwrap_or("true")));
-                settings.insert(flag.to_owned(), text.replace("$(POD_NAMESPACE)", &workload.namespace));
-            }
-        }
+        let settings = flags(container, &workload.namespace);
         Some(Self { workload: Some(workload.reference().to_string()), config_map: None, settings })
     }
+}
+
+/// Returns the flags of a container in `namespace`, with their leading `--`.
+pub(super) fn flags(container: &Value, namespace: &str) -> BTreeMap<String, String> {
+    let mut flags = BTreeMap::new();
+    let mut words = command_line(container).peekable();
+    while let Some(word) = words.next() {
+        if word.starts_with("--") {
+            let (flag, text) = word
+                .split_once('=')
+                .unwrap_or_else(|| (word, words.next_if(|next| !next.starts_with('-')).unwrap_or("true")));
+            flags.insert(flag.to_owned(), text.replace("$(POD_NAMESPACE)", namespace));
+        }
+    }
+    flags
 }
 
 fn command_line(container: &Value) -> impl Iterator<Item = &str> {

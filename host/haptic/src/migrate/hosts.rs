@@ -1,4 +1,4 @@
-//! Finds the Ingresses that ingress-nginx affected through an annotation of another Ingress with the same host.
+//! Finds the Ingresses that their controller affected through an annotation of another Ingress with the same host.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,29 +6,35 @@ use haptic_model::{Finding, Severity};
 
 use super::{
     input::{boolean, qualified_name},
-    report::finding,
+    report::{LESS_PROTECTED, finding},
     selection::{Ingress, Selection},
     vocabulary::Vocabularies,
 };
 
-/// The annotations of one Ingress, by their names under ingress-nginx's prefix.
+/// The annotations of one Ingress, by their names in one library.
 struct Annotated<'a> {
     ingress: &'a Ingress,
-    prefix: &'a str,
+    library: &'static str,
+    vocabularies: &'a Vocabularies,
 }
+
+const NGINX: &str = "ingress-nginx";
 
 /// The directives with which a server snippet may restrict access.
 const RESTRICTIONS: [&str; 7] =
     ["deny", "internal", "auth_", "ssl_verify_client", "access_by_lua", "limit_", "satisfy"];
 
 pub(super) fn findings(selection: &Selection, vocabularies: &Vocabularies) -> Vec<Finding> {
-    let Some(prefix) = vocabularies.nginx_prefix() else { return Vec::new() };
+    [NGINX, "haproxy-ingress"].into_iter().flat_map(|library| findings_of(library, selection, vocabularies)).collect()
+}
+
+fn findings_of(library: &'static str, selection: &Selection, vocabularies: &Vocabularies) -> Vec<Finding> {
     let mut hosts: BTreeMap<&str, Vec<Annotated<'_>>> = BTreeMap::new();
     for ingress in &selection.ingresses {
         // ingress-nginx ignores these keys on a canary, which shares the settings of its main Ingress.
-        if !(Annotated { ingress, prefix }).is_on("canary") {
+        if !(Annotated { ingress, library, vocabularies }).is_on("canary") {
             for host in ingress.routes().map(|(host, _)| host).collect::<BTreeSet<_>>() {
-                hosts.entry(host).or_default().push(Annotated { ingress, prefix });
+                hosts.entry(host).or_default().push(Annotated { ingress, library, vocabularies });
             }
         }
     }
@@ -58,6 +64,9 @@ impl Annotated<'_> {
             let key = if is_weaker { Some(keys[0]) } else { keys.into_iter().find(|name| differs(name)) };
             lost.extend(key.map(|name| (name, Severity::Error)));
         }
+        if self.library != NGINX {
+            return lost;
+        }
         if differs("server-snippet") {
             let restricts = self.get("server-snippet").is_some_and(restricts_access);
             lost.push(("server-snippet", if restricts { Severity::Error } else { Severity::Warning }));
@@ -79,13 +88,14 @@ impl Annotated<'_> {
 
     fn finding(&self, other: &Self, host: &str, name: &str, severity: Severity) -> Finding {
         let (reason, effect) = match (severity, name) {
-            (Severity::Error, _) => ("LessProtected", "With haptic it does not protect this Ingress"),
+            (Severity::Error, _) => (LESS_PROTECTED, "With haptic it does not protect this Ingress"),
             (_, "ssl-passthrough") => ("SharedHost", "With haptic the older Ingress decides whether TLS is terminated"),
             _ => ("SharedHost", "With haptic it does not apply to this Ingress"),
         };
         let message = format!(
-            "ingress-nginx applies {}{name} of Ingress {} to all of the host {}. {effect}",
-            self.prefix,
+            "{} applies {} of Ingress {} to all of the host {}. {effect}",
+            self.library,
+            self.vocabularies.key_of(self.library, name),
             qualified_name(&self.ingress.object),
             if host.is_empty() { "*" } else { host },
         );
@@ -114,8 +124,7 @@ impl Annotated<'_> {
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        let text = self.ingress.annotations.get(&format!("{}{name}", self.prefix))?.trim();
-        (!text.is_empty()).then_some(text)
+        self.vocabularies.text_of(self.library, name, &self.ingress.annotations)
     }
 }
 

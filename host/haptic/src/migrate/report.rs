@@ -17,7 +17,7 @@ use super::{
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Report {
-    /// The Deployment or DaemonSet of ingress-nginx.
+    /// The Deployment or DaemonSet of the controller.
     pub(super) controller: Option<String>,
     pub(super) config_map: Option<String>,
     pub(super) ingresses: Vec<IngressReport>,
@@ -83,6 +83,7 @@ pub(super) struct ClassCount {
 pub(super) const CLOSED: &str = "RouteClosed";
 /// The starts of the findings that only list the keys of the classes `no-effect`, `unknown` and `skipped`.
 const IGNORED_KEYS: [&str; 2] = ["annotations without effect:", "annotations of another ingress controller have no"];
+pub(super) const LESS_PROTECTED: &str = "LessProtected";
 pub(super) const NOT_PERMITTED: &str = "ReferenceNotPermitted";
 
 // === impl Report ===
@@ -198,9 +199,6 @@ pub(super) fn missing_input(input: &Input, controller: &Controller, vocabularies
                 .push("The Deployment or DaemonSet of ingress-nginx was not found, so its flags were not read.".into());
         }
     }
-    if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
-        notes.push("The global settings of HAProxy ingress controllers are not translated.".to_owned());
-    }
     notes
 }
 
@@ -208,7 +206,8 @@ pub(super) fn missing_input(input: &Input, controller: &Controller, vocabularies
 pub(super) fn key_of(finding: &Finding) -> Option<&str> {
     let (_, rest) = finding.message.split_once("annotation ")?;
     let key = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"-_./".contains(it)).next()?;
-    key.contains('/').then_some(key)
+    // A key may have no prefix, so the caller compares the result with its own keys.
+    Some(key)
 }
 
 /// Returns the `NAMESPACE/NAME` that follows `kind` in a message.

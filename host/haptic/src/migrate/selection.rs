@@ -17,6 +17,8 @@ use super::{
 pub(super) struct Selection {
     /// Sorted by namespace and name.
     pub(super) ingresses: Vec<Ingress>,
+    /// The Ingresses of other classes that have the controller of a selected one. haptic serves them too.
+    pub(super) also_served: Vec<Ingress>,
     /// The existing IngressClasses by name.
     classes: BTreeMap<String, IngressClass>,
 }
@@ -42,7 +44,7 @@ impl Selection {
     pub(super) fn new(input: &Input, wanted: &[String], controller: &Controller) -> anyhow::Result<Self> {
         let classes = input.of_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
         let ingresses = input.of_kind("Ingress").map(Ingress::read).collect();
-        let mut selection = Self { ingresses, classes: classes.collect() };
+        let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
         ensure!(!selection.ingresses.is_empty(), "found no Ingress; check --resources or --context");
         let used = selection.class_names();
         for class in wanted {
@@ -54,7 +56,12 @@ impl Selection {
         if !wanted.is_empty() {
             let takes_classless = controller.switch("--watch-ingress-without-class") == Some(true)
                 || wanted.iter().any(|name| selection.classes.get(name).is_some_and(|class| class.is_default));
-            selection.ingresses.retain(|it| it.class.as_ref().map_or(takes_classless, |name| wanted.contains(name)));
+            let is_wanted = |it: &Ingress| it.class.as_ref().map_or(takes_classless, |name| wanted.contains(name));
+            let (selected, mut others): (Vec<_>, Vec<_>) = selection.ingresses.drain(..).partition(is_wanted);
+            let controllers: Vec<_> = wanted.iter().filter_map(|name| selection.controller_of(Some(name))).collect();
+            others
+                .retain(|it| selection.controller_of(it.class.as_deref()).is_some_and(|it| controllers.contains(&it)));
+            (selection.ingresses, selection.also_served) = (selected, others);
             ensure!(
                 !selection.ingresses.is_empty(),
                 "no Ingress has the class {}; correct --class",
@@ -123,6 +130,12 @@ impl Selection {
             webhook["extraIngressClasses"] = json!(extra);
         }
         json!({ "ingressClass": class, "ingressStatus": { "fromService": false }, "webhook": webhook })
+    }
+
+    /// Returns the controller of the IngressClass with this name, or of the default one.
+    fn controller_of(&self, name: Option<&str>) -> Option<&str> {
+        let class = name.map_or_else(|| self.classes.values().find(|it| it.is_default), |name| self.classes.get(name));
+        class.map(|class| class.controller.as_str())
     }
 }
 

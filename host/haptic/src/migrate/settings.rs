@@ -86,6 +86,25 @@ impl Settings {
         settings
     }
 
+    /// Adds the default annotation `target` for the global key `source` of an HAProxy controller.
+    pub(super) fn add_default(&mut self, source: &str, target: String, text: &str, vocabularies: &Vocabularies) {
+        let classed = vocabularies.classify(&target, &[(target.clone(), text.to_owned())].into());
+        let mut report = KeyReport::new(source, Class::Supported, None);
+        if let Some(classed) = classed {
+            (report.class, report.detail) = (classed.class, classed.detail);
+        }
+        report.values.push(format!("default_annotations[{target}]"));
+        self.reports.push(report);
+        let annotation =
+            DefaultAnnotation { text: text.to_owned(), sources: vec![source.to_owned()], is_additive: false };
+        self.annotations.insert(target, annotation);
+    }
+
+    /// Returns the text of a default annotation in the chart values.
+    pub(super) fn default_text(&self, key: &str) -> Option<&str> {
+        self.annotations.get(key).map(|annotation| &annotation.text).or(self.blocking.get(key)).map(String::as_str)
+    }
+
     /// Returns an Ingress that has the default annotations as its own, so that a render validates them.
     pub(super) fn probe(&self) -> Option<Arc<RawObject>> {
         let backend = json!({ "service": { "name": "probe", "port": { "number": 80 } } });

@@ -73,6 +73,8 @@ pub(super) struct KeyReport {
 const NGINX: &str = "ingress-nginx";
 const NATIVE: &str = "annotations";
 const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
+/// The fallback prefix that stands for keys without one.
+const NO_PREFIX: &str = "/";
 /// The ends of the prefixes of ingress controllers, for keys that no loaded library reads.
 const CONTROLLER_DOMAINS: [&str; 6] =
     ["ingress.kubernetes.io", "haproxy.com", "nginx.org", "nginx.com", "konghq.com", "projectcontour.io"];
@@ -80,7 +82,13 @@ const CONTROLLER_DOMAINS: [&str; 6] =
 // === impl Vocabularies ===
 
 impl Vocabularies {
-    pub(super) fn used_by(input: &Input, selection: &Selection, controller: &Controller) -> Self {
+    /// Selects the vocabularies by the keys of the objects, and adds those of `libraries`.
+    pub(super) fn used_by(
+        input: &Input,
+        selection: &Selection,
+        controller: &Controller,
+        libraries: &BTreeSet<&str>,
+    ) -> Self {
         let mut keys: Vec<String> = selection.ingresses.iter().flat_map(|it| it.annotations.keys().cloned()).collect();
         let backends: BTreeSet<_> = selection.ingresses.iter().flat_map(Ingress::services).collect();
         for service in input.of_kind("Service").filter(|it| backends.contains(&(&*it.namespace, &*it.name))) {
@@ -89,7 +97,10 @@ impl Vocabularies {
         let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
         let (mut used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
             vocabulary.library == NATIVE
+                || libraries.contains(vocabulary.library)
                 || is_used(&vocabulary.prefixes)
+                || (!selection.has_nginx_class()
+                    && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
                 || (vocabulary.library == NGINX && (controller.is_found() || selection.has_nginx_class()))
         });
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
@@ -112,11 +123,32 @@ impl Vocabularies {
         self.0.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
     }
 
+    /// Returns a name under the main prefix of a library.
+    pub(super) fn key_of(&self, library: &str, name: &str) -> String {
+        let prefix = self.0.iter().find(|it| it.library == library).and_then(|it| it.prefixes.first());
+        format!("{}{name}", prefix.map_or("", String::as_str))
+    }
+
+    /// Returns the text of a name under any prefix of a library, unless it is empty.
+    pub(super) fn text_of<'a>(
+        &self,
+        library: &str,
+        name: &str,
+        annotations: &'a BTreeMap<String, String>,
+    ) -> Option<&'a str> {
+        let vocabulary = self.0.iter().find(|vocabulary| vocabulary.library == library)?;
+        let prefixes = vocabulary.prefixes.iter().chain(&vocabulary.fallback_prefixes);
+        let mut texts =
+            prefixes.filter_map(|it| annotations.get(&format!("{}{name}", it.trim_start_matches(NO_PREFIX))));
+        texts.next().map(|text| text.trim()).filter(|text| !text.is_empty())
+    }
+
     /// Classes one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress controller.
     pub(super) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
         let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
         let prefixes = || self.0.iter().flat_map(|vocabulary| &vocabulary.prefixes);
-        if let Some(name) = key.strip_prefix(LEGACY_PREFIX).filter(|_| prefixes().all(|it| it != LEGACY_PREFIX))
+        let legacy = key.strip_prefix(LEGACY_PREFIX).filter(|_| prefixes().all(|it| it != LEGACY_PREFIX));
+        if let Some(name) = legacy.or_else(|| self.0.iter().find_map(|it| it.unprefixed(key)).map(|_| key))
             && let Some(twin) = prefixes().map(|it| format!("{it}{name}")).find(|it| annotations.contains_key(it))
         {
             return report(Class::Skipped, &format!("{twin} applies instead."));
@@ -158,12 +190,24 @@ impl Vocabularies {
     }
 
     fn entry(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<(&Vocabulary, &Entry)> {
+        if let Some(found) = self.0.iter().find_map(|vocabulary| Some((vocabulary, vocabulary.unprefixed(key)?))) {
+            return Some(found);
+        }
         let main = self.0.iter().find_map(|vocabulary| Some((vocabulary, strip(&vocabulary.prefixes, key)?)));
         let (vocabulary, name) = main.or_else(|| {
             let vocabulary = fallback(&self.0, annotations.keys())?;
             Some((vocabulary, strip(&vocabulary.fallback_prefixes, key)?))
         })?;
         Some((vocabulary, vocabulary.keys.get(name)?))
+    }
+}
+
+// === impl Vocabulary ===
+
+impl Vocabulary {
+    /// Returns the entry for a key without a prefix, if the vocabulary reads those.
+    fn unprefixed(&self, key: &str) -> Option<&Entry> {
+        self.keys.get(key).filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))
     }
 }
 

@@ -1,5 +1,7 @@
 //! `haptic migrate` on dumps. `cluster/migrate.rs` tests it with an API server and the chart.
 
+mod haproxy;
+
 use std::{fs, process::Command};
 
 use anyhow::{Context as _, Result};

@@ -1,0 +1,186 @@
+//! The global access control of the two HAProxy controllers.
+
+use anyhow::Result;
+use haptic_e2e::{Haptic, Shop, builds};
+use serde_json::{Value, json};
+
+use super::{Annotations, column, config_map, find, ingress, items, on_own_host, report, workload};
+
+const HAPROXYTECH: &str = "haproxy.org/ingress-controller/haproxy";
+const HAPROXY_INGRESS: &str = "haproxy-ingress.github.io/controller";
+const OFFICE: &str = "192.0.2.0/24";
+
+fn class(name: &str, controller: &str, parameters: Option<&str>) -> Value {
+    let mut spec = json!({ "controller": controller });
+    if let Some(name) = parameters {
+        spec["parameters"] = json!({ "kind": "ConfigMap", "name": name });
+    }
+    json!({ "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": { "name": name }, "spec": spec })
+}
+
+fn controller(image: &str) -> Value {
+    let mut object = workload("edge", &[]);
+    object["spec"]["template"]["spec"]["containers"][0] =
+        json!({ "name": "controller", "image": image, "args": ["--configmap=$(POD_NAMESPACE)/settings"] });
+    object
+}
+
+fn of_class(class: &str, name: &str, annotations: Annotations<'_>) -> Value {
+    let mut object = on_own_host(name, annotations);
+    object["spec"]["ingressClassName"] = class.into();
+    object
+}
+
+fn haproxytech(data: Value) -> Vec<Value> {
+    let image = "registry.example:5000/haproxytech/kubernetes-ingress:3.2.11";
+    vec![class("haproxy", HAPROXYTECH, None), controller(image), config_map("edge", "settings", data)]
+}
+
+fn defaults(report: &Value) -> &Value {
+    &report["values"]["config"]["extraContext"]["default_annotations"]
+}
+
+fn reasons(report: &Value, name: &str) -> String {
+    column(&find(&report["ingresses"], "name", name)["findings"], "reason")
+}
+
+#[tokio::test]
+async fn the_printed_values_enforce_a_global_allow_list() -> Result<()> {
+    for is_parameter in [false, true] {
+        let shop = Shop::open().await?;
+        let insider = shop.address(7);
+        let mut objects = if is_parameter {
+            let data = json!({ "allowlist-source-range": insider });
+            vec![class("haproxy", HAPROXY_INGRESS, Some("internal")), config_map("edge", "internal", data)]
+        } else {
+            haproxytech(json!({ "allow-list": insider, "timeout-client": "10s" }))
+        };
+        objects.push(of_class("haproxy", "web", &[]));
+        let report = report(&objects, &[], 0)?;
+        let library = report["values"]["libraries"][3].as_str().unwrap_or_default();
+        assert_eq!(library, if is_parameter { "haproxy-ingress" } else { "haproxytech" });
+
+        shop.add_libraries(&[library])?;
+        shop.configure(&report["values"]["config"]["extraContext"])?;
+        let _haptic = Haptic::start(&shop, &builds(&["3.4"])[0], haptic_e2e::RunOptions::default())?;
+        shop.curl_tls("shop.localhost", "/").source(&insider).until(200).await;
+        assert_eq!(shop.curl_tls("shop.localhost", "/").source(&shop.address(8)).send().await?.status, 403);
+    }
+    Ok(())
+}
+
+#[test]
+fn reports_global_protection_that_the_values_lack() -> Result<()> {
+    for (key, text) in [
+        ("client-ca", "edge/ca"),
+        ("frontend-config-snippet", "http-request deny if { path_beg /admin }"),
+        ("cr-frontend-https", "edge/rules"),
+        ("auth-secret", "users"),
+    ] {
+        let data = json!({ key: text, "deny-list": OFFICE, "global-config-snippet": "# no deny\ntune.bufsize 32768" });
+        let report = report(&[haproxytech(data), vec![of_class("haproxy", "web", &[])]].concat(), &[], 1)?;
+        assert_eq!(reasons(&report, "web"), "LessProtected", "{report:#}");
+        assert_eq!(find(&report["settings"], "key", key)["class"], "unsupported");
+        assert_eq!(*defaults(&report), json!({ "haproxy.org/deny-list": OFFICE }));
+    }
+    Ok(())
+}
+
+#[test]
+fn an_invalid_global_list_stays_in_the_values() -> Result<()> {
+    let objects = [haproxytech(json!({ "allow-list": "patterns/office" })), vec![of_class("haproxy", "web", &[])]];
+    let report = report(&objects.concat(), &[], 1)?;
+    assert_eq!(*defaults(&report), json!({ "haproxy.org/allow-list": "patterns/office" }));
+    Ok(())
+}
+
+#[test]
+fn reports_an_own_list_that_replaces_the_global_one() -> Result<()> {
+    let mut objects = haproxytech(json!({ "allow-list": OFFICE }));
+    let mut unprefixed = of_class("haproxy", "unprefixed", &[]);
+    unprefixed["metadata"]["annotations"] = json!({ "allow-list": "0.0.0.0/0" });
+    objects.extend([
+        unprefixed,
+        of_class("haproxy", "older-name", &[("haproxy.com/whitelist", "0.0.0.0/0")]),
+        of_class("haproxy", "same", &[("haproxy.org/allow-list", OFFICE)]),
+        of_class("haproxy", "plain", &[]),
+    ]);
+    let report = report(&objects, &[], 1)?;
+    let found = ["unprefixed", "older-name", "same", "plain"].map(|name| reasons(&report, name));
+    assert_eq!(found, ["LessProtected", "LessProtected", "", ""]);
+    assert_eq!(column(&find(&report["ingresses"], "name", "unprefixed")["keys"], "key"), "allow-list");
+    Ok(())
+}
+
+#[test]
+fn a_restriction_without_a_prefix_loads_its_library() -> Result<()> {
+    let mut web = of_class("unknown", "web", &[]);
+    web["metadata"]["annotations"] = json!({ "allow-list": "office", "owner": "shop" });
+    let report = report(&[web], &[], 1)?;
+    assert_eq!(report["values"]["libraries"][3], "haproxytech");
+    let found = &report["ingresses"][0];
+    assert_eq!((&found["closed"], &*column(&found["keys"], "class")), (&json!(true), "unsupported"));
+    Ok(())
+}
+
+#[test]
+fn reports_classes_whose_parameters_differ_from_the_values() -> Result<()> {
+    let objects = [
+        class("public", HAPROXY_INGRESS, None),
+        class("internal", HAPROXY_INGRESS, Some("internal")),
+        controller("quay.io/jcmoraisjr/haproxy-ingress:v0.16.0"),
+        config_map("edge", "settings", json!({ "denylist-source-range": "198.51.100.7" })),
+        config_map("edge", "internal", json!({ "allowlist-source-range": OFFICE })),
+        config_map("shop", "internal", json!({ "allowlist-source-range": "0.0.0.0/0" })),
+        of_class("public", "web", &[]),
+        of_class("public", "api", &[]),
+        of_class("internal", "admin", &[]),
+    ];
+    let all = report(&objects, &[], 1)?;
+    assert_eq!(["web", "admin"].map(|name| reasons(&all, name)), ["", "LessProtected"]);
+    assert_eq!(*defaults(&all), json!({ "haproxy-ingress.github.io/denylist-source-range": "198.51.100.7" }));
+
+    let public = report(&objects, &["--class", "public"], 1)?;
+    assert_eq!(column(&public["findings"], "reason"), "LessProtected");
+    assert!(column(&public["findings"], "message").contains("shop/admin"), "{public:#}");
+
+    let internal = report(&objects, &["--class", "internal"], 0)?;
+    assert_eq!(defaults(&internal)["haproxy-ingress.github.io/allowlist-source-range"], OFFICE);
+    assert_eq!(column(&internal["findings"], "reason"), "GlobalSettingAdded GlobalSettingAdded");
+    Ok(())
+}
+
+#[test]
+fn reports_parameters_that_were_not_read() -> Result<()> {
+    let objects = [class("haproxy", HAPROXY_INGRESS, Some("internal")), of_class("haproxy", "web", &[])];
+    let report = report(&objects, &[], 1)?;
+    assert_eq!(reasons(&report, "web"), "LessProtected");
+    assert!(items(&report["notes"]).any(|note| note.to_string().contains("--configmap")), "{report:#}");
+    Ok(())
+}
+
+#[test]
+fn the_flag_selects_a_config_map_that_nothing_names() -> Result<()> {
+    let objects = [
+        class("haproxy", HAPROXYTECH, None),
+        config_map("edge", "custom", json!({ "allow-list": OFFICE })),
+        of_class("haproxy", "web", &[]),
+    ];
+    let report = report(&objects, &["--configmap", "edge/custom"], 0)?;
+    assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", "haproxytech"]));
+    assert_eq!(*defaults(&report), json!({ "haproxy.org/allow-list": OFFICE }));
+    Ok(())
+}
+
+#[test]
+fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result<()> {
+    let mut objects = [
+        ingress("mtls", "a.example", "/", &[("haproxy-ingress.github.io/auth-tls-secret", "ca")]),
+        ingress("api", "a.example", "/api", &[]),
+    ];
+    for object in &mut objects {
+        object["spec"]["ingressClassName"] = "haproxy".into();
+    }
+    assert_eq!(reasons(&report(&objects, &[], 1)?, "api"), "LessProtected");
+    Ok(())
+}
