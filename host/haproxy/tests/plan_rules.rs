@@ -71,6 +71,7 @@ fn short(ops: &[Op]) -> Vec<String> {
             Op::CrtListDel { list, certificate } => format!("list_del {list} {certificate}"),
             Op::CrtListDelEntry { list, entry } => format!("entry_del {list} {}", entry.certificate),
             Op::PatternReplace { file } => format!("pattern_replace {file}"),
+            Op::Barrier => "barrier".to_owned(),
         })
         .collect()
 }

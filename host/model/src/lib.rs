@@ -12,6 +12,7 @@ mod declared;
 mod digest;
 mod file;
 mod finding;
+mod guards;
 mod list_diff;
 mod object;
 mod op;
@@ -23,6 +24,7 @@ pub use declared::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, Stat
 pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId, count_hashed_bytes};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};
+pub use guards::{GuardChanges, MapKeys};
 pub use list_diff::common_prefix_suffix;
 pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};

@@ -196,6 +196,9 @@ pub enum Op {
         list: FilePath,
         entry: CrtListEntry,
     },
+    /// Waits until the earlier operations have succeeded and every thread has finished the lookups that it began before
+    /// them. Sent only to agents that advertise support for it.
+    Barrier,
 }
 
 // === impl Verdict ===
@@ -302,7 +305,7 @@ impl fmt::Display for Reason {
 
 impl Op {
     /// Every value that [`Self::kind`] returns.
-    pub const KINDS: [&'static str; 23] = [
+    pub const KINDS: [&'static str; 24] = [
         "backend_add",
         "backend_publish",
         "backend_unpublish",
@@ -326,6 +329,7 @@ impl Op {
         "crt_list_add",
         "crt_list_del",
         "crt_list_del_entry",
+        "barrier",
     ];
 
     /// Returns the operation's kind as a metric label value, which matches its [`serde`] tag.
@@ -354,6 +358,7 @@ impl Op {
             Self::CrtListAdd { .. } => "crt_list_add",
             Self::CrtListDel { .. } => "crt_list_del",
             Self::CrtListDelEntry { .. } => "crt_list_del_entry",
+            Self::Barrier => "barrier",
         }
     }
 }

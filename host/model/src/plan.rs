@@ -152,6 +152,9 @@ pub struct MapEntry {
     /// The backends that the worker must have before the entry becomes active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backends: Option<BackendNames>,
+    /// Whether the entry restricts access. A worker receives it before other entries and loses it after them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guard: bool,
 }
 
 /// A sorted list of backend names.

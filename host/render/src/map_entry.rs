@@ -22,6 +22,8 @@ pub(crate) struct MapClaim {
     pub(crate) join: Option<char>,
     pub(crate) order: Box<[Part]>,
     pub(crate) backends: Option<BackendNames>,
+    /// Whether the entry restricts access.
+    pub(crate) guard: bool,
 }
 
 pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
@@ -30,6 +32,7 @@ pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
+    let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
     kwargs.assert_all_used()?;
     let key = words(&key)?.concat();
     let value = words(&value)?.concat();
@@ -44,7 +47,7 @@ pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let backends = backend_names(backends.into_iter().map(Arc::from));
     try_with(|session| {
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
-        let claim = MapClaim { join, order, backends, ..MapClaim::plain(map, key.into(), value.into()) };
+        let claim = MapClaim { join, order, backends, guard, ..MapClaim::plain(map, key.into(), value.into()) };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -73,6 +76,6 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        Self { map, key, value, join: None, order: Box::default(), backends: None }
+        Self { map, key, value, join: None, order: Box::default(), backends: None, guard: false }
     }
 }

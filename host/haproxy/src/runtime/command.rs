@@ -125,7 +125,8 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
         | Op::CrlSet { .. }
         | Op::CrtListAdd { .. }
         | Op::CrtListDel { .. }
-        | Op::CrtListDelEntry { .. } => return Ok(None),
+        | Op::CrtListDelEntry { .. }
+        | Op::Barrier => return Ok(None),
     };
     Ok(Some(commands))
 }
@@ -147,7 +148,8 @@ pub(crate) fn phase(op: &Op) -> Phase {
         | Op::MapSet { .. }
         | Op::MapReplace { .. }
         | Op::PatternReplace { .. }
-        | Op::CrtListAdd { .. } => Phase::Switch,
+        | Op::CrtListAdd { .. }
+        | Op::Barrier => Phase::Switch,
         Op::MapDel { .. }
         | Op::CrtListDel { .. }
         | Op::CrtListDelEntry { .. }

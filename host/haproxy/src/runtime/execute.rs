@@ -22,6 +22,8 @@ use crate::{
 const MAX_DUPLICATES: usize = 64;
 /// Maximum number of deletions per request. Each deletion pauses all threads of the worker.
 const MAX_DELETIONS: usize = 50;
+/// The command behind [`Op::Barrier`].
+const PAUSE_THREADS: &str = "show fd 0";
 
 /// The line numbers of a crt-list in the worker, by certificate and names.
 type LineNumbers = HashMap<String, BTreeSet<u32>>;
@@ -182,9 +184,18 @@ impl Run<'_> {
             Op::CrtListAdd { list, entry } => self.add_crt_list_entry(list, entry).await?,
             Op::CrtListDel { list, certificate } => self.del_crt_list_entries(list, certificate).await?,
             Op::CrtListDelEntry { list, entry } => self.del_crt_list_entry(list, entry).await?,
+            Op::Barrier => self.barrier().await?,
             _ => {}
         }
         Ok(())
+    }
+
+    /// Waits for the earlier commands, and then for every thread to finish its current task. `show fd` does the latter,
+    /// because it reads a descriptor only while all other threads are paused. Its output does not matter.
+    async fn barrier(&mut self) -> Result<(), RuntimeError> {
+        self.flush().await?;
+        let response = self.client.send_one(PAUSE_THREADS).await?;
+        if response.failed() { Err(response.to_error(PAUSE_THREADS)) } else { Ok(()) }
     }
 
     async fn push(&mut self, command: Command) -> Result<(), RuntimeError> {

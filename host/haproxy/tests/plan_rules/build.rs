@@ -143,7 +143,7 @@ impl Build {
             let text: String = entries.iter().map(|(key, value)| format!("{key} {value}\n")).collect();
             let entries = entries
                 .iter()
-                .map(|&(key, value)| MapEntry { key: key.into(), value: value.into(), backends: None })
+                .map(|&(key, value)| MapEntry { key: key.into(), value: value.into(), backends: None, guard: false })
                 .collect();
             add_file(name, FileKind::Map, &text, Entries::Map { ordered: *ordered, entries });
         }

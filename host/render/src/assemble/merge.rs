@@ -75,6 +75,7 @@ pub(super) struct Line<'a> {
     pub(super) key: &'a Arc<str>,
     pub(super) value: &'a Arc<str>,
     pub(super) backends: Option<&'a BackendNames>,
+    pub(super) guard: bool,
     pub(super) origin: &'a Arc<Origin>,
 }
 
@@ -141,8 +142,9 @@ fn merge_maps(
             if needs_resolving(claims) {
                 return resolved.next()?.line();
             }
-            let (MapClaim { key, value, backends, .. }, unit, _) = claims[0];
-            Some(Line { key, value, backends: backends.as_ref(), origin: unit.map_or(&outside, |unit| &unit.origin) })
+            let (MapClaim { key, value, backends, guard, .. }, unit, _) = claims[0];
+            let origin = unit.map_or(&outside, |unit| &unit.origin);
+            Some(Line { key, value, backends: backends.as_ref(), guard: *guard, origin })
         });
         let lines = if ordered { ordered_lines(&keys, &unit_order) } else { lines.collect() };
         merged.add_map(path, ordered, &lines, earlier);
@@ -250,7 +252,7 @@ impl SharedFiles {
         let reused = reused.filter(|(_, record)| {
             record.digest == file.digest
                 && matches!(&record.entries, Entries::Map { ordered: was, entries }
-                    if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.backends == b.backends.as_ref()))
+                    if *was == ordered && lines.iter().zip(entries).all(|(a, b)| a.has_attributes_of(b)))
         });
         if let Some((file, record)) = reused {
             self.files.insert(path.clone(), file.clone());
@@ -294,11 +296,21 @@ impl Line<'_> {
     }
 
     fn entry(self) -> MapEntry {
-        MapEntry { key: Arc::clone(self.key), value: Arc::clone(self.value), backends: self.backends.cloned() }
+        MapEntry {
+            key: Arc::clone(self.key),
+            value: Arc::clone(self.value),
+            backends: self.backends.cloned(),
+            guard: self.guard,
+        }
     }
 
     fn is(&self, entry: &MapEntry) -> bool {
-        *self.key == entry.key && *self.value == entry.value && self.backends == entry.backends.as_ref()
+        *self.key == entry.key && *self.value == entry.value && self.has_attributes_of(entry)
+    }
+
+    /// Compares what the record holds beyond the text of the line.
+    fn has_attributes_of(&self, entry: &MapEntry) -> bool {
+        self.backends == entry.backends.as_ref() && self.guard == entry.guard
     }
 }
 

@@ -126,3 +126,20 @@ fn quarantine_of_a_joined_line_ends_up_excluding_only_the_bad_claim() {
         assert_eq!(errors(&rendered), [(bad, FindingCode::RefusedByHAProxy)], "{:?}", findings(&rendered));
     }
 }
+
+#[test]
+fn a_line_is_a_guard_while_any_of_its_claims_is() {
+    let is_guard = |rendered: &Rendered| match &rendered.plan.files["maps/m.map"].entries {
+        Entries::Map { entries, .. } => entries[0].guard,
+        other => panic!("not a map: {other:?}"),
+    };
+    let claim = "{{ map_entry('m.map', key='k', value='v', join=item.join, guard=item.guard) }}";
+    let ordered = format!("# {{{{ map_file('m.map', ordered=true) }}}}\n{EACH}");
+    for (main, join, claims) in [(EACH, None, 1), (EACH, None, 2), (EACH, Some("^"), 2), (ordered.as_str(), None, 1)] {
+        let step = |guard: bool| {
+            things(&[json!({ "join": join, "guard": guard }), json!({ "join": join, "guard": false })][..claims])
+        };
+        let rendered = history(&Fixture::new(main, &[("unit", claim)]), &[&step(false), &step(true), &step(false)]);
+        assert_eq!(rendered.iter().map(is_guard).collect::<Vec<_>>(), [false, true, false], "{join:?} {claims}");
+    }
+}

@@ -40,6 +40,7 @@ pub(in crate::assemble) struct ResolvedKey {
     pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
     value: Arc<str>,
     backends: Option<BackendNames>,
+    guard: bool,
 }
 
 /// The order of a render's units, which decides between claims of equal precedence.
@@ -107,6 +108,7 @@ impl ResolvedKey {
         }
         let backends = self.accepted.iter().flat_map(|it| it.claim.backends.iter().flat_map(|names| names.iter()));
         self.backends = backend_names(backends.cloned());
+        self.guard = self.accepted.iter().any(|it| it.claim.guard);
         if join.is_some() {
             self.accepted.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
         } else {
@@ -137,7 +139,13 @@ impl ResolvedKey {
         let first = self.accepted.first()?;
         let owner = self.accepted.iter().find(|it| first.claim.join.is_some() && it.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
-        Some(Line { key: &first.claim.key, value: &self.value, backends: self.backends.as_ref(), origin })
+        Some(Line {
+            key: &first.claim.key,
+            value: &self.value,
+            backends: self.backends.as_ref(),
+            guard: self.guard,
+            origin,
+        })
     }
 }
 

@@ -122,8 +122,8 @@ impl SharedFiles {
                 // The only claim of a simple key is not stored, because its line has all of it.
                 let origin = self.sources.get(path)?.origins.get(position)?;
                 if remains(&origin.unit) {
-                    let MapEntry { key, value, backends } = entries[position].clone();
-                    let claim = MapClaim { backends, ..MapClaim::plain(path.clone(), key, value) };
+                    let MapEntry { key, value, backends, guard } = entries[position].clone();
+                    let claim = MapClaim { backends, guard, ..MapClaim::plain(path.clone(), key, value) };
                     claims.push(Arc::new(KeyClaim::new(claim, units.unit(origin), 0)));
                 }
             }
