@@ -13,7 +13,9 @@ mod certificates;
 mod crt_lists;
 mod defaults;
 mod files;
+mod guards;
 mod keywords;
+mod map_order;
 mod maps;
 mod references;
 mod script;
@@ -25,6 +27,8 @@ use std::collections::BTreeSet;
 use haptic_model::{FilePath, FileSet, MinorVersion, Op, PLAN_SCHEMA_VERSION, Plan, Reason, ReasonCode, Verdict};
 
 use crate::plan::script::Script;
+
+pub use guards::guard_changes;
 
 /// Maximum number of runtime operations. Beyond it, a reload is cheaper.
 pub const MAX_OPERATIONS: usize = 8_000;
@@ -138,6 +142,7 @@ fn compare(input: DiffInput<'_>) -> Script {
         let sections = sections::compare(input, &mut script);
         let backends = backends::compare(input, &sections, &mut script);
         files::compare(input, &backends, &mut script);
+        script.order_maps();
         script.check_limits(input.files);
     }
     script

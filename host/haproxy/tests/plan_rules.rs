@@ -5,6 +5,8 @@
 mod entry_backends;
 #[path = "plan_rules/files.rs"]
 mod files;
+#[path = "plan_rules/guards.rs"]
+mod guards;
 #[path = "plan_rules/build.rs"]
 mod plan_build;
 

@@ -4,8 +4,8 @@ use haptic_model::{CONFIG_PATH, FileKind, FilePath, FileRecord, Op, ReasonCode};
 use imbl::ordmap::DiffItem;
 
 use crate::plan::{
-    DiffInput, backends::Referenced, certificates::Certificates, crt_lists, maps, references::References,
-    script::Script, sni,
+    DiffInput, backends::Referenced, certificates::Certificates, crt_lists, guards::MapGuards, maps,
+    references::References, script::Script, sni,
 };
 
 #[derive(Clone, Copy)]
@@ -94,7 +94,17 @@ fn map(input: DiffInput<'_>, difference: &Difference<'_>, references: &Reference
     let loaded = input.baseline.inventory.maps.contains(path);
     match change {
         Change::Edited { old } if loaded => maps::change(path, old, file, script),
-        Change::Edited { .. } if references.is_only_patterns(path, file.kind) => replace_patterns(path, script),
+        Change::Edited { old } if references.is_only_patterns(path, file.kind) => {
+            maps::replace(path, Op::PatternReplace { file: path.clone() }, (old, file), script);
+        }
+        _ => map_without_commands(difference, loaded, references, script),
+    }
+}
+
+fn map_without_commands(difference: &Difference<'_>, loaded: bool, references: &References<'_>, script: &mut Script) {
+    let Difference { path, file, change } = *difference;
+    script.maps.has_unreachable_guard |= difference.sets_guard();
+    match change {
         // A new map usually comes with the section that uses it, which has already caused a reload.
         Change::Added if !script.reasons.is_empty() => {}
         _ if loaded || !references.usages(path, file.kind).is_empty() => difference.reload(script),
@@ -121,7 +131,7 @@ fn general(difference: &Difference<'_>, references: &References<'_>, script: &mu
 }
 
 fn replace_patterns(path: &FilePath, script: &mut Script) {
-    script.map_upserts.push(Op::PatternReplace { file: path.clone() });
+    script.maps.upserts.push(Op::PatternReplace { file: path.clone() });
 }
 
 // === impl Difference ===
@@ -139,7 +149,16 @@ impl Difference<'_> {
             _ if file.reload_on_change && file.kind != FileKind::General => self.reload(script),
             _ => return false,
         }
+        script.maps.has_unreachable_guard |= self.sets_guard();
         true
+    }
+
+    fn sets_guard(&self) -> bool {
+        match self.change {
+            Change::Added => !MapGuards::between(None, self.file).set.is_empty(),
+            Change::Edited { old } => !MapGuards::between(Some(old), self.file).set.is_empty(),
+            Change::Removed => false,
+        }
     }
 
     fn reload(&self, script: &mut Script) {

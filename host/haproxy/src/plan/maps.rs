@@ -1,23 +1,27 @@
 //! Diffs map entries.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, HashMap},
+};
 
 use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, common_prefix_suffix};
 use imbl::Vector;
 
-use crate::plan::{align, is_safe_token, script::Script};
+use crate::plan::{align, guards::MapGuards, is_safe_token, script::Script};
 
 /// Plans the operations for a loaded map whose content changed.
 pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
+    // Commands for single entries would put them into operations, errors and logs.
+    if next.sensitive || old.sensitive {
+        return script.maps.sensitive.push(Op::MapReplace { map: path.clone() });
+    }
+    let whole = Op::MapReplace { map: path.clone() };
     let (Entries::Map { ordered: was_ordered, entries: before }, Entries::Map { ordered, entries: after }) =
         (&old.entries, &next.entries)
     else {
-        return replace(path, script);
+        return replace(path, whole, (old, next), script);
     };
-    // Commands for single entries would put them into operations, errors and logs.
-    if next.sensitive || old.sensitive {
-        return replace(path, script);
-    }
     if let Some(entry) = after.iter().find(|entry| entry.key.is_empty() || entry.value.is_empty()) {
         let message = format!("map {path}: the entry `{}` lacks a key or a value", entry.key);
         return script.reload(ReasonCode::UnsafeToken, message);
@@ -28,8 +32,8 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
         diff_unordered(before, after)
     };
     match steps {
-        Some(steps) if steps.are_safe() => steps.push(path, script),
-        _ => replace(path, script),
+        Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => steps.push(path, script),
+        _ => replace(path, whole, (old, next), script),
     }
 }
 
@@ -42,8 +46,14 @@ pub(super) fn entries<'a>(plan: &'a Plan, path: &FilePath) -> impl Iterator<Item
     entries.into_iter().flatten()
 }
 
-fn replace(path: &FilePath, script: &mut Script) {
-    script.map_upserts.push(Op::MapReplace { map: path.clone() });
+/// Plans `op`, which replaces all entries of a map that is not sensitive.
+pub(super) fn replace(path: &FilePath, op: Op, (old, next): (&FileRecord, &FileRecord), script: &mut Script) {
+    let guards = MapGuards::between(Some(old), next);
+    if !guards.is_empty() {
+        script.maps.replaced_guards.push(path.clone());
+    }
+    script.maps.set_guards.extend(guards.set.into_iter().cloned());
+    script.maps.upserts.push(op);
 }
 
 #[derive(Default)]
@@ -164,23 +174,33 @@ impl Steps<'_> {
             && self.adds.iter().chain(&self.sets).all(|entry| is_safe_token(&entry.value))
     }
 
+    /// Returns whether the new entries are appended in their order, although guards go first and longer ones earlier.
+    fn keep_their_order(&self) -> bool {
+        self.adds.is_sorted_by_key(|entry| Reverse(entry.guard.then(|| entry.key.len())))
+    }
+
     fn all(&self) -> impl Iterator<Item = &MapEntry> {
         self.adds.iter().chain(&self.sets).chain(&self.dels).copied()
     }
 
     fn push(self, map: &FilePath, script: &mut Script) {
         script.map_backends.extend(self.sets.iter().chain(&self.adds).filter_map(|entry| entry.backends.clone()));
-        script.map_upserts.extend(self.sets.iter().map(|entry| Op::MapSet {
-            map: map.clone(),
-            key: entry.key.clone(),
-            value: entry.value.clone(),
-        }));
-        script.map_upserts.extend(self.adds.iter().map(|entry| Op::MapAdd {
-            map: map.clone(),
-            key: entry.key.clone(),
-            value: entry.value.clone(),
-        }));
-        let dels = self.dels.iter().map(|entry| Op::MapDel { map: map.clone(), key: entry.key.clone() });
-        script.map_deletes.extend(dels);
+        let set =
+            |entry: &MapEntry| Op::MapSet { map: map.clone(), key: entry.key.clone(), value: entry.value.clone() };
+        let add =
+            |entry: &MapEntry| Op::MapAdd { map: map.clone(), key: entry.key.clone(), value: entry.value.clone() };
+        let sets = self.sets.into_iter().map(|entry| (entry, set(entry)));
+        for (entry, op) in sets.chain(self.adds.into_iter().map(|entry| (entry, add(entry)))) {
+            if entry.guard {
+                script.maps.set_guards.push(entry.clone());
+                script.maps.guard_upserts.push(op);
+            } else {
+                script.maps.upserts.push(op);
+            }
+        }
+        for entry in self.dels {
+            let step = if entry.guard { &mut script.maps.guard_deletes } else { &mut script.maps.deletes };
+            step.push(Op::MapDel { map: map.clone(), key: entry.key.clone() });
+        }
     }
 }

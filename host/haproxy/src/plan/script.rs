@@ -8,7 +8,9 @@ use std::{
 use haptic_model::{BackendNames, FilePath, FileSet, Op, Reason, ReasonCode, Verdict};
 
 use crate::{
-    plan::{Diff, DiffInput, MAX_OPERATIONS, MAX_PENDING_BACKENDS, MAX_PENDING_SERVERS, MAX_REASONS},
+    plan::{
+        Diff, DiffInput, MAX_OPERATIONS, MAX_PENDING_BACKENDS, MAX_PENDING_SERVERS, MAX_REASONS, map_order::MapOps,
+    },
     runtime,
 };
 
@@ -23,9 +25,9 @@ pub(super) struct Script {
     /// Server updates and additions in backends that the worker already has.
     pub(super) server_updates: Vec<Op>,
     pub(super) publishes: Vec<Op>,
-    pub(super) map_upserts: Vec<Op>,
+    /// The upserts run before `crt_list_adds`, and the deletions after them.
+    pub(super) maps: MapOps,
     pub(super) crt_list_adds: Vec<Op>,
-    pub(super) map_deletes: Vec<Op>,
     pub(super) crt_list_deletes: Vec<Op>,
     pub(super) unpublishes: Vec<Op>,
     pub(super) server_deletes: Vec<Op>,
@@ -58,10 +60,21 @@ impl Script {
         self.notes.push(Reason::new(code, message));
     }
 
+    /// Puts the map operations in order, or adds a reload reason if no order is safe.
+    pub(super) fn order_maps(&mut self) {
+        self.maps.sort();
+        if let Some(map) = self.maps.unorderable() {
+            let message = format!(
+                "map {map} must be replaced as a whole, which changes entries that restrict access while other maps change"
+            );
+            self.reload(ReasonCode::FileReloadsOnChange, message);
+        }
+    }
+
     /// Adds a reload reason for each operation that exceeds a limit of the runtime API.
     pub(super) fn check_limits(&mut self, files: &FileSet) {
-        let ops = self.phases().into_iter().flatten();
-        let failed: Vec<_> = ops.filter_map(|op| Some((op.clone(), runtime::check_limits(op, files).err()?))).collect();
+        let failed: Vec<_> =
+            self.ops().filter_map(|op| Some((op.clone(), runtime::check_limits(op, files).err()?))).collect();
         for (op, error) in failed {
             let code =
                 if self.credentials.contains(&op) { ReasonCode::FileReloadsOnChange } else { ReasonCode::UnsafeToken };
@@ -72,17 +85,13 @@ impl Script {
         }
     }
 
-    fn has_oversized(&self, ops: &[Op]) -> bool {
-        !self.oversized.is_empty() && ops.iter().any(|op| self.oversized.contains(op))
-    }
-
     /// Produces the diff. `since` is the script from the pending plan to the next one; the worker has already applied
     /// the earlier changes in place.
     pub(super) fn finish(mut self, input: DiffInput<'_>, since: Option<Self>) -> Diff {
         self.check_counts(input);
         let since = since.map(|since| Self { core_changed: self.core_changed, ..since });
         let in_place_ops = since.as_ref().unwrap_or(&self).in_place(input, &self);
-        let ops = if self.reasons.is_empty() { self.ops() } else { Vec::new() };
+        let ops = if self.reasons.is_empty() { self.ops().cloned().collect() } else { Vec::new() };
         let verdict = if !self.reasons.is_empty() {
             Verdict::Reload
         } else if !ops.is_empty() {
@@ -105,7 +114,7 @@ impl Script {
 
     /// Adds a reload reason if there are too many operations or pending deletions, because one reload is then cheaper.
     fn check_counts(&mut self, input: DiffInput<'_>) {
-        let count = self.phases().iter().map(|phase| phase.len()).sum::<usize>();
+        let count = self.ops().count();
         if count > MAX_OPERATIONS {
             let message = format!(
                 "the change needs {count} runtime commands, and more than {MAX_OPERATIONS} are slower than a reload"
@@ -125,25 +134,17 @@ impl Script {
         }
     }
 
-    fn phases(&self) -> [&Vec<Op>; 12] {
-        [
-            &self.credentials,
-            &self.backend_adds,
-            &self.server_updates,
-            &self.publishes,
-            &self.map_upserts,
-            &self.crt_list_adds,
-            &self.map_deletes,
+    fn ops(&self) -> impl Iterator<Item = &Op> {
+        let create = [&self.credentials, &self.backend_adds, &self.server_updates, &self.publishes];
+        let switch = self.maps.upserts().chain(&self.crt_list_adds).chain(self.maps.deletes());
+        let remove = [
             &self.crt_list_deletes,
             &self.unpublishes,
             &self.server_deletes,
             &self.backend_deletes,
             &self.credential_deletes,
-        ]
-    }
-
-    fn ops(&self) -> Vec<Op> {
-        self.phases().into_iter().flatten().cloned().collect()
+        ];
+        create.into_iter().flatten().chain(switch).chain(remove.into_iter().flatten())
     }
 
     /// Selects the operations that the worker can run while it waits for a reload. None of them depends on something
@@ -182,7 +183,13 @@ impl Script {
             state: haptic_model::ServerState::Maint,
         }));
         if !self.maps_need_reload(input) && !full.maps_need_reload(input) {
-            ops.extend(self.map_upserts.iter().chain(&self.map_deletes).cloned());
+            // The worker may lack commands of the pending plan on which the order of these relies.
+            let may_be_behind = !self.maps.all().eq(full.maps.all());
+            if may_be_behind && (self.maps.changes_guards() || full.maps.changes_guards()) {
+                ops.extend(self.maps.restrictions().cloned());
+            } else {
+                ops.extend(self.maps.all().cloned());
+            }
         }
         // The agent rejects an apply with more operations than this, and running only some of them is unsafe.
         if ops.len() > MAX_OPERATIONS { Vec::new() } else { ops }
@@ -209,12 +216,18 @@ impl Script {
             Op::PatternReplace { .. } => self.core_changed,
             _ => false,
         };
+        let has_other_settings = |name: &Arc<str>| input.old.backends.contains_key(name) && !input.same_settings(name);
+        let maps = &self.maps;
         // A deny entry must stay until the configuration that replaces it is loaded.
-        (self.core_changed && !self.map_deletes.is_empty())
-            || self.map_upserts.iter().any(upsert_waits)
+        (self.core_changed && !(maps.deletes.is_empty() && maps.guard_deletes.is_empty()))
+            // The rules that enforce a guard may come with the reload.
+            || (self.core_changed && !maps.set_guards.is_empty())
+            || maps.guard_backends().any(has_other_settings)
+            || maps.has_unreachable_guard
+            || maps.unorderable().is_some()
+            || maps.upserts().any(upsert_waits)
             || self.map_backends.iter().any(any_missing)
-            || self.has_oversized(&self.map_upserts)
-            || self.has_oversized(&self.map_deletes)
+            || (!self.oversized.is_empty() && maps.all().any(|op| self.oversized.contains(op)))
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Build {
     pub(crate) core: Vec<(String, String)>,
     pub(crate) profiles: Vec<(String, String)>,
     pub(crate) backends: Vec<BackendRecord>,
-    /// The path, the `ordered` flag and the entries of each map.
+    /// The path, the `ordered` flag and the entries of each map. A value that starts with `deny` marks a guard.
     pub(crate) maps: Vec<(String, bool, Vec<Entry>)>,
     pub(crate) files: Vec<(String, String)>,
     /// The files with `reload_on_change`.
@@ -133,8 +133,8 @@ impl Build {
             let mut file = File::new(path(name), kind, text.to_owned());
             file.reload_on_change = self.reloading.contains(&name);
             let File { digest, reload_on_change, .. } = file;
-            let record =
-                FileRecord { digest, size: text.len() as u64, kind, reload_on_change, sensitive: false, entries };
+            let sensitive = name == "maps/secret.map";
+            let record = FileRecord { digest, size: text.len() as u64, kind, reload_on_change, sensitive, entries };
             records.insert(path(name), Arc::new(record));
             files.insert(path(name), file);
         };
@@ -143,7 +143,12 @@ impl Build {
             let text: String = entries.iter().map(|(key, value)| format!("{key} {value}\n")).collect();
             let entries = entries
                 .iter()
-                .map(|&(key, value)| MapEntry { key: key.into(), value: value.into(), backends: None, guard: false })
+                .map(|&(key, value)| MapEntry {
+                    key: key.into(),
+                    value: value.into(),
+                    backends: None,
+                    guard: value.starts_with("deny"),
+                })
                 .collect();
             add_file(name, FileKind::Map, &text, Entries::Map { ordered: *ordered, entries });
         }

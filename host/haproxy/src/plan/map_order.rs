@@ -1,0 +1,86 @@
+//! Orders the commands for all maps, so that no request has less protection than both plans give it.
+//!
+//! A request uses the most specific entry that matches, and looks up several maps one after another. While the worker
+//! has every guard of both plans, that entry belongs to one of them with the value of one of them. Guards therefore
+//! arrive before all other entries and leave after them.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use haptic_model::{FilePath, MapEntry, Op};
+
+/// The operations on maps and pattern files, by their step.
+#[derive(Default)]
+pub(super) struct MapOps {
+    /// Replacements of sensitive maps, which hold the credentials that guards refer to.
+    pub(super) sensitive: Vec<Op>,
+    pub(super) guard_upserts: Vec<Op>,
+    pub(super) upserts: Vec<Op>,
+    pub(super) deletes: Vec<Op>,
+    pub(super) guard_deletes: Vec<Op>,
+    /// The maps in `upserts` whose replacement changes a guard.
+    pub(super) replaced_guards: Vec<FilePath>,
+    /// The guard entries that are new or have a new value.
+    pub(super) set_guards: Vec<MapEntry>,
+    /// Whether a guard is new or has a new value in a map that no command can update.
+    pub(super) has_unreachable_guard: bool,
+}
+
+// === impl MapOps ===
+
+impl MapOps {
+    /// Sorts the guards so that a specific one exists whenever a more general one does.
+    pub(super) fn sort(&mut self) {
+        self.guard_upserts.sort_by_key(|op| Reverse(key_length(op)));
+        self.guard_deletes.sort_by_key(key_length);
+    }
+
+    /// Returns the operations that add and change entries, in order.
+    pub(super) fn upserts(&self) -> impl Iterator<Item = &Op> {
+        let has_more = !(self.upserts.is_empty() && self.deletes.is_empty() && self.guard_deletes.is_empty());
+        self.restrictions().chain(barrier(!self.guard_upserts.is_empty() && has_more)).chain(&self.upserts)
+    }
+
+    /// Returns the operations that delete entries, in order. They follow [`Self::upserts`].
+    pub(super) fn deletes(&self) -> impl Iterator<Item = &Op> {
+        let follows_others = !(self.upserts.is_empty() && self.deletes.is_empty());
+        self.deletes.iter().chain(barrier(!self.guard_deletes.is_empty() && follows_others)).chain(&self.guard_deletes)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Op> {
+        self.upserts().chain(self.deletes())
+    }
+
+    /// Returns the first operations, which do not depend on any other.
+    pub(super) fn restrictions(&self) -> impl Iterator<Item = &Op> {
+        self.sensitive.iter().chain(&self.guard_upserts)
+    }
+
+    pub(super) fn changes_guards(&self) -> bool {
+        !(self.guard_upserts.is_empty() && self.guard_deletes.is_empty() && self.replaced_guards.is_empty())
+    }
+
+    /// Returns a map whose replacement changes guards beside other commands. It would have to run both first and last.
+    pub(super) fn unorderable(&self) -> Option<&FilePath> {
+        let count = self.guard_upserts.len() + self.upserts.len() + self.deletes.len() + self.guard_deletes.len();
+        self.replaced_guards.first().filter(|_| count > 1)
+    }
+
+    /// Returns the names that the new guards may use as backends.
+    pub(super) fn guard_backends(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.set_guards
+            .iter()
+            .flat_map(|entry| entry.backends.iter().flat_map(|names| names.iter()).chain([&entry.value]))
+    }
+}
+
+fn barrier<'a>(is_needed: bool) -> Option<&'a Op> {
+    static BARRIER: Op = Op::Barrier;
+    is_needed.then_some(&BARRIER)
+}
+
+fn key_length(op: &Op) -> usize {
+    match op {
+        Op::MapAdd { key, .. } | Op::MapSet { key, .. } | Op::MapDel { key, .. } => key.len(),
+        _ => 0,
+    }
+}
