@@ -6,23 +6,29 @@ mod binds;
 mod deletions;
 mod environment;
 mod fence;
+mod guards;
 mod load;
 mod old_workers;
 mod recover;
 mod worker;
 
-use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use haptic_haproxy::{
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
-    runtime::{Deletion, RuntimeClient},
+    runtime::{Deletion, OldWorker, RuntimeClient},
 };
-use haptic_model::PlanId;
+use haptic_model::{GuardChanges, PlanId};
 use haptic_util::{AtomicFile, Backoff, ErrorChain};
 use haptic_wire::{
     API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
-    FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving, WorkerIdentity,
+    FEATURE_FILE_PATCH, FEATURE_GUARDS, HaproxyState, Inventory, Serving, WorkerIdentity,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -81,6 +87,9 @@ pub struct AgentTask {
     /// The workers that are finishing their connections, oldest first.
     old_workers: Vec<ProcessIdentity>,
     old_worker_check_at: Option<Instant>,
+    old_worker_maps: HashMap<WorkerIdentity, OldWorker>,
+    /// The changes to access control that the old workers receive once the files on disk are active.
+    queued_guards: GuardChanges,
     /// Set after a stop request, so that HAProxy's exit does not trigger a restart.
     stopped: bool,
     /// The files that the worker has loaded. `None` means unknown, which only a reload resolves.
@@ -172,6 +181,8 @@ impl AgentTask {
             sizing,
             old_workers: Vec::new(),
             old_worker_check_at: None,
+            old_worker_maps: HashMap::new(),
+            queued_guards: GuardChanges::default(),
             stopped: false,
             inventory: None,
             binds: None,
@@ -189,7 +200,9 @@ impl AgentTask {
             last_apply: None,
             config,
         };
+        task.recover_guards();
         task.recover().await?;
+        task.guard_old_workers().await;
         Ok(task)
     }
 
@@ -331,7 +344,9 @@ impl AgentTask {
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-            features: [FEATURE_FILE_PATCH, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA].map(str::to_owned).into(),
+            features: [FEATURE_FILE_PATCH, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA, FEATURE_GUARDS]
+                .map(str::to_owned)
+                .into(),
             haproxy,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),

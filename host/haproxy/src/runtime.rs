@@ -18,6 +18,7 @@ mod command;
 mod execute;
 mod limits;
 pub(crate) mod lines;
+mod old_worker;
 mod response;
 mod token;
 
@@ -38,6 +39,7 @@ use tokio::{
 use crate::process::Running;
 
 pub use limits::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, REQUEST_BYTES, check_limits};
+pub use old_worker::{OldWorker, OldWorkerError};
 pub use response::RuntimeResponse;
 pub use token::{UnsafeToken, check_token};
 

@@ -19,7 +19,7 @@ pub mod tls;
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
-use haptic_model::{Digest, FileKind, FilePath, MinorVersion, Mode, Op, PlanId, Reason};
+use haptic_model::{Digest, FileKind, FilePath, GuardChanges, MinorVersion, Mode, Op, PlanId, Reason};
 use serde::{Deserialize, Serialize};
 
 pub use audit::{LiveBackend, LiveServer, WorkerAudit};
@@ -43,6 +43,8 @@ pub const FEATURE_FILE_PATCH: &str = "file_patch";
 pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
 /// The feature flag of an agent that accepts a [`FileDelta`] in place of the complete set.
 pub const FEATURE_FILE_DELTA: &str = "file_delta";
+/// The feature flag of an agent that supports [`Op::Barrier`] and [`ApplyManifest::guards`].
+pub const FEATURE_GUARDS: &str = "guards";
 /// Maximum number of files in one set.
 pub const MAX_FILES: usize = 50_000;
 /// Maximum number of operations in one apply. A diff with more requests a reload instead.
@@ -101,6 +103,10 @@ pub struct ApplyManifest {
     /// The operations that may run while a reload is pending.
     #[serde(default)]
     pub in_place_ops: Vec<Op>,
+    /// The changes to access control since `expected_plan`, which the agent extends to its old workers. An agent without
+    /// [`FEATURE_GUARDS`] ignores them.
+    #[serde(default, skip_serializing_if = "GuardChanges::is_empty")]
+    pub guards: GuardChanges,
     /// The reasons for requesting a reload. The agent echoes them in its state.
     #[serde(default)]
     pub reasons: Vec<Reason>,

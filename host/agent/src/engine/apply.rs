@@ -113,6 +113,7 @@ impl AgentTask {
         self.listing.set = None;
         self.tree.restrict(&self.sensitive.update(&manifest))?;
         self.tree.stage(&changes)?;
+        self.queue_guards(&manifest.guards)?;
         result.timing.stage_us = micros(started);
         self.at(ApplyStep::Staged)?;
 
@@ -135,6 +136,7 @@ impl AgentTask {
         } else if runs_ops {
             self.run_ops(&manifest, target, result).await
         } else {
+            self.guard_old_workers().await;
             self.commit_runtime(target)?;
             self.promote(manifest.validated_plan)?;
             result.mode = if is_unchanged { Mode::Noop } else { Mode::FileOnly };
@@ -203,6 +205,7 @@ impl AgentTask {
         match executed {
             Ok(executed) => {
                 self.config.metrics.ran(&ops);
+                self.guard_old_workers().await;
                 self.commit_runtime(target)?;
                 self.promote(manifest.validated_plan)?;
                 self.defer(executed.deferred);
@@ -259,6 +262,7 @@ impl AgentTask {
         match loaded {
             Ok(()) => {
                 self.binds = Some(manifest.binds.iter().cloned().collect());
+                self.guard_old_workers().await;
                 self.commit_loaded(Some(target))?;
                 result.mode = Mode::Reload;
                 result.inventory.clone_from(&self.inventory);
@@ -309,8 +313,20 @@ impl AgentTask {
     }
 
     /// Runs the operations and returns how many the worker accepted. Failures are tolerated because the scheduled
-    /// reload applies the whole set.
+    /// reload applies the whole set. The operations after a barrier run only if all before it have succeeded.
     async fn run_in_place(&self, ops: &[Op]) -> usize {
+        let mut accepted = 0;
+        for step in ops.split_inclusive(|op| *op == Op::Barrier) {
+            let count = self.run_tolerantly(step).await;
+            accepted += count;
+            if count < step.len() {
+                break;
+            }
+        }
+        accepted
+    }
+
+    async fn run_tolerantly(&self, ops: &[Op]) -> usize {
         let metrics = &self.config.metrics;
         if let Ok(executed) = self.runtime.execute(ops, self.tree.base()).await {
             metrics.ran(ops);
@@ -379,6 +395,7 @@ impl AgentTask {
             result.mode = Mode::Noop;
             return Ok(self.finish(result, true));
         }
+        self.queue_guards(&manifest.guards)?;
         self.restore_lkg()?;
         let loading = Clock::now();
         let loaded = self.load().await?;
@@ -386,6 +403,7 @@ impl AgentTask {
         let applied = self.record.applied;
         match loaded {
             Ok(()) => {
+                self.guard_old_workers().await;
                 self.commit_loaded(applied)?;
                 // The reload for the next valid plan must not wait for the minimum reload interval.
                 self.last_load = None;

@@ -124,6 +124,7 @@ impl AgentTask {
         };
         match &outcome {
             Ok(()) => {
+                self.guard_old_workers().await;
                 self.commit_loaded(target)?;
                 if let Some(binds) = pending_binds {
                     self.binds = Some(binds.into_iter().collect());

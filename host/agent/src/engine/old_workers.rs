@@ -29,6 +29,17 @@ pub(crate) enum Check {
     Periodic,
 }
 
+/// Stops a worker without waiting for its connections.
+pub(super) async fn stop(worker: ProcessIdentity) {
+    let exit = Exit::watch(worker);
+    for signal in [Signal::TERM, Signal::KILL] {
+        worker.signal(signal);
+        if timeout(EXIT_TIMEOUT, exit.wait()).await.is_ok() {
+            break;
+        }
+    }
+}
+
 // === impl AgentTask ===
 
 impl AgentTask {
@@ -50,13 +61,7 @@ impl AgentTask {
             let (worker, advice) = (oldest.pid, reason.advice());
             warn!(worker, old_workers, "stopping the oldest HAProxy worker, which closes its connections; {advice}");
             self.config.metrics.stopped_old_worker(reason);
-            let exit = Exit::watch(oldest);
-            for signal in [Signal::TERM, Signal::KILL] {
-                oldest.signal(signal);
-                if timeout(EXIT_TIMEOUT, exit.wait()).await.is_ok() {
-                    break;
-                }
-            }
+            stop(oldest).await;
         }
         self.schedule_old_worker_check();
     }

@@ -224,6 +224,7 @@ impl Pod {
             binds: vec![bind(self.http_port), bind(self.https_port)],
             ops,
             in_place_ops: Vec::new(),
+            guards: haptic_model::GuardChanges::default(),
             reasons: Vec::new(),
             reload_interval_ms: None,
             correlation: None,

@@ -11,6 +11,7 @@ mod crash;
 mod delta;
 mod drift;
 mod fence;
+mod guards;
 mod health;
 mod load;
 mod metrics;

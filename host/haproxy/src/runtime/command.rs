@@ -6,6 +6,10 @@ use haptic_model::{CrtListEntry, FilePath, Keyword, Op, ServerState};
 
 use crate::runtime::{CRT_LIST_WORDS, RuntimeError, RuntimeResponse, check_token, limits, lines};
 
+/// A command that returns only after every thread has finished its current task, because HAProxy pauses them all to read
+/// a descriptor. Its output does not matter.
+pub(crate) const PAUSE_THREADS: &str = "show fd 0";
+
 /// One command line without payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Command {
@@ -189,17 +193,20 @@ pub(crate) fn map_chunks(content: &str, command: &str) -> Result<Vec<String>, Ru
 
 /// Builds one command for each pattern of a file, because `add acl` takes no payload.
 pub(crate) fn pattern_adds(content: &str, version: u32, file: &FilePath) -> Vec<Command> {
-    let add = |pattern: &str| {
-        let mut line = format!("add acl @{version} {file} ");
-        for character in pattern.chars() {
-            if matches!(character, ' ' | '\t' | ';' | '\\' | '<') {
-                line.push('\\');
-            }
-            line.push(character);
-        }
-        Command::silent(line)
-    };
+    let add = |pattern| Command::silent(format!("add acl @{version} {file} {}", escaped(pattern)));
     lines::patterns(content).map(add).collect()
+}
+
+/// Escapes part of a line of a file, so that HAProxy reads it as one word.
+pub(crate) fn escaped(text: &str) -> String {
+    let mut word = String::with_capacity(text.len());
+    for character in text.chars() {
+        if matches!(character, ' ' | '\t' | ';' | '\\' | '<') {
+            word.push('\\');
+        }
+        word.push(character);
+    }
+    word
 }
 
 /// Builds the command and the payload that append an entry to a crt-list.

@@ -11,7 +11,9 @@ use haptic_model::{CrtListEntry, FilePath, MinorVersion, Op};
 use crate::{
     runtime::{
         BATCH_BYTES, Deletion, DeletionState, Executed, RuntimeClient, RuntimeError, RuntimeResponse, check_token,
-        command::{Command, Phase, crt_list_add, map_add, map_chunks, map_del, pattern_adds, phase, simple},
+        command::{
+            Command, PAUSE_THREADS, Phase, crt_list_add, map_add, map_chunks, map_del, pattern_adds, phase, simple,
+        },
         limits::check_command,
         lines,
     },
@@ -22,8 +24,6 @@ use crate::{
 const MAX_DUPLICATES: usize = 64;
 /// Maximum number of deletions per request. Each deletion pauses all threads of the worker.
 const MAX_DELETIONS: usize = 50;
-/// The command behind [`Op::Barrier`].
-const PAUSE_THREADS: &str = "show fd 0";
 
 /// The line numbers of a crt-list in the worker, by certificate and names.
 type LineNumbers = HashMap<String, BTreeSet<u32>>;
@@ -190,8 +190,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Waits for the earlier commands, and then for every thread to finish its current task. `show fd` does the latter,
-    /// because it reads a descriptor only while all other threads are paused. Its output does not matter.
+    /// Waits for the earlier commands, and then for every thread to finish its current task.
     async fn barrier(&mut self) -> Result<(), RuntimeError> {
         self.flush().await?;
         let response = self.client.send_one(PAUSE_THREADS).await?;

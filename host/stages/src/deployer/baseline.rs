@@ -8,7 +8,8 @@ use std::{
 use haptic_haproxy::plan::{Baseline, Inventory};
 use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
 use haptic_wire::{
-    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, Serving, WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, Serving,
+    WorkerIdentity,
 };
 use imbl::ordmap::DiffItem;
 
@@ -22,7 +23,7 @@ pub(super) struct PodBaseline {
     pub(super) running: Option<Arc<Plan>>,
     /// The plan on disk. It differs from `running` while a reload is pending.
     pub(super) applied: Option<PlanId>,
-    applied_document: Option<Arc<Plan>>,
+    pub(super) applied_document: Option<Arc<Plan>>,
     /// The highest epoch that has written to the pod. The agent rejects lower ones.
     pub(super) epoch: u64,
     pub(super) worker: Option<WorkerIdentity>,
@@ -104,6 +105,16 @@ impl PodBaseline {
     pub(super) fn delta_base(&self) -> Option<&Arc<Plan>> {
         let accepts_deltas = self.api_version == API_VERSION && self.features.iter().any(|it| it == FEATURE_FILE_DELTA);
         self.acknowledged.as_ref().filter(|plan| accepts_deltas && Some(plan.id) == self.applied)
+    }
+
+    pub(super) fn supports_guards(&self) -> bool {
+        self.features.iter().any(|feature| feature == FEATURE_GUARDS)
+    }
+
+    /// Adopts a plan with the same files as the running one. Its entries may differ in whether they are guards.
+    pub(super) fn refresh(&mut self, plan: &Arc<Plan>) {
+        self.running = Some(plan.clone());
+        self.applied_document = Some(plan.clone());
     }
 
     /// Updates the pending deletions from a summary. Returns `false` if only the full state shows what has changed.

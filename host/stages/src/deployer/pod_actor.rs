@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_haproxy::plan::diff;
+use haptic_haproxy::plan::{diff, guard_changes};
 use haptic_model::{BindRecord, Mode, Op, Plan, PlanId, Reason, ReasonCode, Verdict};
 use haptic_pipeline::{
     clock::sleep_until_due,
@@ -371,6 +371,7 @@ impl PodActor {
             // A new epoch is written even if nothing else changes, to fence the previous leader.
             let is_current = baseline.applied == Some(plan.id) && baseline.epoch == token.leader_epoch;
             if decision.verdict == Verdict::Noop && is_current && missing.is_empty() {
+                baseline.refresh(plan);
                 return Ok(self.unchanged(report, plan));
             }
             let tracked: Vec<_> = decision.ops.iter().filter(|op| is_tracked(op)).cloned().collect();
@@ -487,7 +488,11 @@ impl PodActor {
         if baseline.loaded_by_reload || [validated, baseline.last_known_good].contains(&Some(rejected)) {
             return;
         }
-        let manifest = request::revert(rejected, baseline, token, validated);
+        let mut manifest = request::revert(rejected, baseline, token, validated);
+        let cached = |id| self.cached_plans.iter().find(|plan| plan.id == id);
+        if let Some(restored) = [validated, baseline.last_known_good].into_iter().flatten().find_map(cached) {
+            manifest.guards = guard_changes(baseline.applied_document.as_deref(), restored);
+        }
         match self.agent.apply(manifest, Vec::new()).await {
             Ok(ApplyResponse::Processed(result)) if result.ok => {
                 let plan = rejected.0.short();

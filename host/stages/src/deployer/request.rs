@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use haptic_haproxy::plan::Diff;
-use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, Plan, PlanId, Verdict};
+use haptic_haproxy::plan::{Diff, guard_changes};
+use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Op, Plan, PlanId, Verdict};
 use haptic_wire::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, FilePatch, ManifestFile, Token};
 use imbl::ordmap::DiffItem;
 
@@ -42,6 +42,13 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     }
     manifest.ops = diff.ops;
     manifest.in_place_ops = diff.in_place_ops;
+    if baseline.supports_guards() {
+        manifest.guards = guard_changes(baseline.applied_document.as_deref(), plan);
+    } else {
+        for ops in [&mut manifest.ops, &mut manifest.in_place_ops] {
+            ops.retain(|op| *op != Op::Barrier);
+        }
+    }
     manifest.reasons = diff.reasons;
     let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
     let mut absent: Vec<_> = listed
@@ -93,6 +100,7 @@ pub(super) fn revert(
         binds: Vec::new(),
         ops: Vec::new(),
         in_place_ops: Vec::new(),
+        guards: GuardChanges::default(),
         reasons: Vec::new(),
         reload_interval_ms: None,
         correlation: None,
@@ -118,6 +126,7 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
         binds,
         ops: Vec::new(),
         in_place_ops: Vec::new(),
+        guards: GuardChanges::default(),
         reasons: Vec::new(),
         reload_interval_ms: None,
         correlation: None,

@@ -11,6 +11,7 @@ mod example;
 mod fetch;
 mod first_use;
 mod gateway;
+mod guard_entries;
 mod harness;
 mod header_block;
 mod hostile;

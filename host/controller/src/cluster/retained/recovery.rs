@@ -287,6 +287,7 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
         binds: checkpoint.binds.iter().cloned().collect(),
         ops: Vec::new(),
         in_place_ops: Vec::new(),
+        guards: haptic_model::GuardChanges::default(),
         reasons: Vec::new(),
         reload_interval_ms: None,
         correlation: Some("retained".to_owned()),

@@ -209,6 +209,7 @@ impl Pod {
             binds: vec![BindAddress { address: Some(self.traffic().ip()), port: self.traffic().port() }],
             ops: Vec::new(),
             in_place_ops: Vec::new(),
+            guards: haptic_model::GuardChanges::default(),
             reasons: Vec::new(),
             reload_interval_ms: None,
             correlation: None,
