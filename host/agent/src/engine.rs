@@ -44,6 +44,7 @@ use crate::{
     history::History,
     listing::Listing,
     output::OutputReader,
+    passwords::PasswordServer,
     record::{Record, RecordFile},
     sensitive::SensitiveFiles,
     sizing::Sizing,
@@ -84,6 +85,7 @@ pub struct AgentTask {
     /// The file that an adopted HAProxy writes to instead of the pipes.
     log_file: Option<PathBuf>,
     sizing: Sizing,
+    passwords: Option<PasswordServer>,
     /// The workers that are finishing their connections, oldest first.
     old_workers: Vec<ProcessIdentity>,
     old_worker_check_at: Option<Instant>,
@@ -179,6 +181,7 @@ impl AgentTask {
             output: None,
             log_file: None,
             sizing,
+            passwords: config.verify_passwords.then(|| PasswordServer::new(&config.run_dir, sizing)),
             old_workers: Vec::new(),
             old_worker_check_at: None,
             old_worker_maps: HashMap::new(),

@@ -20,6 +20,7 @@ mod http;
 mod listing;
 mod metrics;
 mod output;
+mod passwords;
 mod record;
 mod sensitive;
 mod serve;
@@ -29,6 +30,7 @@ mod tree;
 mod watchdog;
 
 use std::{
+    collections::BTreeSet,
     io,
     num::NonZeroUsize,
     path::{Path, PathBuf},
@@ -90,6 +92,10 @@ pub struct AgentConfig {
     pub limits: Limits,
     /// Maximum number of workers that finish their connections after a reload.
     pub max_old_workers: NonZeroUsize,
+    /// The TCP ports on which this process listens. HAProxy gets them, with its own, in `HAPTIC_OWN_PORTS`.
+    pub own_ports: BTreeSet<u16>,
+    /// Whether the agent verifies passwords for HAProxy. Disable it if HAProxy is to keep serving after the agent exits.
+    pub verify_passwords: bool,
     /// The destination of HAProxy's standard output. Without it, requests are counted but not logged.
     pub console: Option<Console>,
     /// The metrics that the agent updates.
@@ -180,6 +186,8 @@ impl AgentConfig {
             hang_timeout: Duration::from_secs(10),
             limits: Limits::default(),
             max_old_workers: MAX_OLD_WORKERS,
+            own_ports: BTreeSet::new(),
+            verify_passwords: true,
             console: None,
             metrics: AgentMetrics::default(),
             #[cfg(debug_assertions)]

@@ -229,7 +229,7 @@ async fn linger(mut stream: TcpStream) {
 }
 
 /// Binds to a temporary path and renames it, so that no client can connect before the permissions are set.
-fn bind_owner_only(socket: &Path) -> io::Result<UnixListener> {
+pub(crate) fn bind_owner_only(socket: &Path) -> io::Result<UnixListener> {
     use std::os::unix::fs::PermissionsExt as _;
     let mut temporary = socket.as_os_str().to_owned();
     temporary.push(".new");

@@ -435,6 +435,18 @@ fn a_bind_with_an_empty_crt_list_gets_the_fallback_certificate() {
     }
 }
 
+#[test]
+fn skips_the_users_whose_passwords_the_agent_verifies() {
+    let users = "userlist people\n.if !defined(HAPTIC_PASSWORD_SOCKET)\n  user ann bogus\n.endif\n";
+    for case in &cases() {
+        let check_with =
+            |users: &str| check(case, &set(&[("haproxy.cfg", FileKind::Config, &(config("", "") + users))]));
+        let verdict = check_with(users);
+        assert!(verdict.passed && verdict.messages.is_empty(), "{case}: {:?}", verdict.messages);
+        assert!(!check_with(&users.replace('!', "")).passed, "{case}");
+    }
+}
+
 /// Runs `test` on a thread for which the kernel appears not to implement the system call, as for its child processes.
 fn without_system_call(call: i64, test: impl FnOnce() + Send) {
     use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};

@@ -116,6 +116,7 @@ impl AgentOptions {
             cpu_millicores: self.cpu_limit.map(NonZeroU64::get),
         };
         config.max_old_workers = self.max_old_workers;
+        config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();

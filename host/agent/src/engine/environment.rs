@@ -1,9 +1,14 @@
-//! Provides what HAProxy needs besides the file set: `agent.cfg`, the fallback certificate, a reader for its output and
-//! the draining flag.
+//! Provides what HAProxy needs besides the file set: `agent.cfg`, the fallback certificate, a reader for its output,
+//! the password socket and the draining flag.
 
-use std::{net::Ipv6Addr, path::Path};
+use std::{
+    net::Ipv6Addr,
+    path::{Path, PathBuf},
+};
 
-use haptic_haproxy::process::{DRAINING_VARIABLE, Launch, Running, Settings};
+use haptic_haproxy::process::{
+    DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, Running, Settings,
+};
 use haptic_util::ErrorChain;
 use tokio::net::TcpSocket;
 use tracing::warn;
@@ -48,10 +53,33 @@ impl AgentTask {
             ipv6: TcpSocket::new_v6().and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into())).is_ok(),
             draining: self.health.is_draining(),
             fallback_certificate: fallback_certificate::ensure(&self.config.run_dir)?,
+            password_socket: self.serve_passwords(),
+            agent_ports: self.config.own_ports.clone(),
             max_connections: self.sizing.max_connections,
             threads: self.sizing.threads,
         };
         Ok(self.launch.configure(&settings)?)
+    }
+
+    /// Ensures that the password socket exists, if this agent verifies passwords, and returns its path.
+    pub(crate) fn serve_passwords(&self) -> Option<PathBuf> {
+        self.passwords.as_ref()?.listen()
+    }
+
+    /// Returns whether an adopted worker uses a password socket that this agent does not serve, or lacks one of this
+    /// process's ports. An unset variable is not outdated, because templates have a default for each.
+    pub(crate) async fn has_outdated_variables(&self, password_socket: Option<&Path>) -> bool {
+        let is_served = |address: String| address.strip_prefix("unix@").map(Path::new) == password_socket;
+        let is_complete = |ports: String| {
+            self.config.own_ports.iter().all(|own| ports.split('|').any(|port| port.parse() == Ok(*own)))
+        };
+        !(self.worker_variable(PASSWORD_SOCKET_VARIABLE).await.is_none_or(is_served)
+            && self.worker_variable(OWN_PORTS_VARIABLE).await.is_none_or(is_complete))
+    }
+
+    async fn worker_variable(&self, name: &str) -> Option<String> {
+        let response = self.runtime.send_one(&format!("show env {name}")).await.ok()?;
+        Some(response.text.trim_end().strip_prefix(name)?.strip_prefix('=')?.to_owned())
     }
 
     /// Sets the draining variable in the current worker. Later workers get it from `agent.cfg`.

@@ -28,9 +28,11 @@ impl AgentTask {
         };
         info!(master = running.master.pid, worker = running.worker.pid, "adopted a running HAProxy");
         self.attach_output(running)?;
+        let password_socket = self.serve_passwords();
         if self.record.worker != Some(identity(running.worker))
             || self.record.worker_ahead
             || self.is_worker_draining().await
+            || self.has_outdated_variables(password_socket.as_deref()).await
         {
             load = Load::Needed;
         }

@@ -49,6 +49,8 @@ pub(crate) struct Pod {
     interval: Duration,
     /// Timeouts for a runtime command and for a hung worker. `None` uses the defaults.
     pub(crate) timeouts: Option<(Duration, Duration)>,
+    /// Adjusts the settings of the next agent.
+    pub(crate) configure: fn(&mut AgentConfig),
     agent: Option<Running>,
     seq: u64,
 }
@@ -70,7 +72,10 @@ impl Pod {
     }
 
     pub(crate) fn stopped(version: &str, interval: Duration) -> Self {
-        let directory = tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap();
+        Self::stopped_in(version, interval, tempfile::Builder::new().prefix("h").tempdir_in("/tmp").unwrap())
+    }
+
+    pub(crate) fn stopped_in(version: &str, interval: Duration, directory: tempfile::TempDir) -> Self {
         let ((http, http_port), (https, https_port)) = (reserve_port(), reserve_port());
         Self {
             directory,
@@ -80,6 +85,7 @@ impl Pod {
             _ports: [http, https],
             interval,
             timeouts: None,
+            configure: |_| {},
             agent: None,
             seq: 0,
         }
@@ -93,6 +99,7 @@ impl Pod {
         if let Some(timeouts) = self.timeouts {
             (config.runtime_timeout, config.hang_timeout) = timeouts;
         }
+        (self.configure)(&mut config);
         let (agent, task) = Agent::open(config).await.unwrap();
         let shutdown = CancellationToken::new();
         let socket = self.path("a.sock");

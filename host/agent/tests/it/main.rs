@@ -10,6 +10,7 @@ mod common;
 mod crash;
 mod delta;
 mod drift;
+mod environment;
 mod fence;
 mod guards;
 mod health;

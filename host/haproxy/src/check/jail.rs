@@ -107,6 +107,8 @@ fn command(binary: &Path, tree: &Path, mode: CheckMode, parent: Parent) -> Comma
         .current_dir(tree)
         .env_clear()
         .env(fallback::VARIABLE, fallback::bind_arguments(tree))
+        // As under an agent, so that the check skips the hashes that HAProxy would not compute there either.
+        .env(crate::process::PASSWORD_SOCKET_VARIABLE, "unix@/nonexistent")
         .stdin(Stdio::piped())
         // Setting the current user and group changes nothing, but makes the standard library use a plain `fork`.
         // seccomp can distinguish that from the `vfork` of `os.execute`, `io.popen` and `posix_spawn`.

@@ -12,6 +12,7 @@ mod confine;
 mod loopback;
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     net::IpAddr,
     os::unix::process::CommandExt as _,
@@ -82,6 +83,8 @@ impl<'a> Sandbox<'a> {
             ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
             draining: false,
             fallback_certificate: inside.join(fallback::FILE_NAME),
+            password_socket: None,
+            agent_ports: BTreeSet::new(),
             max_connections: 100,
             threads: 1,
         };

@@ -1,10 +1,21 @@
 //! Writes `agent.cfg`, the part of the configuration that belongs to the agent rather than to the file set.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+use crate::process::ports;
 
 /// The process variable that exists while the pod drains.
 pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
+/// The environment variable with the address at which the agent verifies passwords.
+pub const PASSWORD_SOCKET_VARIABLE: &str = "HAPTIC_PASSWORD_SOCKET";
+/// The environment variable with the TCP ports of HAProxy and of the agent's process, separated by `|`.
+pub const OWN_PORTS_VARIABLE: &str = "HAPTIC_OWN_PORTS";
 
+/// Global keywords with which the worker may lose access to the agent's sockets.
+const CONFINING_KEYWORDS: [&str; 3] = ["chroot", "uid", "user"];
 /// Global keywords with which `haproxy.cfg` decides the number of connections itself.
 const CONNECTION_KEYWORDS: [&str; 3] = ["maxconn", "fd-hard-limit", "ulimit-n"];
 /// Global keywords with which `haproxy.cfg` decides the number of threads itself, or depends on HAProxy's choice.
@@ -44,6 +55,10 @@ pub struct Settings {
     pub draining: bool,
     /// Absolute path of the certificate for clients that no other certificate matches.
     pub fallback_certificate: PathBuf,
+    /// The socket at which the agent verifies passwords. Without it, HAProxy has to compute the hashes.
+    pub password_socket: Option<PathBuf>,
+    /// The TCP ports on which the agent's process listens.
+    pub agent_ports: BTreeSet<u16>,
     /// `maxconn`, unless `haproxy.cfg` decides it.
     pub max_connections: u64,
     /// `nbthread`, unless `haproxy.cfg` decides it.
@@ -55,6 +70,12 @@ pub struct Settings {
 impl Settings {
     /// Returns the content of `agent.cfg` for use with `config`, the content of `haproxy.cfg`.
     pub(crate) fn render(&self, socket: &Path, config: &str) -> String {
+        let keywords = global_keywords(config);
+        let is_confined = keywords.iter().any(|keyword| CONFINING_KEYWORDS.contains(keyword));
+        let password_socket = self.password_socket.as_ref().filter(|_| !is_confined);
+        let mut ports = ports::listening(config, |name| std::env::var(name).ok());
+        ports.extend(&self.agent_ports);
+        let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
         let mut lines = vec![
             format!("stats socket {} mode 600 level admin", socket.display()),
             "stats maxconn 50".to_owned(),
@@ -63,12 +84,13 @@ impl Settings {
             // HAProxy inherits the agent's environment, which must not decide these.
             if self.access_log { "setenv HAPTIC_ACCESS_LOG stdout" } else { "unsetenv HAPTIC_ACCESS_LOG" }.to_owned(),
             if self.ipv6 { "setenv HAPTIC_IPV6 1" } else { "unsetenv HAPTIC_IPV6" }.to_owned(),
+            assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
+            assign(OWN_PORTS_VARIABLE, (!ports.is_empty()).then(|| ports.join("|"))),
         ];
         if self.draining {
             lines.push(format!("set-var {DRAINING_VARIABLE} bool(true)"));
         }
         // HAProxy keeps the first `maxconn` and reports the second in an alert, so a default cannot be overridden.
-        let keywords = global_keywords(config);
         if !keywords.iter().any(|keyword| CONNECTION_KEYWORDS.contains(keyword)) {
             lines.push(format!("maxconn {}", self.max_connections));
         }
@@ -80,6 +102,11 @@ impl Settings {
             "# Written by haptic agent before every start and reload; not part of the file set.\nglobal\n    {lines}\n"
         )
     }
+}
+
+/// Returns the line that sets or removes an environment variable.
+fn assign(name: &str, value: Option<String>) -> String {
+    value.map_or_else(|| format!("unsetenv {name}"), |value| format!("setenv {name} '{value}'"))
 }
 
 /// Returns the first word of each line in the `global` sections.

@@ -1,6 +1,6 @@
 //! The agent's TCP listeners. Rejects options that would expose the API to unauthenticated network clients.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{collections::BTreeSet, io, net::SocketAddr, path::PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -109,6 +109,11 @@ impl ListenOptions {
 // === impl Listeners ===
 
 impl Listeners {
+    pub(super) fn ports(&self) -> io::Result<BTreeSet<u16>> {
+        let listeners = self.api.iter().map(|(listener, _)| listener).chain(&self.probes);
+        listeners.map(|listener| Ok(listener.local_addr()?.port())).collect()
+    }
+
     /// Serves the API until `stop`, and the probes until `shutdown`.
     pub(super) fn serve(
         self,

@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
-use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask, Console};
+use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
 use haptic_controller::{
     RunMode, StandaloneOptions,
     admin::{DebugServer, DebugState, Health, MetricsServer, SharedRegistry},
@@ -51,7 +51,6 @@ struct LocalAgent {
     agent: Agent,
     tasks: JoinSet<anyhow::Result<()>>,
     shutdown: CancellationToken,
-    socket: PathBuf,
 }
 
 // === impl StandaloneArgs ===
@@ -75,12 +74,14 @@ impl StandaloneArgs {
         let binary = choice.find()?;
         tracing::info!(version = %binary.version, path = %binary.path.display(), "HAProxy");
         let metrics = AgentMetrics::default();
-        let mut local = LocalAgent::start(state, binary.clone(), console, metrics.clone()).await?;
         let registry = SharedRegistry::default();
         process_metrics::register(&mut registry.write());
         metrics.register_traffic(&mut registry.write());
         let (traces, exporter) = otlp::traces(otlp_endpoint.as_deref(), "standalone", &mut registry.write())?;
-        let options = self.options(state, &binary, &local.socket, traces, stop.clone())?;
+        let run = state.join("run");
+        let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
+        let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
+        let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
         let exited = CancellationToken::new();
         let mut servers = JoinSet::new();
         if let Some(address) = debug_listen {
@@ -88,14 +89,19 @@ impl StandaloneArgs {
             let server =
                 DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await?;
             tracing::info!("status page: http://{}/", server.address());
+            config.own_ports.insert(server.address().port());
             servers.spawn(server.run(exited.clone()));
         }
         if let Some(address) = metrics_listen {
-            servers.spawn(MetricsServer::bind(address, registry.clone()).await?.run(exited.clone()));
+            let server = MetricsServer::bind(address, registry.clone()).await?;
+            config.own_ports.insert(server.address().port());
+            servers.spawn(server.run(exited.clone()));
         }
         if let Some(exporter) = exporter {
             servers.spawn(exporter.run(exited.clone()));
         }
+        // The agent may start HAProxy at once, which needs the ports of the servers.
+        let mut local = LocalAgent::start(config, options.agent_socket.clone()).await?;
         let outcome = tokio::select! {
             outcome = run_standalone(options, &registry) => outcome,
             exited = local.exited() => return Err(exited.context("the local agent stopped")),
@@ -160,28 +166,19 @@ impl StandaloneArgs {
 // === impl LocalAgent ===
 
 impl LocalAgent {
-    async fn start(
-        state: &Path,
-        binary: HaproxyBinary,
-        console: Console,
-        metrics: AgentMetrics,
-    ) -> anyhow::Result<Self> {
-        let run = state.join("run");
-        let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
-        let config = AgentConfig { console: Some(console), metrics, ..config };
+    async fn start(config: AgentConfig, socket: PathBuf) -> anyhow::Result<Self> {
         #[cfg(debug_assertions)]
         let config = AgentConfig { fault_hook: fault_hook()?, ..config };
-        create_private_dir(&run)?;
+        create_private_dir(&config.run_dir)?;
         let (agent, task) = Agent::open(config).await.context("starting the local agent")?;
         let shutdown = CancellationToken::new();
-        let socket = run.join("agent.sock");
         let mut tasks = JoinSet::new();
         tasks.spawn(work(task, shutdown.clone()));
-        let (server, path, stopped) = (agent.clone(), socket.clone(), shutdown.clone());
+        let (server, stopped) = (agent.clone(), shutdown.clone());
         tasks.spawn(async move {
-            server.serve_unix(&path, stopped).await.with_context(|| format!("serving {}", path.display()))
+            server.serve_unix(&socket, stopped).await.with_context(|| format!("serving {}", socket.display()))
         });
-        Ok(Self { agent, tasks, shutdown, socket })
+        Ok(Self { agent, tasks, shutdown })
     }
 
     /// Waits for an agent task to exit unexpectedly, and returns the cause.

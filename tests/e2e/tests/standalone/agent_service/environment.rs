@@ -1,6 +1,8 @@
-//! The variables that the agent sets for the libraries: the fallback certificate, IPv6 and draining.
+//! The variables that the agent sets for the libraries: the fallback certificate, IPv6, draining, own ports and the
+//! password socket.
 
 use std::{
+    collections::BTreeSet,
     fs,
     net::{SocketAddr, TcpListener},
     os::unix::fs::PermissionsExt as _,
@@ -8,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
-    HaproxyBuild, eventually, get, on_haproxy,
+    CONFIG, HaproxyBuild, Haptic, RunOptions, Shop, eventually, get, on_haproxy,
     tls::{self, Sni},
 };
 use rustix::process::Signal;
@@ -31,6 +33,7 @@ frontend http
     bind {}
     bind {} ssl "${{HAPTIC_FALLBACK_TLS[*]}}"
     http-request return status 503 if {{ path /haptic/healthz }} {{ var(proc.haptic_draining) -m bool }}
+    http-request return status 200 content-type text/plain string "$HAPTIC_OWN_PORTS" if {{ path /ports }}
     http-request return status 200 content-type text/plain string "{name} ${{HAPTIC_IPV6-none}}"
 "#,
         pod.traffic(),
@@ -92,3 +95,49 @@ async fn shutdown_delay(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(shutdown_delay: serves_during_the_shutdown_delay_on_3_0 = "3.0", serves_during_the_shutdown_delay_on_3_4 = "3.4");
+
+fn port_list(addresses: &[SocketAddr]) -> String {
+    let ports: BTreeSet<_> = addresses.iter().map(SocketAddr::port).collect();
+    ports.iter().map(u16::to_string).collect::<Vec<_>>().join("|")
+}
+
+#[tokio::test]
+async fn own_ports_include_the_api_and_the_probes() -> Result<()> {
+    let mut pod = Pod::start(&[]).await?;
+    pod.reload(&config(&pod, "one")).await?;
+    let expected = port_list(&[pod.traffic(), https(&pod), pod.api(), pod.probes()]);
+    assert_eq!(get(pod.traffic(), "pod", "/ports").await?.body, expected);
+    Ok(())
+}
+
+async fn standalone_variables(haproxy: HaproxyBuild) -> Result<()> {
+    const SNIPPETS: &str = r#"  templateSnippets:
+    sections/60-people:
+      template: |
+        userlist people
+        .if !defined(HAPTIC_PASSWORD_SOCKET)
+        user ann insecure-password secret
+        .endif
+    frontend/40-variables:
+      template: |
+        http-request return status 200 content-type text/plain string "${HAPTIC_PASSWORD_SOCKET-none} ${HAPTIC_OWN_PORTS-none}" if { path /variables }
+"#;
+    let shop = Shop::open().await?;
+    shop.edit(CONFIG, "  templateSnippets:\n", SNIPPETS)?;
+    let variables = async || get(shop.http(), "shop.localhost", "/variables").await.map(|response| response.body);
+    let mut once = Haptic::start(&shop, &haproxy, RunOptions { once: true, ..RunOptions::default() })?;
+    ensure!(once.wait_for_exit().await.success(), "{}", once.lines().join("\n"));
+    assert_eq!(variables().await?, format!("none {}", port_list(&[shop.http(), shop.https()])));
+
+    let metrics = SocketAddr::new(shop.debug().ip(), 9090);
+    let arguments = vec![format!("--metrics-listen={metrics}")];
+    let options = RunOptions { debug: Some(shop.debug()), arguments, ..RunOptions::default() };
+    let _haptic = Haptic::start(&shop, &haproxy, options)?;
+    let socket = shop.state().join("run/verify.sock");
+    let ports = port_list(&[shop.http(), shop.https(), shop.debug(), metrics]);
+    let expected = format!("unix@{} {ports}", socket.display());
+    eventually(&expected, async || variables().await.ok().filter(|body| *body == expected)).await;
+    Ok(())
+}
+
+on_haproxy!(standalone_variables: standalone_sets_the_variables_on_3_0 = "3.0", standalone_sets_the_variables_on_3_4 = "3.4");

@@ -34,10 +34,16 @@ spec:
         timeout client 5s
         timeout server 5s
 
+      userlist people
+        .if !defined(HAPTIC_PASSWORD_SOCKET)
+        user ann insecure-password secret
+        .endif
+
       frontend http from base
         {{ bind("http", 80, dual_stack=true) }}
         {{ bind("http", address="abns@inner", accept_proxy=true, ssl=true, fallback_certificate=true) }}
         http-request return status 200 content-type text/plain lf-string %[lua.file] if { path /file }
+        http-request auth if { path /login } !{ http_auth(people) }
         http-request lua.route
         http-request set-header X-Client %[src]
         http-request set-header X-SNI %[ssl_fc_sni] if { ssl_fc_has_sni }
@@ -102,8 +108,9 @@ spec:
         - type: request
           request: {tls: true, frontend: https, sni: ""}
           expect: {backendRequest: {absentHeaders: [x-sni]}}
+        # No agent verifies passwords here, so the userlist has its user.
         - type: request
-          request: {source: 198.51.100.7}
+          request: {source: 198.51.100.7, path: /login, headers: {Authorization: Basic YW5uOnNlY3JldA==}}
           expect: {backendRequest: {headers: {x-client: 198.51.100.7}}}
         - type: request
           request: {source: "2001:db8::7", headers: {x-backend: secure}}
