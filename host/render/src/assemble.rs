@@ -2,6 +2,7 @@
 //! pointers and digests from the previous render.
 
 mod config;
+mod fallbacks;
 mod layout;
 mod merge;
 mod owners;
@@ -52,10 +53,13 @@ pub(crate) fn assemble(
         (Some(earlier), Some(_)) => earlier.sensitive.clone(),
         _ => compiled.sensitive.paths(&outcome),
     };
-    let shared = match patched {
+    let claimed = match patched {
         Some(shared) => shared,
         None => merge::shared_files(outside, &outcome.units, earlier.as_ref().map(|earlier| &earlier.shared))?,
     };
+    // The next render patches `claimed`, so a fallback lasts only as long as its cause.
+    let with_fallbacks = fallbacks::add(&claimed, &outcome.units)?;
+    let shared = with_fallbacks.as_ref().unwrap_or(&claimed);
     memo.history.record_certificates(&shared.files);
     let owners = owners::Owners {
         units: outcome.units.clone(),
@@ -134,8 +138,15 @@ pub(crate) fn assemble(
         files: records,
     });
     let declarations = declared.declarations();
-    memo.assembled =
-        Some(Assembled { layout, shared, sensitive, config, config_record, plan: Arc::clone(&plan), declared });
+    memo.assembled = Some(Assembled {
+        layout,
+        shared: claimed,
+        sensitive,
+        config,
+        config_record,
+        plan: Arc::clone(&plan),
+        declared,
+    });
     Ok(Rendered {
         plan,
         files: Arc::new(files),

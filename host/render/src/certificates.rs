@@ -78,6 +78,13 @@ pub(crate) fn dns_names(bundle: &[u8]) -> Vec<String> {
     parsed.map(|leaf| leaf.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
 }
 
+/// Returns the SHA-256 digest of the first certificate as hex.
+pub(crate) fn fingerprint(bundle: &[u8]) -> String {
+    let blocks = pem::parse_many(bundle).unwrap_or_default();
+    let leaf = blocks.iter().find(|block| block.tag() == CERTIFICATE).map_or(&[][..], Pem::contents);
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, leaf))
+}
+
 /// Returns the key algorithm of the first certificate.
 pub(crate) fn key_algorithm(bundle: &[u8]) -> Option<KeyAlgorithm> {
     let leaf = pem::parse_many(bundle).ok()?.into_iter().find(|block| block.tag() == CERTIFICATE)?;

@@ -266,6 +266,11 @@ impl Names {
             .collect()
     }
 
+    /// Returns the engine names of the templates whose text contains a match.
+    pub(crate) fn matching(&self, pattern: &regex::Regex) -> Vec<String> {
+        self.0.iter().filter(|(_, template)| pattern.is_match(&template.source)).map(|(name, _)| name.clone()).collect()
+    }
+
     pub(crate) fn templates(&self) -> impl Iterator<Item = &Template> {
         self.0.values()
     }

@@ -9,6 +9,7 @@ use minijinja::{
 use crate::{
     bind, blocks,
     failure::Cause,
+    fallback,
     map_entry::map_entry,
     part,
     records::MapDeclaration,
@@ -44,6 +45,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "collected_keys",
         "collected_keys(collection, key…): returns the distinct keys that start with these parts, sorted",
     ),
+    (
+        "certificate_fingerprint",
+        "certificate_fingerprint(path): returns the SHA-256 digest of a certificate that the unit has declared, as hex",
+    ),
     ("certificate_names", "certificate_names(path): returns the DNS names of a certificate that the unit has declared"),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
@@ -55,6 +60,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "file",
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
     ),
+    ("find_templates", "find_templates(pattern): returns the names of the templates whose text contains a match"),
     ("hook", "hook(name): renders every snippet whose name starts with `name/`, sorted by name"),
     (
         "http.fetch",
@@ -63,11 +69,15 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "map_entry",
-        "map_entry(map, key, value, join=none, order=[], backends=[]): adds a line to a map, or with `join` a part of a \
-         line; a key may be a list of parts",
+        "map_entry(map, key, value, join=none, order=[], backends=[], guard=false): adds a line to a map, or with `join` \
+         a part of a line; a key may be a list of parts",
     ),
     ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
     ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
+    (
+        "on_failure",
+        "{% call on_failure() %}…{% endcall %}: declares the map entries that hold if the rest of the unit fails",
+    ),
     (
         "profile",
         "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a profile that is loaded even if unused",
@@ -108,11 +118,13 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("ca_error", tls::ca_error);
     env.add_function("ca_file", tls::ca_file);
     env.add_function("certificate_names", tls::certificate_names);
+    env.add_function("certificate_fingerprint", tls::certificate_fingerprint);
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
     env.add_function("fail", fail);
     env.add_function("warn", warn);
     env.add_function("try_part", part::try_part);
+    env.add_function("on_failure", fallback::on_failure);
     env.add_function("encode_url_path", url_path::encode_path);
     env.add_function("normalize_url_path", url_path::normalize_path);
 }

@@ -17,6 +17,7 @@ mod certificates;
 mod compile;
 mod declare;
 mod failure;
+mod fallback;
 mod filter_cache;
 mod filters;
 mod functions;

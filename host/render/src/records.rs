@@ -1,6 +1,9 @@
 //! The records that template functions collect during a render.
 
-use std::sync::{Arc, LazyLock};
+use std::{
+    collections::HashSet,
+    sync::{Arc, LazyLock},
+};
 
 use haptic_model::{
     BackendRecord, Digest, File, FilePath, Finding, FindingCode, Framer, ObjectRef, Origin, ProfileRecord, ServerLines,
@@ -35,6 +38,8 @@ pub(crate) struct Records {
     pub(crate) files: Vec<File>,
     /// The subset of `files` that a `try_part` block declared outside of units.
     pub(crate) optional_files: Vec<FilePath>,
+    /// The entries of `on_failure` blocks. A failing `try_part` block does not discard them.
+    pub(crate) fallback: Vec<MapClaim>,
     pub(crate) findings: Vec<Finding>,
     pub(crate) emissions: Vec<Emission>,
     pub(crate) declared: Declared,
@@ -89,6 +94,8 @@ pub(crate) struct UnitOutput {
     pub(crate) backends: Arc<[Arc<BackendSection>]>,
     pub(crate) binds: Arc<[BindLine]>,
     pub(crate) claims: Arc<Claims>,
+    /// The map entries that apply if the unit is excluded or loses its part of a joined line.
+    pub(crate) fallback: Arc<[MapClaim]>,
     pub(crate) emissions: Arc<[Emission]>,
     pub(crate) findings: Arc<Vec<Finding>>,
     /// The statuses and owned objects. `None` if there are none and the unit is not skipped.
@@ -245,6 +252,7 @@ impl UnitOutput {
             backends: shared(records.backends),
             binds: shared(records.binds),
             emissions: shared(records.emissions),
+            fallback: shared(records.fallback),
             claims: Arc::new(Claims {
                 maps: shrunk(records.maps),
                 map_entries: shrunk(records.map_entries),
@@ -272,6 +280,22 @@ impl UnitOutput {
         });
         let declared = Some(Declared::of_skipped(declared, &finding));
         Self { origin, precedence, declared, findings: Arc::new(vec![finding]), ..EMPTY.clone() }
+    }
+
+    /// Returns this output with `fallback` as its only map entries.
+    pub(crate) fn falling_back_to(self, fallback: &[MapClaim]) -> Self {
+        if fallback.is_empty() {
+            return self;
+        }
+        Self { claims: Arc::new(Claims { map_entries: fallback.to_vec(), ..Claims::default() }), ..self }
+    }
+
+    /// Returns this output with the fallback entries for the keys that it does not claim itself.
+    pub(crate) fn with_fallback(&self) -> Self {
+        let own: HashSet<_> = self.claims.map_entries.iter().map(|claim| (&claim.map, &claim.key)).collect();
+        let mut claims = Claims::clone(&self.claims);
+        claims.map_entries.extend(self.fallback.iter().filter(|it| !own.contains(&(&it.map, &it.key))).cloned());
+        Self { claims: Arc::new(claims), ..self.clone() }
     }
 
     /// Hashes everything that the unit contributes to haproxy.cfg, and the files that those lines may load.

@@ -4,8 +4,8 @@
 use std::{cell::RefCell, sync::Arc};
 
 use haptic_model::{
-    FilePath, Finding, ObjectRef,
-    ports::{FilterCall, FilterError, FilterSession},
+    FilePath, Finding, FindingCode, ObjectRef,
+    ports::{FilterCall, FilterError, FilterSession, PluginFailureKind},
 };
 use haptic_store::{Read, Snapshot, Stamp};
 use imbl::Vector;
@@ -222,9 +222,14 @@ impl Session {
     }
 
     pub(crate) fn call_filter(&mut self, call: FilterCall<'_>) -> Result<String, Cause> {
+        let in_unit = self.in_unit();
         self.filters.call(call).map_err(|error| match error {
-            FilterError::Rejected { .. } => Cause::data(haptic_model::FindingCode::InvalidValue, error.to_string()),
-            FilterError::Failed(failure) => Cause::system(haptic_model::FindingCode::PluginFailed, failure.to_string())
+            FilterError::Rejected { .. } => Cause::data(FindingCode::InvalidValue, error.to_string()),
+            FilterError::Failed(failure) if in_unit && depends_on_input(&failure.kind) => {
+                Cause::data(FindingCode::PluginFailed, failure.to_string())
+                    .hint("shorten the value that the object passes to the filter, or raise the plugin's limits")
+            }
+            FilterError::Failed(failure) => Cause::system(FindingCode::PluginFailed, failure.to_string())
                 .hint("check the plugin's status; raise its limits or fix the plugin"),
         })
     }
@@ -268,6 +273,12 @@ impl Reads {
     pub(crate) fn complete(self) -> Option<Vec<(Read, Stamp)>> {
         (!self.overflowed).then_some(self.list)
     }
+}
+
+/// Returns true for the limits that one object's data can make a working plugin exceed.
+fn depends_on_input(failure: &PluginFailureKind) -> bool {
+    use PluginFailureKind::{InputLimit, MemoryLimit, OutputLimit, StackLimit, Timeout};
+    matches!(failure, Timeout { .. } | MemoryLimit { .. } | OutputLimit { .. } | InputLimit { .. } | StackLimit)
 }
 
 /// Returns true if `error` fails the whole render and not only the current unit.

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod declare;
+mod fallback;
 mod fixture;
 mod http;
 mod isolation;

@@ -59,11 +59,21 @@ pub(crate) fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> R
 }
 
 pub(crate) fn certificate_names(path: &str) -> Result<Vec<String>, Error> {
+    let names = read_declared("certificate_names", path, certificates::dns_names)?;
+    Ok(names.iter().map(|name| name.to_ascii_lowercase()).collect())
+}
+
+/// Returns the digest that `ssl_f_der,sha2(256)` has for a certificate that this unit declared.
+pub(crate) fn certificate_fingerprint(path: &str) -> Result<String, Error> {
+    read_declared("certificate_fingerprint", path, certificates::fingerprint)
+}
+
+fn read_declared<T>(function: &str, path: &str, read: impl FnOnce(&[u8]) -> T) -> Result<T, Error> {
     try_with(|session| {
         let file =
             session.records().files.iter().find(|file| file.kind == FileKind::Cert && file.path.as_str() == path);
-        let file = file.ok_or_else(|| Cause::usage("`certificate_names` takes the result of `certificate`"))?;
-        Ok(certificates::dns_names(&file.content).iter().map(|name| name.to_ascii_lowercase()).collect())
+        let file = file.ok_or_else(|| Cause::usage(format!("`{function}` takes the result of `certificate`")))?;
+        Ok(read(&file.content))
     })
 }
 

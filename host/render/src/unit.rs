@@ -215,19 +215,17 @@ impl Attempts<'_> {
             Err(error) if session::fails_render(&error) => return Err(error),
             Err(error) => {
                 let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
-                let excluded = UnitOutput::excluded(input.origin(), precedence, Some(&frame.records.declared), finding);
+                let excluded = UnitOutput::excluded(input.origin(), precedence, Some(&frame.records.declared), finding)
+                    .falling_back_to(&frame.records.fallback);
                 return Ok(Err(Box::new(UnitOutput { failed: !failure::is_quarantine(&error), ..excluded })));
             }
         };
         with(|session| {
             if let Some(finding) = self.rejection(&session.inputs.quarantined, &output) {
                 self.depends_on_quarantine = true;
-                return Err(Box::new(UnitOutput::excluded(
-                    output.origin,
-                    output.precedence,
-                    output.declared.as_deref(),
-                    finding,
-                )));
+                let UnitOutput { origin, precedence, declared, fallback, .. } = output;
+                let excluded = UnitOutput::excluded(origin, precedence, declared.as_deref(), finding);
+                return Err(Box::new(excluded.falling_back_to(&fallback)));
             }
             if session.unit_failure == UnitFailure::KeepLast {
                 let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };

@@ -7,6 +7,7 @@ pub(crate) mod joins;
 mod lists;
 mod methods;
 mod patterns;
+mod syntax;
 mod text;
 
 use haptic_model::FindingCode;
@@ -21,6 +22,10 @@ const BYTES_PER_FUEL: usize = 64;
 pub(crate) const FILTERS: &[(&str, &str)] = &[
     ("ca_error", "is the function `ca_error` as a filter"),
     ("certificate_error", "certificate_error(key): is the function `certificate_error` as a filter"),
+    (
+        "closest_name",
+        "closest_name(candidates): returns the candidate that the string is probably a misspelling of, or none",
+    ),
     ("coalesce", "coalesce(fallback…): returns the first value that is defined and not none; keeps false, 0 and \"\""),
     ("duration_ms", "converts a duration such as `1m30s` to milliseconds, rounded up"),
     ("fromyaml", "parses a YAML document"),
@@ -36,7 +41,9 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ("md5", "returns the MD5 digest as hex; use it only where another system requires it"),
     ("regex_error", "returns why the string is not a valid pattern for the regex filters, or none"),
     ("regex_findall", "regex_findall(pattern): returns every match, or its first group"),
+    ("regex_prefix", "returns the literal text that every match of the pattern starts with; empty if it is invalid"),
     ("regex_split", "regex_split(pattern): splits the string at every match"),
+    ("regex_syntax_error", "returns why the string is not a usable pattern, or none; it compiles nothing"),
     ("sha1", "returns the SHA-1 digest as hex; use it only where another system requires it"),
     (
         "sort_by",
@@ -44,6 +51,7 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
          or `:desc`; missing values come last",
     ),
     ("unix_time", "converts an RFC 3339 timestamp to seconds since 1970"),
+    ("url_decode_only", "url_decode_only(characters): decodes the percent-escapes of these ASCII characters"),
     ("url_encode", "url_encode(safe=\"\"): percent-encodes all but the unreserved characters and those in `safe`"),
     ("words", "escapes each item of a list as one configuration word, and separates them with spaces"),
 ];
@@ -51,6 +59,7 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
 pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("ca_error", tls::ca_error);
     env.add_filter("certificate_error", tls::certificate_error);
+    env.add_filter("closest_name", text::closest_name);
     env.add_filter("coalesce", lists::coalesce);
     env.add_filter("duration_ms", text::duration_ms);
     env.add_filter("fromyaml", text::fromyaml);
@@ -61,9 +70,12 @@ pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("index_by", lists::index_by);
     env.add_filter("join", joins::join);
     env.add_filter("md5", text::md5);
+    env.add_filter("regex_prefix", syntax::regex_prefix);
+    env.add_filter("regex_syntax_error", syntax::regex_syntax_error);
     env.add_filter("sha1", text::sha1);
     env.add_filter("sort_by", lists::sort_by);
     env.add_filter("unix_time", text::unix_time);
+    env.add_filter("url_decode_only", text::url_decode_only);
     env.add_filter("url_encode", text::url_encode);
     env.add_filter("words", joins::words);
     patterns::register(env, cache);

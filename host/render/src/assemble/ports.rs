@@ -42,7 +42,8 @@ pub(super) fn exclude_conflicts(outcome: &mut Outcome) {
                     unit.precedence.clone(),
                     unit.declared.as_deref(),
                     finding,
-                ),
+                )
+                .falling_back_to(&unit.fallback),
             );
         } else {
             hold(&mut held, &unit.binds, Some(unit));

@@ -214,3 +214,39 @@ fn deliberate_joins_cause_no_warning() {
     let rendered = Fixture::new("global\n", &[]).file("f", "{{ ['a', 'b'] | join(' ') }}").render("{}");
     assert_eq!((text(&rendered, "general/f").as_str(), rendered.findings.len()), ("a b", 0));
 }
+
+#[test]
+fn regex_prefix_is_text_that_every_match_starts_with() {
+    for (pattern, prefix) in [
+        ("/admin(/|$)(.*)", "/admin"),
+        ("^/a\\.b/(c)d*", "/a.b/c"),
+        ("/admins?", "/admin"),
+        ("/a|/b", ""),
+        ("(?i)/a", ""),
+        ("/a/{id}", ""),
+    ] {
+        assert_eq!(evaluate("v | regex_prefix", json!(pattern)), prefix, "{pattern}");
+    }
+}
+
+#[test]
+fn regex_syntax_error_rejects_only_what_cannot_be_matched() {
+    for valid in ["/p/\\pL{200}", "(?i)[\\p{Greek}a-z]+", "a{65535}"] {
+        assert_eq!(evaluate("v | regex_syntax_error", json!(valid)), Value::Null, "{valid}");
+    }
+    for invalid in ["/(a", "/{id}", "[\\p{Nothing}]", "a{65536}", "((ab){200}){200}"] {
+        assert!(evaluate("v | regex_syntax_error", json!(invalid)).is_string(), "{invalid}");
+    }
+}
+
+#[test]
+fn closest_name_suggests_only_near_names() {
+    let closest = |text| evaluate("v | closest_name(['allow-list', 'deny-list', 'cors'])", json!(text));
+    assert_eq!([closest("allowlist"), closest("Deny-Lsit"), closest("cord")], ["allow-list", "deny-list", "cors"]);
+    assert_eq!([closest("limit"), closest("card")], [Value::Null, Value::Null]);
+}
+
+#[test]
+fn url_decode_only_keeps_other_escapes() {
+    assert_eq!(evaluate("v | url_decode_only('@:')", json!("/%40a%3ab%2F%C3%A9%4")), "/@a:b%2F%C3%A9%4");
+}

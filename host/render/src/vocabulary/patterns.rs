@@ -4,12 +4,20 @@ use std::sync::Arc;
 
 use minijinja::{Environment, Error, State, Value};
 
-use crate::filters::{Patterns, compile};
+use crate::{
+    filters::{Patterns, compile},
+    session::with,
+};
 
 pub(super) fn register(env: &mut Environment<'static>, patterns: &Patterns) {
     let cache = Arc::clone(patterns);
     env.add_filter("regex_error", move |pattern: &str| {
         Value::from(compile(&cache, pattern).err().map(|error| error.detail().unwrap_or_default().to_owned()))
+    });
+    let cache = Arc::clone(patterns);
+    env.add_function("find_templates", move |pattern: &str| -> Result<Vec<String>, Error> {
+        let regex = compile(&cache, pattern)?;
+        with(|session| session.names.matching(&regex))
     });
     let cache = Arc::clone(patterns);
     env.add_filter("regex_findall", move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {

@@ -94,3 +94,27 @@ fn size(value: &serde_json::Value) -> usize {
     };
     size_of::<serde_json::Value>() + inner
 }
+
+pub(super) fn url_decode_only(text: &str, only: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut decoded = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let mut byte = [0];
+        let escape = piece.split_at_checked(2).filter(|(digits, _)| hex::decode_to_slice(digits, &mut byte).is_ok());
+        let (character, rest) = match escape {
+            Some((_, rest)) if byte.is_ascii() && only.as_bytes().contains(&byte[0]) => (char::from(byte[0]), rest),
+            _ => ('%', piece),
+        };
+        decoded.push(character);
+        decoded.push_str(rest);
+    }
+    decoded
+}
+
+/// Returns the nearest candidate within two edits, ignoring case. A short one must be nearer.
+pub(super) fn closest_name(text: &str, candidates: Vec<String>) -> Option<String> {
+    let text = text.to_lowercase();
+    let similar = candidates.into_iter().filter(|candidate| candidate.len().abs_diff(text.len()) <= 2);
+    let distances = similar.map(|candidate| (strsim::osa_distance(&text, &candidate.to_lowercase()), candidate));
+    distances.filter(|(distance, candidate)| *distance <= (candidate.len() / 4).min(2)).min().map(|(_, name)| name)
+}

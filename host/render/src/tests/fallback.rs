@@ -1,0 +1,63 @@
+//! Tests `on_failure`.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::{
+    fixture::{Fixture, text},
+    parts::Harness,
+    warm::history,
+};
+use crate::UnitFailure;
+
+const EACH: &str = "{% set map = map_file('m.map') %}{{ render_each('unit', resources.things.list()) }}";
+const GUARD: &str =
+    "{% call on_failure() %}{{ map_entry('m.map', key=item.metadata.name, value='closed') }}{% endcall %}";
+
+fn thing(name: &str, value: &str) -> Value {
+    json!({ "apiVersion": "v1", "kind": "Thing", "metadata": { "namespace": "n", "name": name }, "value": value })
+}
+
+/// Returns the map after each step. `history` also compares every render with a cold one.
+fn maps(rest: &str, steps: &[&[Value]]) -> Vec<String> {
+    let fixture = Fixture::new(EACH, &[("unit", &format!("{GUARD}{rest}"))]);
+    history(&fixture, steps).iter().map(|rendered| text(rendered, "maps/m.map")).collect()
+}
+
+#[test]
+fn fallback_holds_only_while_the_unit_fails() {
+    let rest = "{{ map_entry('m.map', key=item.metadata.name, value='open') }}\
+                {% if item.value == 'bad' %}{{ fail('bad') }}{% endif %}";
+    let steps = [[thing("a", "good")], [thing("a", "bad")], [thing("a", "good")]];
+    assert_eq!(maps(rest, &[&steps[0], &steps[1], &steps[2]]), ["a open\n", "a closed\n", "a open\n"]);
+}
+
+#[test]
+fn fallback_holds_when_the_unit_runs_out_of_fuel() {
+    let rest = "{% for _ in range(10000) %}{{ ('x' * 1000000) | length }}{% endfor %}";
+    assert_eq!(maps(rest, &[&[thing("a", "")]]), ["a closed\n"]);
+}
+
+#[test]
+fn fallback_holds_while_a_joined_line_has_no_room_for_the_unit() {
+    let rest = "{{ map_entry('joined.map', key='k', value=item.value, join='^') }}";
+    let (a, b) = (thing("a", &"x".repeat(9000)), thing("b", &"y".repeat(9000)));
+    let only = std::slice::from_ref;
+    assert_eq!(maps(rest, &[only(&a), &[a.clone(), b.clone()], only(&b)]), ["", "b closed\n", ""]);
+}
+
+#[test]
+fn fallback_holds_while_the_unit_is_quarantined() {
+    let mut harness =
+        Harness::new(&format!("{GUARD}{{{{ map_entry('m.map', key='k', value='open') }}}}"), UnitFailure::LeaveOut);
+    assert_eq!(text(&harness.render(&[("a", json!({}))]), "maps/m.map"), "k open\n");
+    harness.quarantined.units.insert(Arc::from("unit/Thing/n/a"));
+    assert_eq!(text(&harness.render(&[("a", json!({}))]), "maps/m.map"), "a closed\n");
+}
+
+#[test]
+fn on_failure_outside_of_a_unit_is_a_template_error() {
+    let errors = Fixture::new("{% call on_failure() %}{% endcall %}", &[]).failure("{}");
+    assert!(errors[0].contains("only in a unit"), "{errors:?}");
+}
