@@ -61,6 +61,8 @@ struct Steps<'a> {
     adds: Vec<&'a MapEntry>,
     sets: Vec<&'a MapEntry>,
     dels: Vec<&'a MapEntry>,
+    /// The keys in `sets` whose old value was a guard.
+    guarded: BTreeSet<&'a str>,
 }
 
 /// The entries that remain of two maps after removing their common prefix and suffix.
@@ -91,7 +93,7 @@ fn diff_unordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> 
         match (before.get(key).map(Vec::as_slice), entries.as_slice()) {
             (None, [entry]) => steps.adds.push(entry),
             (Some([known]), [entry]) if known.value == entry.value => {}
-            (Some([_]), [entry]) => steps.sets.push(entry),
+            (Some([known]), [entry]) => steps.set(known, entry),
             (Some(known), entries) if known == entries => {}
             _ => return None,
         }
@@ -130,7 +132,7 @@ fn diff_ordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Op
             return None;
         }
         if first.value != entry.value {
-            steps.sets.push(first);
+            steps.set(entry, first);
         }
         rest = others;
     }
@@ -157,7 +159,12 @@ fn differing<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Diffe
 
 // === impl Steps ===
 
-impl Steps<'_> {
+impl<'a> Steps<'a> {
+    fn set(&mut self, old: &MapEntry, next: &'a MapEntry) {
+        self.sets.push(next);
+        self.guarded.extend(old.guard.then_some(&*next.key));
+    }
+
     /// Returns whether no unchanged entry shares a key with a changed one.
     fn have_unique_keys(&self, differing: &Differing<'_>) -> bool {
         let Differing { all, start, end, .. } = *differing;
@@ -194,6 +201,9 @@ impl Steps<'_> {
             if entry.guard {
                 script.maps.set_guards.push(entry.clone());
                 script.maps.guard_upserts.push(op);
+            } else if self.guarded.contains(&*entry.key) {
+                // Without its guard, a joined line may pass a request on to an entry that is about to be deleted.
+                script.maps.guard_deletes.push(op);
             } else {
                 script.maps.upserts.push(op);
             }

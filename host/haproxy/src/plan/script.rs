@@ -225,7 +225,7 @@ impl Script {
             || maps.guard_backends().any(has_other_settings)
             || maps.has_unreachable_guard
             || maps.unorderable().is_some()
-            || maps.upserts().any(upsert_waits)
+            || maps.all().any(upsert_waits)
             || self.map_backends.iter().any(any_missing)
             || (!self.oversized.is_empty() && maps.all().any(|op| self.oversized.contains(op)))
     }

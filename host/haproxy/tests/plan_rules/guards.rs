@@ -64,6 +64,12 @@ fn guards_arrive_first_and_leave_last_across_maps() {
 }
 
 #[test]
+fn entry_loses_its_guard_only_after_other_entries_are_deleted() {
+    let (old, next) = (maps(&[("/a", "deny")], &[("/", "b1")]), maps(&[("/a", "b1")], &[]));
+    runtime(&on_3_0(&old, &next), &["map_del maps/path.map /", "barrier", "map_set maps/exact.map /a b1"]);
+}
+
+#[test]
 fn no_step_opens_a_path_that_both_plans_keep_closed() {
     const KEYS: [&str; 5] = ["/", "/a", "/a/b", "/a/b/c", "/d"];
     type State = BTreeMap<(String, String), String>;
