@@ -98,6 +98,9 @@ spec:
           {% for host in hosts %}
             {{ emit("ingress-host-names", key=[namespace_name, host, "rule"]) }}
           {% endfor %}
+          {% for alias in options.get("host-aliases") or [] if hosts %}
+            {{ emit("ingress-aliases", key=[namespace_name, hosts[0], alias]) }}
+          {% endfor %}
           {% for tls in item | dig("spec", "tls") or [] %}
             {% for host in (tls | dig("hosts") or hosts) | select("string") %}
               {{ emit("ingress-host-names", key=[namespace_name, host, "tls"]) }}
@@ -109,6 +112,10 @@ spec:
             {{ read_client_ca(out, options["client-ca-secret"]) }}
             {% for host in hosts + (options.get("host-aliases") or []) if out.ca %}
               {{ emit("ingress-hosts", key=[namespace_name, host], value={"ca": options["client-ca-secret"]}) }}
+              {% if host | regex_match("^[a-z0-9][a-z0-9.-]{0,252}$") %}
+                {{ emit("ingress-ca-hosts", key=host | regex_replace("^[^.]*", "*"),
+                    value={"host": host, "namespace": namespace_name, "created": item.metadata.creationTimestamp | default("~")}) }}
+              {% endif %}
             {% endfor %}
           {% endif %}
         {% endif %}
@@ -268,6 +275,9 @@ spec:
             {% endfor %}
           {% endfor %}
         {% endif %}
+        {% if (annotations | dig("haptic.rs/backend-snippet") or "") | regex_match("\\b(?:deny|reject|tarpit|silent-drop|auth)\\b") %}
+          {% set state.protected, state.options = true, state.options or {} %}
+        {% endif %}
         {% set protected = state.protected %}
         {% if protected and not state.closed and annotations | select("startingwith", "haptic.rs/") | list %}
           {# An error in these snippets would skip the Ingress, and its requests would reach the routes of another. #}
@@ -308,9 +318,10 @@ spec:
           {% include "annotated-canary" %}
         {% else %}
           {% set first_host = hosts | select | first | default(none) %}
-          {% set ingress = namespace(aliases=[], claimed=[], roots=[], closed=false) %}
+          {% set ingress = namespace(aliases=[], claimed=[], roots=[], closed=false, services={}) %}
           {% for alias in options.get("host-aliases") or [] if first_host and alias not in hosts %}
-            {% if not collected_keys("ingress-host-names", namespace_name, alias, "rule") %}
+            {% if not collected_keys("ingress-host-names", namespace_name, alias, "rule")
+                and collected("ingress-host-owners", alias) | first | default(namespace_name) == namespace_name %}
               {% set ingress.aliases = ingress.aliases + [alias] %}
             {% endif %}
           {% endfor %}
@@ -321,7 +332,7 @@ spec:
           {% include "annotated-rules" %}
           {% include "annotated-hosts" %}
           {% for host in hosts + ingress.aliases if (state.protected or shared.closed) and (not host or host | regex_match(host_pattern)) %}
-            {{ map_entry("decoded-hosts.map", key=host or "*", value="true") }}
+            {{ map_entry("decoded-hosts.map", key=host or "*", value="true", guard=true) }}
           {% endfor %}
           {% if shared.closed or ingress.closed %}
             {{ warn("routes are closed with 403, because their access control cannot be enforced", reason="RouteClosed",
@@ -617,6 +628,15 @@ spec:
         {% for field, host, path in entries.all %}
           {% set out, match = namespace(), namespace(kind=none, prefix="", done=false, options=options, shared=shared) %}
           {% set names = [host] + (ingress.aliases if host == first_host else []) %}
+          {# Another Ingress's alias for this host would otherwise serve the protected paths through its own routes. #}
+          {% set is_guarded, siblings = state.protected or shared.closed, namespace(aliases=[]) %}
+          {% for _, _, alias in collected_keys("ingress-aliases", namespace_name, host) if is_guarded and alias not in names
+              and not collected_keys("ingress-host-names", namespace_name, alias, "rule")
+              and collected("ingress-host-owners", alias) | first | default(namespace_name) == namespace_name %}
+            {% set siblings.aliases = siblings.aliases + [alias] %}
+            {{ map_entry("decoded-hosts.map", key=alias, value="true", guard=true) }}
+          {% endfor %}
+          {% set names = names + siblings.aliases %}
           {% set service = resources.services.get_single(namespace_name, path | dig("backend", "service", "name") or "") %}
           {% if annotation_vocabularies | length > 1 and service | dig("metadata", "annotations") %}
             {% with %}{% include "annotated-service" %}{% endwith %}
@@ -630,13 +650,12 @@ spec:
                   options = match.options, shared = match.shared, prefix = match.prefix, pattern = match.pattern %}
                 {% include "annotated-target" %}
               {% endwith %}
-              {{ claim(names, match, out.target, out.backends) }}
+              {% set mark = ("&" if out.target.count("|") > 1 else "|") ~ "guard=1"
+                  if is_guarded and ('"addresses"' in out.target or match.text is not startingwith("/.well-known/acme-challenge")) else "" %}
+              {{ claim(names, match, out.target ~ mark, out.backends) }}
               {% set match.done, state.declared = true, (declared + out.backends) | unique | list %}
             {% endif %}
           {% endcall %}
-          {% if not match.kind and (state.protected or match.shared.closed) and match.prefix is startingwith("/") %}
-            {% set match.kind, match.text = "begin", match.prefix %}
-          {% endif %}
           {% if match.kind in ["default", "exact", "prefix", "begin"] and match.text == "/" %}
             {% set ingress.roots = ingress.roots + [host] %}
           {% endif %}
@@ -644,8 +663,15 @@ spec:
             {% set state.declared, ingress.closed, ingress.claimed = [], true, claimed %}
             {% call try_part(field=field) %}
               {{ claim(names, match, "haptic-closed|" ~ namespace_name ~ "/" ~ item.metadata.name, []) }}
+              {% set match.done = true %}
             {% endcall %}
           {% endif %}
+          {# It is unknown which requests the path covers, so everything under its literal start is closed. #}
+          {% for name in names if not match.done and (state.protected or match.shared.closed) %}
+            {% set ingress.closed, prefix = true, (path | dig("path") or "/") | regex_prefix | regex_search("^/[A-Za-z0-9/_~-]{0,255}") or "/" %}
+            {{ map_entry("closed-paths.map", key=(namespace_name ~ "|" ~ name ~ prefix) | lower, value="true", guard=true) }}
+            {{ map_entry("closed-namespaces.map", key=namespace_name, value="true", guard=true) }}
+          {% endfor %}
         {% endfor %}
     # Lays the annotations of `service` over those of the Ingress, and sets `match.options` and `match.shared`.
     annotated-service:
@@ -653,7 +679,9 @@ spec:
         {% from "annotated-references" import find_service_keys %}
         {% set found = namespace() %}
         {{ find_service_keys(found, service.metadata.name) }}
-        {% if found.annotations %}
+        {% if service.metadata.name in (ingress | dig("services") or {}) %}
+          {% set match.options, match.shared = ingress.services[service.metadata.name] %}
+        {% elif found.annotations %}
           {% set result = namespace() %}
           {% with source = dict(annotations, **found.annotations), origin = "Service " ~ service.metadata.name, service_keys = found.annotations | list %}
             {% include "annotations-read" %}
@@ -662,4 +690,5 @@ spec:
           {% set options, shared = dict(result.summary.options), namespace(closed=state.closed or result.closed) %}
           {% include "annotated-policy" %}
           {% set match.options, match.shared = options, shared %}
+          {% set ingress.services = dict(ingress | dig("services") or {}, **{service.metadata.name: [options, shared]}) %}
         {% endif %}

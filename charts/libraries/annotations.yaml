@@ -228,6 +228,27 @@ spec:
         {{ emit("annotation-defaults", value=result.options) }}
         {% from "ingress-classes" import each_ingress %}
         {{ each_ingress("annotations-reader", none if annotation_vocabularies | length > 1 or default_annotations else "metadata.annotations") }}
+    # The routes of Gateways get the access control of `default_annotations`. Client certificates need a listener's own validation.
+    units/41-default-access:
+      template: |
+        {% if gateway_controller is defined and default_annotations %}
+        {{ render_each("_default-access", [{"default_auth": true}, {"default_auth": false}]) }}
+        {% endif %}
+    _default-access:
+      template: |
+        {% set namespace_name, hosts, given = installation.namespace, ["route"], collected("annotation-defaults") | first %}
+        {% set selected = namespace(options={}) %}
+        {% for name, value in given | items if name | regex_match("^(?:allow|deny)-list$|^(?:server|location)-block$|^satisfy$|^basic-auth-|^client-address-header$")
+            or item.default_auth and name is startingwith("auth-") %}
+          {% set selected.options = dict(selected.options, **{name: value}) %}
+        {% endfor %}
+        {% set options = selected.options %}
+        {% from "annotated-references" import permit, read_secret, read_client_ca, share_service, locate %}
+        {% set shared = namespace(closed="client-ca-secret" in given and given.get("client-certificate") != "off", policy={}, backends=[], request=[]) %}
+        {% include "annotated-access" %}
+        {{ emit("default-access", key=item.default_auth | string | lower, value={"closed": shared.closed | bool,
+            "needs_host": shared.policy | dig("auth", "destination", "name") == "$host", "backends": shared.backends | select | list,
+            "policy": shared.policy if options | map("regex_match", "-list$|-block$|-secret$|-url$") | select | list else {}}) }}
     annotations-reader:
       template: |
         {% set namespace_name = item.metadata.namespace %}
@@ -257,6 +278,11 @@ spec:
         {% for name, value in given | items if not (has_own_auth and name is startingwith("auth-")) %}
           {% set merged.options = dict(merged.options, **{name: value}) %}
         {% endfor %}
+        {# The default authentication still sets its headers, so a client's own must still be removed. #}
+        {% if not has_own_auth and "auth-response-headers" in result.options and "auth-response-headers" in given %}
+          {% set names = (given["auth-response-headers"] + result.options["auth-response-headers"]) | unique | list %}
+          {% set result.options = dict(result.options, **{"auth-response-headers": names}) %}
+        {% endif %}
         {% set is_plain = not (foreign or given or result.extended) %}
         {% set result.summary = {"options": none if is_plain else dict(merged.options, **result.options), "closed": result.closed,
             "handled": result.handled, "own": result.options | list} %}
@@ -348,6 +374,14 @@ spec:
             {% if vocabulary | dig("finish") %}
               {% with %}{% include vocabulary.finish %}{% endwith %}
             {% endif %}
+            {% if "deny-list" in result.options and "deny-list" in read.options %}
+              {% set read.options = dict(read.options, **{"deny-list": (result.options["deny-list"] + read.options["deny-list"]) | unique | list}) %}
+            {% endif %}
+            {% for name in ["allow-list", "auth-url", "basic-auth-secret", "client-ca-secret", "client-subject-pattern"]
+                if origin == "ingress" and name in result.options and name in read.options and result.options[name] != read.options[name] %}
+              {{ warn("annotations of two controllers set " ~ name ~ " differently, and only the one under " ~ vocabulary.prefixes[0] ~ " applies",
+                  reason="IgnoredAnnotation", hint="remove one of them") }}
+            {% endfor %}
             {% set result.options, result.closed = dict(result.options, **read.options), result.closed or read.closed == true %}
             {% set result.vocabulary = vocabulary if vocabulary.rank else result.vocabulary %}
           {% endif %}
@@ -460,7 +494,7 @@ spec:
         {% set bare = text | regex_replace("\\\\[^1-9]", "x") %}
         {% if text | length <= 512 and not bare | regex_match("\\(\\?<[=!][^)]*[*+?{(]")
             and (bare | regex_findall("\\\\([1-9])") | map("int") | list + [0]) | max <= bare | regex_findall("\\((?:[^?]|\\?P?<[a-z])") | length
-            and not text | regex_match("[\\x00-\\x1f\\x7f]") and plain | regex_error is none %}
+            and not text | regex_match("[\\x00-\\x1f\\x7f]") and plain | regex_syntax_error is none %}
           {% set out.value = text %}
         {% endif %}
     annotation-form/replacements:

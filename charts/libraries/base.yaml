@@ -58,7 +58,7 @@ spec:
       minimum: 0
       maximum: 64
     max_header_bytes:
-      description: The size of request or response headers that always passes. Each active request uses two buffers 8 KiB larger.
+      description: The size of request or response headers that always passes. Each active request uses two buffers 22 KiB larger.
       type: integer
       minimum: 8192
       maximum: 262144
@@ -187,10 +187,12 @@ spec:
         nbthread {{ threads }}
         {% endif %}
         hard-stop-after {{ hard_stop_after }}
-        {# The headers must fit into one buffer, together with HAProxy's index of them and the headers that it adds. #}
-        tune.bufsize {{ max_header_bytes + 8192 }}
-        tune.maxrewrite 2048
-        {{ hook("global") }}
+        {# A buffer holds the headers, 6 KiB for HAProxy's index of them, and the reserve for the edits of a route. #}
+        {% set global = hook("global") %}
+        tune.bufsize {{ max_header_bytes + 6144 + 16384 }}
+        {# In a buffer that a snippet has sized, the full reserve would take room from the headers. #}
+        tune.maxrewrite {{ 2048 if global | regex_match("(?m)^\\s*tune\\.bufsize\\s") else 16384 }}
+        {{ global }}
 
       defaults haptic-tcp
         mode tcp
@@ -434,7 +436,11 @@ spec:
         http-request set-var(req.port) int(80) if !{ var(req.port) -m int 1:65535 }
         http-request add-header X-Forwarded-Port %[var(req.port)]
         http-request set-header X-Real-IP %[src]
-        http-request del-header X_Real_IP
+        {% for name in ["X_Real_IP", "X_Real-IP", "X-Real_IP", "X_Original-Forwarded-For", "X_Scheme"] %}
+        http-request del-header {{ name }}
+        {% endfor %}
+        http-request del-header forwarded_for -m end
+        http-request del-header _forwarded-for -m end
         http-request del-header Forwarded
         http-request del-header X-Original-Forwarded-For
         http-request del-header X-Scheme
@@ -485,6 +491,14 @@ spec:
         {{ lookup("str(*)") }}
         {{ hook("routed") }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
+    # An override of `frontend/50-routing` may be older than the hook `routed`, which enforces the access control of routes.
+    frontend/51-routed:
+      template: |
+        {% set name = "routed" %}
+        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
+        http-request deny deny_status 400 if { var(txn.host) -m sub / }
+        {{ hook(name) }}
+        {% endif %}
     # The hook `routed` runs once `txn.backend` is known. These maps hold the backends that differ from the global setting.
     routed/20-https-redirect:
       template: |

@@ -30,6 +30,9 @@ spec:
         {% set spec = item.spec or {} %}
         {% include "gateway-route-parents" %}
         {% if route.parents %}
+          {% if item.metadata.annotations or default_annotations %}
+            {% include "_gateway-route-access" %}
+          {% endif %}
           {% set rules = spec.rules or [{}] %}
           {# Rules are compiled once for each distinct context. Without a listener, they are compiled only for the status. #}
           {% for context in route.attachments | selectattr("valid") | map(attribute="context") | unique | list or [none] %}
@@ -38,6 +41,96 @@ spec:
           {% endfor %}
           {% include "gateway-route-status" %}
         {% endif %}
+    # Sets `route.closed` if the route has access control that cannot be enforced, and `route.access` to the operator's default.
+    _gateway-route-access:
+      template: |
+        {% set annotations = item.metadata.annotations or {} %}
+        {% set has_defaults = annotation_vocabularies is defined and default_annotations %}
+        {% set exempt = (annotations | dig("haptic.rs/default-auth") or "") | lower == "false" %}
+        {% set access = collected("default-access", "false" if exempt else "true") | first
+            | default({"closed": default_annotations | map("regex_match", "list|auth|client-ca") | max}) if has_defaults else {} %}
+        {# With `$host` in the URL, a client could otherwise choose the authentication server. #}
+        {% if access | dig("needs_host") and (spec.hostnames or [".svc"]) | map("regex_match", "\\.(?:svc|pod)(?:\\.|$)|\\.local$") | max %}
+          {% set access = {"closed": true} %}
+        {% endif %}
+        {# The operator must fix the default, so the route itself stays accepted. #}
+        {% if access | dig("closed") and kind in ["HTTPRoute", "GRPCRoute"] and unenforced_access_control != "serve" %}
+          {% set access = {"policy": {"addresses": [["deny", "all"]]}, "backends": []} %}
+          {% set route.limited = route.limited + ["the route is closed, because haptic cannot enforce the access control in default_annotations on it"] %}
+        {% endif %}
+        {% set state = namespace(keys=[]) %}
+        {% for key, value in annotations | items if value | string | trim and key not in hook("handled-annotations") | split | list %}
+          {% set name = key | regex_search("^(?:haptic\\.rs|(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
+          {% if name and (name | regex_match("^(?:allow|deny|white|black)-?list|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^client-(?:ca|subject)|^oauth$")
+              or name | closest_name(["allow-list", "deny-list", "auth-url", "basic-auth-secret"])
+              or name | regex_match("snippet$|^config-") and value | regex_match("\\b(?:deny|reject|auth\\w*|(?:return|status)\\s+4\\d\\d)\\b")) %}
+            {% set state.keys = state.keys + [key] %}
+          {% elif name and name != "default-auth" %}
+            {{ warn("annotation " ~ key ~ " has no effect on this " ~ kind, reason="IgnoredAnnotation", hint="use a filter of the route, or an Ingress") }}
+          {% endif %}
+        {% endfor %}
+        {% set unenforced = state.keys | sort | list + (["the access control in default_annotations"]
+            if access | dig("closed") or access | dig("policy") and kind not in ["HTTPRoute", "GRPCRoute"] else []) %}
+        {% set route.closed = unenforced and unenforced_access_control != "serve" %}
+        {% set route.access = access if access | dig("policy") and kind in ["HTTPRoute", "GRPCRoute"] else none %}
+        {% if unenforced %}
+          {% set problem = "haptic cannot enforce " ~ unenforced | join(", ") ~ " on this " ~ kind %}
+          {% if route.closed %}
+            {% set route.dropped = route.dropped + ["the route is closed, because " ~ problem
+                ~ "; use an Ingress, or set extraContext.unenforced_access_control to serve"] %}
+          {% else %}
+            {{ warn("the route is open to everybody, because " ~ problem, reason="InvalidValue",
+                hint="enforce access control in the application, or set extraContext.unenforced_access_control to close") }}
+          {% endif %}
+        {% endif %}
+        {% if route.closed %}
+          {% call on_failure() %}
+            {{ map_entry("closed-namespaces.map", key=route.namespace, value="true", guard=true) }}
+            {% for attachment in route.attachments %}
+              {% for host in attachment.hosts %}
+                {% set scope = host ~ "/" if host and host is not startingwith("*") else attachment.id ~ "|" %}
+                {{ map_entry("closed-paths.map", key=(route.namespace ~ "|" ~ scope) | lower, value="true", guard=true) }}
+              {% endfor %}
+            {% endfor %}
+          {% endcall %}
+        {% endif %}
+    units/59-gateway-host-owners:
+      template: |
+        {% for name in ["httproutes", "grpcroutes", "tlsroutes"] if untrusted_tenants and resources[name] is defined %}
+          {{ render_each("_gateway-host-claims", resources[name].list()) }}
+        {% endfor %}
+    # Claims a route's host names on each Gateway that admits its namespace.
+    _gateway-host-claims:
+      template: |
+        {% from "gateway-permissions" import admits %}
+        {% for ref in item | dig("spec", "parentRefs") or [] %}
+          {% set parent_namespace = ref.namespace or item.metadata.namespace %}
+          {% set parent = collected("gateway-listeners", ref.kind or "Gateway", parent_namespace, ref.name or "") | first %}
+          {% for listener in (parent.listeners if parent else []) %}
+            {% if (ref.sectionName or listener.name) == listener.name and admits(listener.namespaces, parent_namespace, item.metadata.namespace) %}
+              {% for host in item.spec.hostnames or [listener.host or ""] %}
+                {{ emit("gateway-route-hosts", key=[parent.gateway, host],
+                    value={"namespace": item.metadata.namespace, "age": item.metadata.creationTimestamp | default("~") ~ item.metadata.namespace}) }}
+              {% endfor %}
+            {% endif %}
+          {% endfor %}
+        {% endfor %}
+    # Removes the names that an older namespace has, itself or with a wildcard, from `found.hosts`.
+    _gateway-owned-hosts:
+      template: |
+        {% for host in found.hosts %}
+          {% set name, oldest = host or listener.host or "", namespace(claim=none) %}
+          {% set labels = name.split(".") %}
+          {% for index in range(labels | length) %}
+            {% set claim = collected("gateway-route-hosts", parent.gateway, "*." ~ labels[index:] | join(".") if index else name) | first %}
+            {% set oldest.claim = claim if claim and (not oldest.claim or claim.age < oldest.claim.age) else oldest.claim %}
+          {% endfor %}
+          {% if oldest.claim and oldest.claim.namespace != route.namespace %}
+            {% set found.hosts = found.hosts | reject("eq", host) | list %}
+            {{ warn("host " ~ (name or "*") ~ " is skipped, because the older namespace " ~ oldest.claim.namespace ~ " has that name", reason="RouteConflict",
+                severity="error", hint="use another host; the setting untrusted_tenants gives each host to one namespace") }}
+          {% endif %}
+        {% endfor %}
     # Sets `route.parents` to the parents that haptic serves, and `route.attachments` to the listeners that admit the route.
     gateway-route-parents:
       template: |
@@ -60,6 +153,9 @@ spec:
               {% endif %}
               {% set found.hosts = found.hosts + [host] %}
             {% endfor %}
+            {% if untrusted_tenants and kind != "TCPRoute" %}
+              {% include "_gateway-owned-hosts" %}
+            {% endif %}
             {% if not found.hosts %}{% continue %}{% endif %}
             {% set found.step = 3 %}
             {% if listener.id not in route.attachments | map(attribute="id") %}
@@ -106,7 +202,12 @@ spec:
             {% if weight is not integer or not 0 <= weight <= 1000000 %}
               {% set out.error = "a weight must be a number from 0 to 1000000" %}
             {% elif weight and not out.error %}
-              {{ route_target(out, out.backend or invalid_backend, route.id, out.filters) }}
+              {% if route.access %}
+                {{ route_target(out, out.backend or invalid_backend, route.id, dict(out.filters, guard=1), policy=route.access.policy) }}
+                {% set out.backends = out.backends + route.access.backends %}
+              {% else %}
+                {{ route_target(out, out.backend or invalid_backend, route.id, out.filters) }}
+              {% endif %}
               {% set out.targets = out.targets + [[weight, out.target]] %}
             {% endif %}
           {% endfor %}
@@ -114,7 +215,10 @@ spec:
           {% if out.targets | map("last") | map("length") | sum > 12000 %}
             {% set out.error = "its backends and filters exceed 12,000 bytes; shorten the filters" %}
           {% endif %}
-          {% if out.error or not out.targets %}
+          {% if route.closed %}
+            {{ route_target(out, "haptic-closed" if kind in ["HTTPRoute", "GRPCRoute"] else invalid_backend, route.id) }}
+            {% set out.targets = [[1, out.target]] %}
+          {% elif out.error or not out.targets %}
             {{ route_target(out, invalid_backend, route.id, {} if out.error else shared) }}
             {% set out.targets = [[1, out.target]] %}
           {% endif %}
@@ -126,8 +230,11 @@ spec:
             {{ read_match(result, kind, match) }}
             {% if result.error %}
               {% set route.dropped = route.dropped + [field ~ ".matches[" ~ loop.index0 ~ "]: " ~ result.error] %}
+              {% if route.closed %}
+                {{ fail(route.dropped[-1], hint="fix the match; until then the namespace's routes for these hosts are closed") }}
+              {% endif %}
             {% else %}
-              {% set route.served = route.served + (0 if out.error else 1) %}
+              {% set route.served = route.served + (0 if out.error or route.closed else 1) %}
               {% for attachment in attachments %}
                 {{ add_route(attachment.id, attachment.hosts, result.match, out.targets, out.backends) }}
               {% endfor %}
@@ -163,7 +270,7 @@ spec:
         {# HAProxy matches with PCRE, so a pattern is limited to the syntax that PCRE shares with RE2. #}
         {% macro add_test(out, subject, name, type, value) %}
           {% if type == "RegularExpression" %}
-            {% set error = value | regex_error or ("use ASCII, and no **, Unicode classes, class operators or flags other than i and s"
+            {% set error = value | regex_syntax_error or ("use ASCII, and no **, Unicode classes, class operators or flags other than i and s"
                 if value | regex_replace("\\\\[^pPuUx<>]", "_") | regex_match("\\*\\*|[^ -~]|\\\\[pPuU<>]|\\\\x\\{|&&|~~|\\(\\?[-is]*[^-is:)P<]") else none) %}
             {% if error %}
               {% set out.error = "the pattern " ~ value ~ " is not valid: " ~ error %}

@@ -27,6 +27,7 @@ spec:
     ingress_controller: haptic.rs/ingress
     server_weight: 100
     unenforced_access_control: close
+    untrusted_tenants: false
     retry_safe_requests: true
     use_app_protocol: true
     external_names:
@@ -41,6 +42,9 @@ spec:
       description: "`close` answers 403 on routes whose access control no library enforces, and `serve` leaves them open."
       type: string
       enum: [close, serve]
+    untrusted_tenants:
+      description: Gives each host name to its oldest namespace, keeps tenants' URLs out of private networks, and rejects their raw HAProxy text.
+      type: boolean
     retry_safe_requests:
       description: Repeats a GET, HEAD or OPTIONS request if the backend closes the connection without a response.
       type: boolean
@@ -81,6 +85,226 @@ spec:
           {% else %}
           http-request return status 403 content-type text/plain string "this route is closed\n"
           {% endif %}
+    # Closes the paths under a prefix, but only where a route of the same namespace would serve them.
+    routed/10-closed-paths:
+      template: |
+        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
+        {% for key in ["concat(|,txn.key)", "concat(|,txn.host),concat(,txn.path)", "concat(|*.,txn.parent),concat(,txn.path)", "concat(|,txn.listener,|)"] %}
+        acl haptic_closed_path {{ (owner ~ "," ~ key ~ "," ~ closed) | literal }} -m found
+        {% endfor %}
+        http-request deny deny_status 403 if { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_path
+    # The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port.
+    _denied-destinations:
+      template: |
+        {# Linux connects to the local host for an unspecified address. #}
+        http-request deny deny_status 503 if { dst 0.0.0.0/8 ::/128 }
+        {% if untrusted_tenants %}
+        http-request deny deny_status 503 if { dst 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 172.16.0.0/12 192.168.0.0/16 ::1 fc00::/7 } || { dst_is_local }
+        {% endif %}
+        {% set own = [http_port, https_port | default(http_port)] %}
+        {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
+        http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
+        {% endfor %}
+    # An override of the snippet `ingress` may be older than the annotations that restrict access, and would ignore them.
+    units/45-ingress-override:
+      template: |
+        {% from "ingress-classes" import each_ingress %}
+        {% if "ingress" not in find_templates("annotated-options" if annotation_vocabularies is defined else "ingress-unhandled-annotations") %}
+        {% if unenforced_access_control == "close" %}
+          {{ each_ingress("_ingress-bypassed") }}
+        {% endif %}
+        {% endif %}
+    _ingress-bypassed:
+      template: |
+        {% set namespace_name, spec = item.metadata.namespace, item.spec %}
+        {% from "_ingress-guards" import restricting_keys, close_paths %}
+        {% set keys = restricting_keys(item | dig("metadata", "annotations") or {}) | split | reject("in", hook("handled-annotations") | split | list)
+            | reject("eq", "haptic.rs/backend-snippet") | list %}
+        {% set found = namespace(keys=keys) %}
+        {% for rule in spec | dig("rules") or [] if (annotation_vocabularies | default({})) | length > 1 %}
+          {% for name in (rule | dig("http", "paths") or []) | map("dig", "backend", "service", "name") | select %}
+            {% set found.keys = found.keys + restricting_keys(resources.services.get_single(namespace_name, name) | dig("metadata", "annotations") or {})
+                | split | reject("in", found.keys) | list %}
+          {% endfor %}
+        {% endfor %}
+        {% if found.keys %}
+          {{ close_paths() }}
+          {{ warn("the routes are closed with 403, because the override of the snippet `ingress` does not enforce " ~ found.keys | sort | join(", "),
+              reason="RouteClosed", hint="remove the override, or base it on the current text from `haptic library export ingress`") }}
+        {% endif %}
+    # Macros that close an Ingress without its options. They need `item`, `namespace_name` and `spec`.
+    _ingress-guards:
+      template: |
+        {# Prints the keys that restrict access, among these annotations and the operator's defaults. #}
+        {% macro restricting_keys(annotations) %}
+          {% set prefix = "^(?:(?:haptic\\.rs|(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/)?" %}
+          {% set defaults = default_annotations if default_annotations is mapping else {} %}
+          {% for key, value in dict(defaults, **annotations) | items if value | string | trim %}
+            {% if key | regex_match(prefix ~ "(?:(?:allow|deny|white|black)-?list(?:-source-range)?|(?:basic-)?auth-(?:url|type|secret|tls-secret)|client-ca(?:-secret)?|oauth)$")
+                or key | regex_match(prefix ~ "(?:[a-z-]*snippet|config-[a-z-]*)$")
+                  and value | string | regex_match("\\b(?:deny|internal|reject|tarpit|silent-drop|auth\\w*|(?:return|status)\\s+4\\d\\d)\\b") %}
+              {{ key }}
+            {% endif %}
+          {% endfor %}
+        {% endmacro %}
+
+        {# Closes whatever a pattern or a string prefix may cover, within the namespace. #}
+        {% macro close_prefix(host, text) %}
+          {% set prefix = text | regex_prefix | regex_search("^/[A-Za-z0-9/_~-]{0,255}") or "/" %}
+          {{ map_entry("closed-paths.map", key=(namespace_name ~ "|" ~ host ~ prefix) | lower, value="true", guard=true) }}
+          {{ map_entry("closed-namespaces.map", key=namespace_name, value="true", guard=true) }}
+        {% endmacro %}
+
+        {% macro close_path(host, path, has_patterns) %}
+          {% set text = encode_url_path(path | dig("path") or "/") %}
+          {% set is_literal = text | length <= 4096 and text | regex_match("^/(?:[A-Za-z0-9._~!&,;=:@/-]|%[0-9A-Fa-f]{2})*$") %}
+          {% if not is_literal or text != "/" and (has_patterns or path | dig("pathType") == "ImplementationSpecific") %}
+            {{ close_prefix(host, text) }}
+          {% endif %}
+          {% set text = normalize_url_path(text) if normalize_paths else text %}
+          {% set stem = text | regex_replace("/+$", "") %}
+          {% for map, key in ([["path-exact.map", text]] if path | dig("pathType") == "Exact"
+              else [["path-prefix-exact.map", stem], ["path-prefix.map", stem ~ "/"]]) %}
+            {% if is_literal and key %}
+              {{ map_entry(map, key=[host, key], value="haptic-closed", guard=true) }}
+            {% endif %}
+          {% endfor %}
+        {% endmacro %}
+
+        {# Closes every path, also under the aliases of its host. #}
+        {% macro close_paths() %}
+          {% set keys = (item | dig("metadata", "annotations") or {}) | list + (default_annotations if default_annotations is mapping else {}) | list %}
+          {% set has_patterns = keys | map("regex_match", "(?:use-regex|rewrite-target|path-type)$") | select | list %}
+          {% for rule in spec | dig("rules") or ([{}] if spec | dig("defaultBackend") else []) %}
+            {% set own = rule | dig("host") or "" %}
+            {% for host in [own] + collected_keys("ingress-aliases", namespace_name, own) | map("last") | list
+                if host | length <= 253 and host | regex_match("^(?:\\*\\.)?[a-z0-9.-]*$") %}
+              {% if annotation_vocabularies is defined %}
+                {{ map_entry("decoded-hosts.map", key=host or "*", value="true", guard=true) }}
+              {% endif %}
+              {% for path in rule | dig("http", "paths") or [] %}
+                {{ close_path(host, path, has_patterns) }}
+              {% endfor %}
+              {% if spec | dig("defaultBackend") %}
+                {{ map_entry("host-default.map", key=host or "*", value="haptic-closed", guard=true) }}
+              {% endif %}
+            {% endfor %}
+          {% endfor %}
+        {% endmacro %}
+    units/46-ingress-host-owners:
+      template: |
+        {% if untrusted_tenants %}
+          {% if "ingress" not in find_templates("_ingress-owned-hosts") %}
+            {{ fail("the override of the snippet `ingress` does not enforce spec.extraContext.untrusted_tenants",
+                hint="remove the override, or base it on the current text from `haptic library export ingress`") }}
+          {% endif %}
+          {% from "ingress-classes" import each_ingress %}
+          {{ each_ingress("_ingress-host-claims") }}
+          {{ render_each("_ingress-host-owner", collected_keys("ingress-host-claims")) }}
+        {% endif %}
+    _ingress-host-claims:
+      template: |
+        {% set spec, options = item.spec, collected("ingress-options", item.metadata.namespace, item.metadata.name) | first | default(none) | dig("options") or {} %}
+        {% set hosts = (spec | dig("rules") or ([{}] if spec | dig("defaultBackend") else [])) | map("dig", "host") | map("default", "", true) | list %}
+        {% set redirected = (options.get("redirect-from") or []) + (hosts | select | map("regex_replace", "^www\\.(.*)$|^(.*)$", "${1}www.${2}")
+            | map("regex_replace", "(.)www\\.$", "$1") | list if options.get("www-redirect") else []) %}
+        {% set names = hosts + redirected + (options.get("host-aliases") or [])
+            + ([] | chain(*(spec | dig("tls") or []) | map("dig", "hosts") | select | list)) | list %}
+        {% for host in names | unique %}
+          {{ emit("ingress-host-claims", key=host, value={"namespace": item.metadata.namespace,
+              "age": item.metadata.creationTimestamp | default("~") ~ item.metadata.namespace,
+              "has_default": host in redirected or host in hosts and spec | dig("defaultBackend") is not none}) }}
+        {% endfor %}
+        {{ emit("ingress-claimed-hosts", key=[item.metadata.namespace, item.metadata.name], value=names | unique | list) }}
+    # The oldest claim of a name or of its wildcard wins. The empty name stands for rules without a host.
+    _ingress-host-owner:
+      template: |
+        {% set host, wildcard = item[0], item[0] | regex_replace("^[^.]+", "*") %}
+        {% set own, wider, widest = collected("ingress-host-claims", host) | first, collected("ingress-host-claims", wildcard) | first | default(none),
+            collected("ingress-host-claims", "") | first | default(none) %}
+        {% set owner = wider.namespace if wider and wider.age < own.age else own.namespace %}
+        {{ emit("ingress-host-owners", key=host, value=owner) }}
+        {# The host's other paths must not reach another namespace's wildcard, or its rules without a host. #}
+        {% if host | regex_match("^[a-z0-9*.-]{1,253}$") and [wider, widest] | select | rejectattr("namespace", "eq", owner) | list
+            and (not wider or wider.namespace != owner or host == wildcard)
+            and not collected("ingress-host-claims", host) | selectattr("namespace", "eq", owner) | selectattr("has_default") | list %}
+          {{ map_entry("host-default.map", key=host, value="haptic-default", guard=true) }}
+        {% endif %}
+    # Sets `state.spec` to the rules and certificates for the hosts that the namespace owns.
+    _ingress-owned-hosts:
+      template: |
+        {% set hosts = namespace(foreign=[], rules=[], tls=[]) %}
+        {% for host in collected("ingress-claimed-hosts", namespace_name, item.metadata.name) | first | default([]) %}
+          {% set owner = collected("ingress-host-owners", host) | first %}
+          {% if owner != namespace_name %}
+            {% set hosts.foreign = hosts.foreign + [host] %}
+            {{ warn(("host " ~ host ~ " is" if host else "rules without a host are") ~ " skipped, because the older namespace " ~ owner ~ " has that name",
+                reason="RouteConflict", severity="error", hint="use another host; the setting untrusted_tenants gives each host to one namespace") }}
+          {% endif %}
+        {% endfor %}
+        {% for rule in item.spec | dig("rules") or [] if (rule | dig("host") or "") not in hosts.foreign %}
+          {% set hosts.rules = hosts.rules + [rule] %}
+        {% endfor %}
+        {% for tls in item.spec | dig("tls") or [] %}
+          {% set names = (tls | dig("hosts") or hosts.rules | map("dig", "host") | select) | reject("in", hosts.foreign) | list %}
+          {% set hosts.tls = hosts.tls + ([dict(tls, hosts=names)] if names else []) %}
+          {% if not names and not hosts.foreign %}
+            {{ warn("spec.tls[" ~ loop.index0 ~ "] is skipped, because it names no host", reason="InvalidValue", severity="error", hint="list its hosts") }}
+          {% endif %}
+        {% endfor %}
+        {% set state.spec = dict(item.spec if hosts.rules or not hosts.foreign else {}, rules=hosts.rules | list, tls=hosts.tls | list) %}
+    # Tells `_ingress-sharing` the host and the whole segments of each path. The key is DOMAIN, LABEL, SEGMENT…, `/`.
+    _ingress-paths:
+      template: |
+        {% set own = namespace(entries=[]) %}
+        {% for rule in (spec | dig("rules") or []) + state.extra_hosts | list if rule is string or rule | dig("host") %}
+          {% set host = rule if rule is string else rule.host %}
+          {% for path in ([{}] if rule is string else rule | dig("http", "paths") or []) %}
+            {% set start = (path | dig("path") or "/") | regex_search("^(?:/[A-Za-z0-9._~%@:-]+){0,8}") %}
+            {% set own.entries = own.entries + [{"key": [host.partition(".")[2], host.partition(".")[0]] + start.split("/")[1:] + ["/"],
+                "route": host ~ (start or "/"), "exact": path | dig("pathType") == "Exact", "namespace": namespace_name,
+                "name": item.metadata.name, "age": state.created ~ namespace_name}] %}
+            {{ emit("ingress-paths", key=own.entries[-1].key, value=own.entries[-1]) }}
+          {% endfor %}
+        {% endfor %}
+        {{ emit("ingress-own-paths", key=[namespace_name, item.metadata.name], value=own.entries | list) }}
+    units/55-ingress-sharing:
+      template: |
+        {% from "ingress-classes" import each_ingress %}
+        {% if not untrusted_tenants %}
+          {{ each_ingress("_ingress-sharing") }}
+        {% endif %}
+    # Warns both sides where a newer Ingress takes requests from one of another namespace. It reads only the paths above and
+    # below its own, so that a host can have many tenants.
+    _ingress-sharing:
+      template: |
+        {% set hint = "use separate hosts unless this is intended; the setting untrusted_tenants gives each host to one namespace" %}
+        {% set found = namespace(takes=none, loses=none) %}
+        {% for own in collected("ingress-own-paths", item.metadata.namespace, item.metadata.name) | first | default([]) %}
+          {% set domain, label, segments = own.key[0], own.key[1], own.key[2:-1] %}
+          {% for name in [label, "*"] | unique if not found.takes %}
+            {% for depth in range(segments | length + (1 if own.exact or name != label else 0)) if not found.takes %}
+              {% set other = collected("ingress-paths", domain, name, *(segments[:depth] + ["/"])) | rejectattr("exact") | first | default(none) %}
+              {% set found.takes = [own, other] if other and other.namespace != own.namespace and other.age < own.age else none %}
+            {% endfor %}
+          {% endfor %}
+          {% if not own.exact and not found.loses %}
+            {% for other in (collected("ingress-paths", domain) if label == "*" else collected("ingress-paths", domain, label, *segments))
+                | rejectattr("namespace", "eq", own.namespace) | selectattr("age", "gt", own.age)
+                if other.key[2:-1][:segments | length] == segments and (other.exact or other.key != own.key) %}
+              {% set found.loses = [own, other] %}
+              {% break %}
+            {% endfor %}
+          {% endif %}
+        {% endfor %}
+        {% if found.takes %}
+          {{ warn(found.takes[0].route ~ " takes requests from " ~ found.takes[1].route ~ " of the older Ingress "
+              ~ found.takes[1].namespace ~ "/" ~ found.takes[1].name, reason="HostShared", hint=hint) }}
+        {% endif %}
+        {% if found.loses %}
+          {{ warn(found.loses[0].route ~ " loses the requests for " ~ found.loses[1].route ~ " to the newer Ingress "
+              ~ found.loses[1].namespace ~ "/" ~ found.loses[1].name, reason="HostShared", hint=hint) }}
+        {% endif %}
     units/50-ingress:
       template: |
         {% from "ingress-classes" import each_ingress %}
@@ -107,6 +331,10 @@ spec:
         {% set handled = hook("handled-annotations") | split | list + (state.handled | default([])) %}
         {% set known = ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check", "https-redirect",
             "hsts", "backend-protocol", "backend-ca-secret", "backend-client-secret", "backend-server-name", "tls-passthrough"] %}
+        {% set access = ["allow-list", "deny-list", "auth-url", "basic-auth-secret", "client-ca-secret", "client-certificate", "client-subject-pattern"] %}
+        {% set foreign_access = ["whitelist-source-range", "allowlist-source-range", "denylist-source-range", "whitelist", "allowlist", "allow-list",
+            "blacklist", "denylist", "deny-list", "auth-url", "auth-type", "auth-secret", "auth-tls-secret", "auth-tls-match-cn", "client-ca"] %}
+        {% set native = known + access + ((annotation_vocabularies | default({})) | dig("haptic", "keys") or {}) | list %}
         {% set found = namespace(access=[], foreign=[], unknown=[]) %}
         {% for key, value in annotations | items if key not in handled %}
           {% set name = key | regex_search("^(?:(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
@@ -127,16 +355,21 @@ spec:
               {% set restricts = text and name in ["auth-url", "auth-type", "auth-secret", "auth-tls-match-cn", "client-ca", "oauth",
                   "denylist-source-range", "blacklist", "denylist", "deny-list"] %}
             {% endif %}
-            {% if restricts %}
-              {% set found.access = found.access + [key] %}
+            {% set meant = name | closest_name(foreign_access) if text and name not in foreign_access else none %}
+            {% if restricts or meant %}
+              {% set found.access = found.access + [key ~ ("" if restricts else " (did you mean " ~ key | replace(name, meant) ~ "?)")] %}
             {% else %}
               {% set found.foreign = found.foreign + [key] %}
             {% endif %}
           {% elif key is startingwith("haptic.rs/") and key[10:] not in known %}
-            {% if value | string | trim and key | regex_match("/(?:allow-list|deny-list|auth-url|basic-auth-secret|client-ca-secret)$") %}
-              {% set found.access = found.access + [key] %}
+            {% set name = key[10:] %}
+            {% set meant = name | closest_name(native) or ("allow-list" if name | regex_match("^(?:allow|white)-?list") else "deny-list"
+                if name | regex_match("^(?:deny|black|block)-?list") else "basic-auth-secret" if name in ["auth-secret", "basic-auth"] else none) %}
+            {% set label = key ~ (" (did you mean haptic.rs/" ~ meant ~ "?)" if meant and meant != name else "") %}
+            {% if value | string | trim and meant in access %}
+              {% set found.access = found.access + [label] %}
             {% else %}
-              {% set found.unknown = found.unknown + [key] %}
+              {% set found.unknown = found.unknown + [label] %}
             {% endif %}
           {% endif %}
         {% endfor %}
@@ -187,7 +420,7 @@ spec:
                       secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
                       keep_last=true) %}
                   {# Without any host, the names in the certificate apply. #}
-                  {% if state | dig("options") is none %}
+                  {% if state | dig("options") is none and not (annotation_vocabularies is defined and hosts | select("startingwith", "*.") | list) %}
                     {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
                   {% else %}
                     {% with visible = [pem, hosts, spec, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
@@ -202,12 +435,25 @@ spec:
     ingress:
       template: |
         {% set namespace_name = item.metadata.namespace %}
-        {% set spec = item.spec %}
         {% set annotations = item | dig("metadata", "annotations") or {} %}
         {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
-        {% set state = namespace(closed=false, declared=[], policy={}, options=none, handled=[], extra_hosts={}) %}
+        {% set state = namespace(closed=false, declared=[], policy={}, options=none, handled=[], extra_hosts={}, spec=item.spec,
+            created=item.metadata.creationTimestamp | default("~")) %}
+        {% if untrusted_tenants %}
+          {% include "_ingress-owned-hosts" %}
+        {% endif %}
+        {% set spec = state.spec %}
+        {# First, so that a protected Ingress is closed whichever later step fails. #}
+        {% from "_ingress-guards" import restricting_keys, close_paths %}
+        {% set is_restricted = (annotations or default_annotations) and restricting_keys(annotations) | trim %}
+        {% if is_restricted %}
+          {% call on_failure() %}{{ close_paths() }}{% endcall %}
+        {% endif %}
         {% if annotation_vocabularies is defined %}
           {% include "annotated-options" %}
+          {% if not is_restricted and (state.closed or state | dig("protected")) %}
+            {% call on_failure() %}{{ close_paths() }}{% endcall %}
+          {% endif %}
         {% endif %}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}
@@ -221,6 +467,9 @@ spec:
         {% from "ingress-path" import route %}
 
         {% if state.options is none %}
+          {% if state.closed %}
+            {{ close_paths() }}
+          {% endif %}
           {% include "ingress-rules" %}
         {% else %}
           {% include "annotated-ingress" %}
@@ -230,6 +479,9 @@ spec:
         {% endif %}
         {% if spec | dig("tls") and not state.policy | dig("passthrough") and not state.options | dig("canary") %}
           {% include "ingress-tls" %}
+        {% endif %}
+        {% if not untrusted_tenants and not state.options | dig("canary") %}
+          {% include "_ingress-paths" %}
         {% endif %}
     # Declares the routes of an Ingress without options.
     ingress-rules:
@@ -310,6 +562,9 @@ spec:
               http-request set-header X-Haptic-Note {{ annotations["haptic.rs/request-header"] | log_format }}
             {% endif %}
             {% if annotations | dig("haptic.rs/backend-snippet") %}
+              {% if untrusted_tenants %}
+                {{ fail("the setting untrusted_tenants does not allow haptic.rs/backend-snippet", hint="remove the annotation") }}
+              {% endif %}
               {{ annotations["haptic.rs/backend-snippet"] | raw }}
             {% endif %}
           {% endif %}
@@ -401,7 +656,7 @@ spec:
             {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
             {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
           {% endif %}
-          {% set seen = namespace(ready=false) %}
+          {% set seen = namespace(ready=false, port=false) %}
           {% for slice in slices %}
             {% for endpoint in slice | dig("endpoints") or [] %}
               {% if endpoint | dig("conditions", "ready") in [none, true] %}
@@ -412,6 +667,7 @@ spec:
           {% for slice in slices if slice | dig("addressType") in ["IPv4", "IPv6"] %}
             {% for port in slice | dig("ports") or []
                 if port | dig("port") is not none and port | dig("protocol") in [none, "TCP"] and (port | dig("name") or "") == (service_port | dig("name") or "") %}
+              {% set seen.port = true %}
               {% for endpoint in slice | dig("endpoints") or [] if endpoint | dig("addresses") %}
                 {% set ready = endpoint | dig("conditions", "ready") in [none, true] %}
                 {% set serving = endpoint | dig("conditions", "serving") in [none, true] %}
@@ -433,6 +689,13 @@ spec:
               {% endfor %}
             {% endfor %}
           {% endfor %}
+          {% if seen.ready and not seen.port %}
+            {% set wanted = service_port | dig("name") or "" %}
+            {% set meant = wanted | closest_name([] | chain(*slices | map("dig", "ports") | select | list) | map("dig", "name") | select | reject("eq", wanted) | list) %}
+            {{ warn("no IPv4 or IPv6 EndpointSlice of Service " ~ namespace_name ~ "/" ~ ref.name ~ " has a TCP port "
+                ~ ("named `" ~ wanted ~ "`" if wanted else "without a name") ~ ("; did you mean `" ~ meant ~ "`?" if meant else ""),
+                reason="UnresolvedReference", hint="give the port the same name in the Service and its EndpointSlices; until then clients get 503") }}
+          {% endif %}
         {% endmacro %}
     # Sets `target.options` to the server keywords for the protocol of `target.port`, or to none if a Secret is missing.
     ingress-protocol:
@@ -496,6 +759,7 @@ spec:
           http-request return status 503 default-errorfiles if { var(req.address) -m ip -f {{ denied }} }
           {% endif %}
           http-request set-dst var(req.address)
+          {% with port = "int(" ~ target.number ~ ")" %}{% include "_denied-destinations" %}{% endwith %}
           {{ server(target.name, "0.0.0.0", target.number, weight=server_weight, **target.options) }}
         {% endif %}
     # `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`.

@@ -22,7 +22,12 @@ spec:
         {% endfor %}
         {% if "backend-directives" in options %}
           {% set accepted %}
-            {% call try_part(field="the annotation with HAProxy directives") %}{{ options["backend-directives"] | raw is string }}{% endcall %}
+            {% call try_part(field="the annotation with HAProxy directives") %}
+              {% if untrusted_tenants %}
+                {{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}
+              {% endif %}
+              {{ options["backend-directives"] | raw is string }}
+            {% endcall %}
           {% endset %}
           {% set shared.directives = accepted | trim != "" %}
           {% set shared.closed = shared.closed or not shared.directives and unenforced_access_control == "close"
@@ -83,19 +88,21 @@ spec:
             {% set shared.policy = dict(shared.policy, auth=dict(auth, request=(shared.request + (auth.request or [])) | list)) %}
           {% endif %}
         {% endif %}
-    # HAProxy computes each crypt(3) hash once whenever it loads or checks the configuration, so their total cost is limited.
+    # Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
     annotated-passwords:
       template: |
         {% set reference, format = options["basic-auth-secret"], options.get("basic-auth-format", "htpasswd") %}
         {% set owner = reference.partition("/")[0] %}
         {% set out = namespace() %}
         {{ read_secret(out, reference, "basic-auth-secret") }}
-        {% set users = namespace(all=(out.data or {}) | dictsort if format == "map" else [], seen=[], skipped=0, cost=0) %}
-        {% for line in (out.data | dig("auth") or "").splitlines()[:1001] if format != "map" and line | trim and line is not startingwith("#") %}
-          {% set name, _, rest = (line | trim).partition(":") %}
+        {% set lines = (out.data | dig("auth") or "").splitlines() | map("trim") | select | reject("startingwith", "#") | list
+            if format != "map" else (out.data or {}) | dictsort %}
+        {% set users = namespace(all=lines[:1000] if format == "map" else [], seen=0, skipped=lines[1000:] | length, cost=0) %}
+        {% for line in lines[:1000] if format != "map" %}
+          {% set name, _, rest = line.partition(":") %}
           {% set users.all = users.all + [[name, "{PLAIN}" ~ rest[1:] if rest is startingwith(":") else rest.partition(":")[0]]] %}
         {% endfor %}
-        {% for name, text in users.all if name not in users.seen %}
+        {% for name, text in users.all | unique(attribute="0", case_sensitive=true) %}
           {% set hash = text | trim %}
           {% set cost = 2 ** (hash[4:6] | int) if hash | regex_match("^\\$2[aby]\\$(?:0[4-9]|1[0-2])\\$[./A-Za-z0-9]{53}$")
               else (hash | regex_search("rounds=([0-9]+)") or 5000) | int // 100
@@ -104,10 +111,10 @@ spec:
               else 1 if hash | regex_match("^[./A-Za-z0-9]{13}$")
               else 0 if hash | regex_match("^(?:\\$(?:apr)?1\\$[^$\\s]{0,8}\\$[./A-Za-z0-9]{22}|\\{S?SHA\\}[A-Za-z0-9+/=]{28,200}|\\{PLAIN\\}.{1,256})$")
               else none %}
-          {% if cost is none or not name or name | length > 256 or users.cost + cost > 32768 or loop.index > 1000 %}
+          {% if cost is none or not name or name | length > 256 or users.cost + cost > 32768 %}
             {% set users.skipped = users.skipped + 1 %}
           {% else %}
-            {% set users.seen, users.cost, digest = users.seen + [name], users.cost + cost, ((owner ~ hash) | sha256)[:32] %}
+            {% set users.seen, users.cost, digest = users.seen + 1, users.cost + cost, ((owner ~ hash) | sha256)[:32] %}
             {{ map_entry("credentials.map", key=[reference, ":", format, "|", name | url_encode], value=("{CRYPT}" ~ digest if cost else hash) | url_encode) }}
             {% if cost %}
               {{ emit("password-hashes", key=owner, value={"user": digest, "hash": hash, "cost": cost}) }}
@@ -131,9 +138,15 @@ spec:
     annotation-password:
       template: |
         {% set total = namespace(cost=0) %}
+        {% set by_agent = "@general/route-passwords.lua" in find_templates("HAPTIC_PASSWORD_SOCKET") %}
         {% for entry in collected("password-hashes", item[0]) | unique(attribute="user") %}
           {% set total.cost = total.cost + entry.cost %}
-          {% if total.cost <= 32768 %}
+          {% if total.cost <= 32768 and by_agent and entry.hash is startingwith("$") %}
+            {{ map_entry("credentials.map", key=["crypt|", entry.user], value=entry.hash) }}
+        .if !defined(HAPTIC_PASSWORD_SOCKET)
+        user {{ entry.user }} password {{ entry.hash | literal }}
+        .endif
+          {% elif total.cost <= 32768 %}
         user {{ entry.user }} password {{ entry.hash | literal }}
           {% endif %}
         {% endfor %}
@@ -146,6 +159,15 @@ spec:
     annotated-certificate:
       template: |
         {% from "annotated-references" import read_client_ca %}
+        {# HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one, and with it the wildcard's CA. #}
+        {% macro older_names(hosts) %}
+          {% for host in hosts | select("startingwith", "*.") %}
+            {% for other in (collected("ingress-ca-hosts", host) | rejectattr("namespace", "eq", namespace_name)
+                | selectattr("created", "lt", state | dig("created") or "") | list)[:100 // hosts | length] %}
+              !{{ other.host }}
+            {% endfor %}
+          {% endfor %}
+        {% endmacro %}
         {% set names = namespace(all=hosts or certificate_names(pem), plain=[]) %}
         {% for host in (spec | dig("rules") or []) | map("dig", "host") | select
             if host | regex_replace("^[^.]*", "*") in names.all and collected("ingress-hosts", namespace_name, host) | selectattr("ca") | list %}
@@ -159,15 +181,20 @@ spec:
           {% if reference %}
             {% set out, name = namespace(), reference | replace("/", "_") %}
             {{ read_client_ca(out, reference) }}
-            {{ crt_list_entry("https.crtlist", pem, sni=[host], options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", out.ca).strip()
+            {{ crt_list_entry("https.crtlist", pem, sni=[host] + older_names([host]) | split | list, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", out.ca).strip()
                 ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", out.crl).strip() if out.crl else "")) }}
-            {{ map_entry("client-cas.map", key=host, value=reference) }}
+            {% set version = ((out.ca ~ (out.crl or "")) | sha256)[:16] %}
+            {{ map_entry("client-cas.map", key=host, value=reference, guard=true) }}
+            {{ map_entry("client-cas.map", key=[host, "|", certificate_fingerprint(pem)], value=reference, guard=true) }}
+            {{ map_entry("client-ca-versions.map", key=reference, value=version, guard=true) }}
+            {# Only a reload empties the session cache, so that valid clients verify their certificates again. #}
+            {% set path = file("client-ca_" ~ name ~ ".version", version) %}
           {% else %}
             {% set names.plain = names.plain + [host] %}
           {% endif %}
         {% endfor %}
         {% if names.plain or not names.all %}
-          {{ crt_list_entry("https.crtlist", pem, sni=names.plain) }}
+          {{ crt_list_entry("https.crtlist", pem, sni=names.plain + older_names(names.plain) | split | list) }}
         {% endif %}
     # A client CA needs a crt-list entry. Without a certificate of its own, a host uses that of its namespace or the default one.
     annotated-borrowed-certificates:
@@ -201,7 +228,7 @@ spec:
   files:
     route-passwords.lua:
       template: |
-        -- Verifies passwords. HAProxy's crypt(3) needs a userlist, and thus a reload, and it lacks htpasswd's own formats.
+        -- Verifies passwords. The agent computes the slow crypt(3) hashes, and without one HAProxy's userlist does.
         local Request = require("haptic.request")
         local credentials = Map.new("maps/credentials.map", Map._str)
 
@@ -210,6 +237,10 @@ spec:
         -- Hashing blocks the thread, so each namespace gets at most this share of its time.
         local CPU_SHARE = 0.2
         local MAX_WAIT_MS = 3000
+        local AGENT = os.getenv("HAPTIC_PASSWORD_SOCKET")
+        local AGENT_TIMEOUT_SECONDS = 10
+        -- The SHA blocks of about a third of a second. Each round hashes the password twice.
+        local MAX_SHA_BLOCKS = 1000000
 
         local function md5_crypt(converters, password, magic, salt)
           local function md5(text) return converters:digest(text, "md5") end
@@ -247,6 +278,8 @@ spec:
             local bytes = converters:b64dec(rest)
             return equal(bytes:sub(1, 20), converters:sha1(password .. bytes:sub(21)))
           end
+          local rounds = tonumber((credentials:lookup("crypt|" .. rest) or ""):match("rounds=(%d+)")) or 0
+          assert(rounds * ((120 + 2 * password:len()) // 64) <= MAX_SHA_BLOCKS, "a password is too long for its hash's rounds")
           txn.http:req_set_header("authorization", "Basic " .. converters:base64(rest .. ":" .. password))
           local accepted = txn.f:http_auth("haptic-passwords")
           return accepted == true or accepted == 1
@@ -260,6 +293,21 @@ spec:
           return now.sec * 1000 + now.usec // 1000
         end
 
+        -- Sets `attempt.valid`. A browser sends several requests at once, and they share one result.
+        local function ask_agent(request, attempt, namespace, hash, password)
+          while attempt.valid == nil and (attempt.pending_until or 0) > milliseconds() do core.msleep(10) end
+          if attempt.valid ~= nil then return end
+          attempt.pending_until = milliseconds() + MAX_WAIT_MS
+          local socket, converters = core.tcp(), request.txn.sc
+          socket:settimeout(AGENT_TIMEOUT_SECONDS)
+          local line = ("%s %s %s\n"):format(namespace, converters:hex(hash), converters:hex(password))
+          local result = socket:connect(AGENT) and socket:send(line) and socket:receive("*l")
+          socket:close()
+          attempt.pending_until = nil
+          if result ~= "valid" and result ~= "invalid" then request:reply(result == "busy" and 429 or 503) end
+          attempt.valid = result == "valid"
+        end
+
         -- Returns whether the request has a valid user name and password of the Secret.
         package.loaded["haptic.passwords"] = function(request, secret)
           local txn = request.txn
@@ -269,7 +317,9 @@ spec:
           local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
           if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
           local attempt, start = attempts(txn.sc:sha2(hash .. "|" .. password)), milliseconds()
-          local budget = budgets(secret:match("^[^/]*"))
+          local namespace = secret:match("^[^/]*")
+          local budget, slow_hash = budgets(namespace), credentials:lookup("crypt|" .. hash:sub(("%7BCRYPT%7D"):len() + 1))
+          if AGENT and slow_hash then ask_agent(request, attempt, namespace, slow_hash, password) end
           while attempt.valid == nil and budget.busy_until > milliseconds() do
             if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
             core.msleep(budget.busy_until - milliseconds())
@@ -354,7 +404,9 @@ spec:
             if wanted.error_page then request:redirect(302, request:expand(wanted.error_page)) end
             request:reply(400, nil, "a client certificate is required\n")
           end
-          if wanted.subject and not Request.match(wanted.subject, request:variable("ssl_client_s_dn")) then request:reply(403) end
+          if wanted.subject and not Request.match(wanted.subject, request:variable("ssl_client_s_dn"), request.budget) then
+            request:reply(403)
+          end
         end
 
         -- The checks return 200, another status with its headers, or nil if they do not apply.
@@ -379,7 +431,6 @@ spec:
           if result then return result.status, {} end
           local depth = math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1
           if depth > MAX_DEPTH then return nil end
-          headers["x-haptic-depth"] = { tostring(depth) }
           local function set(name, text)
             local value = Request.header_value(request:expand(text))
             for other in pairs(headers) do
@@ -391,6 +442,7 @@ spec:
           for _, block in ipairs(blocks) do
             for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
           end
+          headers["x-haptic-depth"] = { tostring(depth) }
           return request:subrequest(auth.destination, auth.method or "GET", headers)
         end
 

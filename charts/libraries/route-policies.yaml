@@ -7,6 +7,11 @@ spec:
   revision: "1"
   templateSnippets:
     annotation-parts/route-policies: {template: route-policies}
+    global/90-route-checks:
+      template: |
+        {% if "@general/route-checks.lua" not in find_templates("checks") %}
+        lua-load-per-thread general/route-checks-substitute.lua
+        {% endif %}
     # The stick counters 0 to 2 stay free for the configuration's own rules.
     global/91-route-policies:
       template: |
@@ -17,16 +22,34 @@ spec:
         {% endfor %}
         lua-load general/route-rates.lua
     # HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
-    # same certificate with the same CA.
+    # same certificate with the same version of the same CA. A wildcard's CA is irrelevant if the host's own certificate was served.
     frontend/00-accept-tls:
       template: |
         {% set cas = map_file("client-cas.map") %}
         acl haptic_client_certificate ssl_c_used
         tcp-request session set-var(sess.client_ca) ssl_fc_sni,lower,map_str({{ cas }},-) if haptic_client_certificate { fe_name -m str https }
         tcp-request session set-var(sess.wildcard_ca) ssl_fc_sni,lower,regsub('^[^.]*','*'),map_str({{ cas }},-) if haptic_client_certificate
-        tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
+        tcp-request session set-var(sess.served) ssl_f_der,sha2(256),hex if haptic_client_certificate
+        tcp-request session set-var(sess.wildcard_ca) str(-) if haptic_client_certificate { ssl_fc_sni,concat(|,sess.served),lower,map_str({{ cas }}) -m found }
+        {% set versions = map_file("client-ca-versions.map") %}
+        tcp-request session set-var(sess.ca_version) var(sess.wildcard_ca),map_str({{ versions }})
+        tcp-request session set-var(sess.ca_version) var(sess.client_ca),map_str({{ versions }})
+        tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),concat(|,sess.ca_version),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
         tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
         tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
+    # The next snippets replace these headers, but the option `client-address-header` may name one of them.
+    frontend/09-address-headers:
+      template: |
+        {% if not trusted_proxies %}
+        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1)
+        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1)
+        {% endif %}
+    # Without the hook `routed`, an override of `frontend/50-routing` selects the backend before `routed/99-metered` could.
+    frontend/49-metered:
+      template: |
+        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
+        {% include "routed/99-metered" %}
+        {% endif %}
     # A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
     routing-path/50-decode-slashes:
       template: |
@@ -44,6 +67,13 @@ spec:
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
+    # A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again.
+    filters/60-client-ca:
+      template: |
+        {% set current = "map_str(" ~ map_file("client-ca-versions.map") ~ "),strcmp(sess.ca_version)" %}
+        acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
+        acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
+        http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
     filters/61-body-size:
       template: |
         http-request set-var(txn.body_limit) var(txn.filters),param(body) if !{ internal.htx.has_eom } || { req.body_len gt 0 }
@@ -78,6 +108,10 @@ spec:
         http-response lua.send_page if { var(txn.reply) -m found }
         {% endif %}
         http-after-response lua.edit_response if { var(txn.edits_response) -m found }
+    # Lua's `req_set_uri` would make the target of an HTTP/2 request an absolute URL.
+    filters/66-target:
+      template: |
+        http-request set-pathq %[var(txn.new_target)] if { var(txn.new_target) -m found }
     # A filter would slow down every request of its section, and a backend that has one cannot be added at run time. Requests
     # whose bytes must be counted therefore take a second hop inside HAProxy.
     routed/99-metered:
@@ -102,6 +136,9 @@ spec:
           http-request set-var(txn.backend) {{ field(2) }}
           http-request set-method %[{{ field(3) }}]
           http-request set-var(txn.filters) {{ field(4) }}
+          http-request set-var(txn.tenant_limit) {{ field(6) }}
+          http-request track-sc3 {{ field(5) }},sha1 table haptic-connections if { var(txn.tenant_limit) -m found }
+          http-request deny deny_status 503 if { sc_conn_cur(3),sub(txn.tenant_limit) gt 0 }
           http-request del-header x-haptic-internal
           http-request set-header Content-Length 0 if { method POST PUT PATCH }
           http-request set-uri %[pathq]
@@ -156,6 +193,9 @@ spec:
           {% endif %}
           http-request set-dst var(txn.address)
           http-request set-dst-port req.fhdr(x-haptic-remote),field(2,|)
+          {# A name that is also the request's host, such as `$host`, may lead back to the HTTP and HTTPS ports. #}
+          http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } { dst_port {{ http_port }} {{ https_port | default(http_port) }} }
+          {% with port = "dst_port" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
           http-request del-header x-haptic-remote
           server remote 0.0.0.0{% if name is endingwith("tls") %} ssl verify none sni var(txn.remote){% endif +%}
 
@@ -166,17 +206,36 @@ spec:
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
   files:
+    route-checks-substitute.lua:
+      template: |
+        -- Replaces route-checks.lua beside an exported copy of the library `routing` that is older than that script.
+        package.loaded["haptic.checks"] = {
+          tenant = function() end, budget = function() end, editing = function(edit) return edit end,
+          add_header = function(txn, message, name, value) txn.http[message .. "_add_header"](txn.http, name, value) end,
+          match = function(_, pattern, subject)
+            local function run(suffix)
+              local limit = math.min(100000, (1 << 26) // (subject:len() + 1))
+              local _, regex = Regex.new(("(*LIMIT_MATCH=%d)\\A(?:(?s:.*?)\\K(?:%s)%s)"):format(limit, pattern, suffix), true)
+              return regex:match(subject)
+            end
+            local matched, groups = run("")
+            return matched and groups or assert(run("|"), "a route's regular expression backtracks too much") and nil
+          end,
+        }
     route-request.lua:
       template: |
         -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.
+        local checks = require("haptic.checks")
+
         local SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
         local ERROR_PAGES = "{{ error_pages | join(' ') }}"
         local MAX_CACHED_BYTES = 1024 * 1024
-        -- Limits backtracking, so that one route's pattern cannot occupy a thread.
-        local PATTERN_LIMIT = "(*LIMIT_MATCH=100000)"
         local MAX_EXPANDED_BYTES = 512 * 1024
         local SUBREQUEST_TIMEOUT_MS = 60000
         local ADDRESS_CACHE_SECONDS = 10
+        -- A loop of subrequests can pass through a server that drops the loop guards, so a namespace gets only this part of
+        -- the connections.
+        local SUBREQUEST_SHARE = 8
 
         local Request = {}
         Request.__index = Request
@@ -239,12 +298,6 @@ spec:
 
         local parse_policy = Request.cached(function(text) return (parse_json(Request.decode(text), 1)) end)
 
-        -- PCRE applies its limit to each start position, so the pattern itself does the search.
-        local compile = Request.cached(function(pattern)
-          local compiled, regex = Regex.new(PATTERN_LIMIT .. "\\A(?s:.*?)\\K(?:" .. pattern .. ")", true)
-          return assert(compiled and regex, "a route has an invalid regular expression")
-        end)
-
         -- Returns a pattern for each of the first groups, in which only that group captures.
         local single_groups = Request.cached(function(pattern)
           local function blank(text) return ("x"):rep(text:len()) end
@@ -264,16 +317,14 @@ spec:
         end)
 
         -- Returns the match and its groups, or nil. Raises an error at the limit, which must not count as a mismatch.
-        function Request.match(pattern, subject)
-          local matched, groups = compile(pattern):match(subject)
-          if not matched then
-            assert(compile("(?:" .. pattern .. ")|\\z"):exec(subject), "a route's regular expression backtracks too much")
-            return nil
-          end
+        function Request.match(pattern, subject, budget)
+          budget = budget or checks.budget()
+          local groups = checks.match(budget, pattern, subject)
+          if not groups then return nil end
           -- HAProxy returns no group after one that took no part in the match.
           local patterns = single_groups(pattern)
           for index = rawlen(groups) + 1, rawlen(patterns) do
-            local _, single = compile(patterns[index]):match(subject)
+            local single = checks.match(budget, patterns[index], subject)
             groups[index + 1] = single and single[2]
           end
           return groups
@@ -298,6 +349,7 @@ spec:
           request.target, request.query = txn.sf:pathq(), txn.sf:query()
           request.path = Request.normalize(Request.decode(txn.sf:path()))
           request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")
+          request.budget = checks.budget(checks.tenant(txn:get_var("txn.route")))
           txn:set_priv(request)
           return request
         end
@@ -360,9 +412,17 @@ spec:
           VARIABLES[alias] = VARIABLES[name]
         end
 
+        -- The pattern must also match an item without `=`, or its search would take quadratic time.
         local function find_pair(text, pattern, name)
-          for key, value in text:gmatch(pattern) do
-            if key:lower() == name then return value end
+          for key, equals, value in text:gmatch(pattern) do
+            if equals ~= "" and key:lower() == name then return value end
+          end
+        end
+
+        -- Returns a header that is spelt with `_`, which CGI-style servers read as `-`.
+        local function find_spelling(request, name)
+          for other, values in pairs(request.txn.http:req_get_headers()) do
+            if other:gsub("-", "_") == name then return table.concat(values, ", ", 0) end
           end
         end
 
@@ -372,7 +432,7 @@ spec:
         end
 
         function Request:cookie(name)
-          return find_pair(self:header("cookie") or "", "([^=;%s]+)%s*=%s*([^;]*)", name:lower())
+          return find_pair(self:header("cookie") or "", "([^=;%s]+)%s*(=?)%s*([^;]*)", name:lower())
         end
 
         function Request:variable(name)
@@ -381,12 +441,12 @@ spec:
           local family, item = name:match("^(upstream_%l+)_(.*)$")
           if not family then family, item = name:match("^(%l+)_(.*)$") end
           local upstream = self.auth_headers or {}
-          return family == "http" and self:header((item:gsub("_", "-")))
+          return family == "http" and (self:header((item:gsub("_", "-"))) or find_spelling(self, item))
             or family == "cookie" and self:cookie(item)
-            or family == "arg" and find_pair(self.query, "([^&=]+)=([^&]*)", item)
+            or family == "arg" and find_pair(self.query, "([^&=]+)(=?)([^&]*)", item)
             or family == "upstream_http" and table.concat(upstream[item:gsub("_", "-")] or {}, ", ")
             or family == "upstream_cookie"
-              and find_pair(table.concat(upstream["set-cookie"] or {}, "\n"), "([^=\n]+)=([^;\n]*)[^\n]*", item)
+              and find_pair(table.concat(upstream["set-cookie"] or {}, "\n"), "([^=\n]+)(=?)([^;\n]*)[^\n]*", item)
             or ""
         end
 
@@ -424,7 +484,11 @@ spec:
           for other in pairs(http:req_get_headers()) do
             if other ~= "host" and other:gsub("_", "-") == wanted then http:req_del_header(other) end
           end
-          if value and value ~= "" then http:req_set_header(name, Request.header_value(value)) end
+          if not value or value == "" then return end
+          value = Request.header_value(value)
+          if wanted ~= "host" then return checks.add_header(self.txn, "req", name, value) end
+          http:req_set_header(name, value)
+          assert(self.txn.sf:req_fhdr("host") == value, "a route's Host header does not fit into the buffer")
         end
 
         -- Expands the response headers while the request is still there. As in nginx, `add` and `hide` lines replace those of
@@ -494,12 +558,18 @@ spec:
           return host, path, name .. "|" .. destination.port .. "|" .. address, address == "" and known
         end
 
+        local max_subrequests
+
         -- Sends a request without a body. Returns the status, the headers and, if `page` is set, the body; or nil after a failure.
         function Request:subrequest(destination, method, headers, page)
           local host, path, remote, unresolved = self:locate(destination)
           local token = self.txn:get_var("proc.mirror_token")
           headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
-          headers["x-haptic-internal"] = { table.concat({ token, destination.backend, method, page and "page=1" or "-" }, "|") }
+          max_subrequests = max_subrequests or math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE)
+          headers["x-haptic-internal"] = { table.concat({
+            token, destination.backend, method, page and "page=1" or "-", self.txn:get_var("txn.route"):match("^.*/"), max_subrequests,
+          }, "|") }
+          if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
           local response = core.httpclient():get({
             url = "http://127.0.0.1" .. path, dst = SOCKET:gsub("mirror", "subrequests"), headers = headers,
             timeout = SUBREQUEST_TIMEOUT_MS,
@@ -510,7 +580,7 @@ spec:
           if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
           if page and complete ~= "1" then return nil end
           local fields, text = {}, Request.decode(response.body)
-          for name, value in text:gmatch("([^:\r\n]+): ([^\r\n]*)\r\n") do
+          for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
             fields[name] = fields[name] or {}
             table.insert(fields[name], value)
           end
@@ -521,10 +591,12 @@ spec:
         -- The actions that apply a route's policy to a request and to its response.
         local Request = require("haptic.request")
         local access = require("haptic.access")
+        local checks = require("haptic.checks")
         local rules = require("haptic.rules")
 
         local AFFINITY_COOKIE = "haptic-affinity"
         local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
+        local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
         local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
 
         local function redirect_to_https(request)
@@ -536,7 +608,9 @@ spec:
         end
 
         local function take_client_address(request, header)
-          local address = (request:header(header) or ""):match("([^, ]*) *$")
+          local sent = request.txn:get_var("txn.sent_" .. header:lower():gsub("%W", "_")) or request:header(header) or ""
+          local last = sent:sub(-256):match("([^, ]*) *$")
+          local address = last:match("^%[(.*)%]") or last:match("^([%d.]+):%d+$") or last
           if not access.address_bytes(address) then return end
           request.client = address:gsub("^::ffff:(%d+%.)", "%1")
           request:set_header("x-forwarded-for", request.client)
@@ -554,6 +628,8 @@ spec:
         core.register_action("start_policy", { "http-req" }, function(txn)
           local request = Request.new(txn)
           local policy = request.policy
+          txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
+          if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
           if policy.silent then txn:set_loglevel(-1) end
           if policy.address_header then take_client_address(request, policy.address_header) end
           if policy.certificate then
@@ -562,7 +638,7 @@ spec:
           end
           if policy.pattern then
             -- An encoded slash can make the decoded path leave the route.
-            request.groups = Request.match(policy.pattern, request.path) or request:reply(400)
+            request.groups = Request.match(policy.pattern, request.path, request.budget) or request:reply(400)
           end
           if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
           rules.apply(request)
@@ -579,7 +655,8 @@ spec:
           local header = canary.header and request:header(canary.header)
           if header then
             if canary.value or canary.pattern then
-              if header == canary.value or not canary.value and Request.match(canary.pattern, header) then return true end
+              if header == canary.value then return true end
+              if not canary.value and Request.match(canary.pattern, header, request.budget) then return true end
             elseif header == "always" or header == "never" then
               return header == "always"
             end
@@ -597,7 +674,7 @@ spec:
           request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
           if request.to_canary then txn:set_var("txn.backend", canary.backend) end
           if server then
-            txn.http:req_set_header("cookie", AFFINITY_COOKIE .. "=" .. server .. "; " .. request:header("cookie"))
+            request:set_header("cookie", AFFINITY_COOKIE .. "=" .. server .. "; " .. request:header("cookie"))
           end
           local hash = policy.hash and request:expand(policy.hash) or ""
           if hash ~= "" then txn:set_var("txn.hash", txn.c:hex(txn.c:sha1(hash))) end
@@ -616,15 +693,15 @@ spec:
           for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
           local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
           for _, replacement in ipairs(policy.replace_path or {}) do
-            local groups = Request.match(replacement[1], path)
+            local groups = Request.match(replacement[1], path, request.budget)
             path = groups and Request.encode(request:expand(replacement[2], nil, groups), "[\0- #\127-\255]") or path
             if groups and policy.replace_once then break end
           end
           if request.rewritten or policy.replace_path then
             local query = Request.encode(request.query, "[\0- #\127-\255]")
             if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
-            local authority = txn.sf:url():match("^%a+://[^/?]*") or ""
-            txn.http:req_set_uri(authority .. (path:sub(1, 1) == "/" and "" or "/") .. path)
+            if path:len() > MAX_TARGET_BYTES then request:reply(414) end
+            txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
           end
         end
 
@@ -658,6 +735,10 @@ spec:
             request:reply(limits.status)
           end
           access.enforce(request)
+          -- Conditions see only the resolved path, but the backend may not resolve it.
+          if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
+            request:reply(400)
+          end
           if request.not_found then request:reply(404) end
           request:prepare_response()
           remember_request(request)
@@ -681,7 +762,7 @@ spec:
         local function replace(request, replacements, value)
           local view = setmetatable({ variable = function(_, name) return request.variables_of_request[name] end }, Request)
           for _, replacement in ipairs(replacements or {}) do
-            local groups = Request.match(replacement[1], value)
+            local groups = Request.match(replacement[1], value, request.budget)
             if groups then return Request.header_value(view:expand(replacement[2], nil, groups)) end
           end
           return value
@@ -702,6 +783,7 @@ spec:
 
         local function edit_backend_headers(request)
           local http, locations = request.txn.http, request.policy.replace and request.policy.replace.location
+          request.budget = checks.budget()
           local headers = http:res_get_headers()
           for name, edit in pairs({
             ["set-cookie"] = function(value) return edit_cookie(request, value) end,
@@ -712,12 +794,14 @@ spec:
           }) do
             if headers[name] then
               http:res_del_header(name)
-              for index = 0, rawlen(headers[name]) do http:res_add_header(name, edit(headers[name][index])) end
+              for index = 0, rawlen(headers[name]) do
+                checks.add_header(request.txn, "res", name, edit(headers[name][index]))
+              end
             end
           end
         end
 
-        core.register_action("edit_response", { "http-after-res" }, function(txn)
+        core.register_action("edit_response", { "http-after-res" }, checks.editing(function(txn)
           local request = Request.resume(txn)
           if not request.replied and (request.policy.affinity or request.policy.replace) then edit_backend_headers(request) end
           local reply = request.replied
@@ -725,16 +809,16 @@ spec:
             txn.http:res_set_status(reply.status)
             for name, values in pairs(reply.headers) do
               txn.http:res_del_header(name)
-              for _, value in ipairs(values) do txn.http:res_add_header(name, value) end
+              for _, value in ipairs(values) do checks.add_header(txn, "res", name, value) end
             end
           end
           local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
           for _, edit in ipairs(request.response_edits) do
             local operation, name, value = table.unpack(edit)
             if operation == "set" or operation == "hide" and not request.replied then txn.http:res_del_header(name) end
-            if value ~= "" and (operation ~= "add" or is_success) then txn.http:res_add_header(name, value) end
+            if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
           end
-        end)
+        end))
 
         core.register_service("reply", "http", function(applet)
           local body = applet:get_var("txn.reply")
@@ -774,7 +858,8 @@ spec:
           for item in (txn:get_var("txn.filters") .. "&"):gmatch("([^&]*)&") do
             if item:find("^%l+=%d+$") then table.insert(filters, item) end
           end
-          txn.http:req_set_header("x-haptic-internal", table.concat({
+          txn.http:req_del_header("x-haptic-internal")
+          checks.add_header(txn, "req", "x-haptic-internal", table.concat({
             txn:get_var("proc.mirror_token"), txn:get_var("txn.backend"), table.concat(filters, "&"), txn:get_var("txn.hash") or "",
             txn.sf:src(), txn.sf:src_port(), txn.sf:dst(), txn.sf:dst_port(),
           }, "|"))

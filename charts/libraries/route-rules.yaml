@@ -7,6 +7,10 @@ spec:
   revision: "1"
   templateSnippets:
     annotation-parts/route-rules: {template: route-rules}
+    global/92-route-rules:
+      template: |
+        {% set maps = ["path-exact.map", "path-prefix-exact.map", "path-prefix.map", "host-default.map", "closed-paths.map"] %}
+        {% for name in maps %}{% set path = map_file(name) %}{% endfor %}
     annotated-paths:
       template: |
         {# Sets `match.kind` and `match.text` for the plain maps, and for a regex also `match.pattern` and its literal `match.prefix`. #}
@@ -51,18 +55,23 @@ spec:
           {% set keys = {"exact": [["path-exact.map", match.text]], "regex": [], "default": [["host-default.map", ""]],
               "prefix": [["path-prefix.map", stem ~ "/"]] + ([["path-prefix-exact.map", stem]] if stem else []),
               "begin": [["path-prefix.map", match.text]] + ([["path-prefix-exact.map", stem]] if stem == match.text else [])}[match.kind] %}
+          {% set guard = target | regex_match("^haptic-closed|[|&]guard=1") %}
+          {# A backend reads `/%40admin` and `/@admin` as the same path. #}
+          {% set decoded = keys | map("last") | map("url_decode_only", "@:!$&()*+,=") | list %}
+          {% set keys = (keys + (keys | map("first") | zip(decoded) | map("list") | list if guard else [])) | unique | list %}
           {% for host in hosts %}
             {% for map, key in keys if not match.pattern or map ~ host ~ key not in ingress.claimed %}
-              {{ map_entry(map, key=host ~ key or "*", value=target, backends=backends) }}
+              {{ map_entry(map, key=host ~ key or "*", value=target, backends=backends, guard=guard) }}
               {% set ingress.claimed = ingress.claimed + ([map ~ host ~ key] if match.pattern else []) %}
             {% endfor %}
             {% if match.pattern %}
               {% set key = match.pattern | url_encode(safe="/()?$*.") %}
-              {{ map_entry("path-regex-targets.map", key=[host, "~", key], value=target, backends=backends) }}
+              {{ map_entry("path-regex-targets.map", key=[host, "~", key], value=target, backends=backends, guard=guard) }}
               {% set start, owner = host ~ match.prefix | lower, namespace_name ~ ":" ~ (item.metadata.name | sha256)[:12] %}
-              {{ map_entry("path-regex-targets.map", key=[start, "~", owner], join="^", value=[match.length, "" if match.kind == "regex" else "+", key] | join(":")) }}
+              {{ map_entry("path-regex-targets.map", key=[start, "~", owner], join="^", value=[match.length, "" if match.kind == "regex" else "+", key] | join(":"),
+                  guard=guard) }}
               {% if start not in ingress.claimed %}
-                {{ map_entry("path-regex.map", key=start, join="^", value=match.prefix | length ~ ":" ~ owner) }}
+                {{ map_entry("path-regex.map", key=start, join="^", value=match.prefix | length ~ ":" ~ owner, guard=guard) }}
                 {% set ingress.claimed = ingress.claimed + [start] %}
               {% endif %}
             {% endif %}
@@ -78,7 +87,8 @@ spec:
         {% for source in options.get("redirect-from") or [] if first_host and first_host is not startingwith("*") %}
           {% set redirects.all = redirects.all + [[source, first_host]] %}
         {% endfor %}
-        {% for source, host in redirects.all if source not in hosts and not collected_keys("ingress-host-names", namespace_name, source, "rule") %}
+        {% for source, host in redirects.all if source not in hosts and not collected_keys("ingress-host-names", namespace_name, source, "rule")
+            and collected("ingress-host-owners", source) | first | default(namespace_name) == namespace_name %}
           {{ route_target(out, "haptic-default", namespace_name ~ "/", policy={"rules": [["return", options.get("redirect-from-code", 308), "$scheme://" ~ host ~ "$request_uri"]]}) }}
           {{ map_entry("host-default.map", key=source, value=out.target) }}
           {% set state.extra_hosts = dict(state.extra_hosts, **{source: host}) %}
@@ -100,9 +110,15 @@ spec:
       template: |
         -- Matches regex paths, and decides whether one of them wins over the plain path that the map lookups found.
         local Request = require("haptic.request")
+        local checks, readings = package.loaded["haptic.checks"], package.loaded["haptic.readings"] or {}
         local patterns = Map.new("maps/path-regex.map", Map._beg)
         local targets = Map.new("maps/path-regex-targets.map", Map._str)
         local decoded_hosts = Map.new("maps/decoded-hosts.map", Map._str)
+        local exact_paths = Map.new("maps/path-exact.map", Map._str)
+        local whole_prefixes = Map.new("maps/path-prefix-exact.map", Map._str)
+        local prefixes = Map.new("maps/path-prefix.map", Map._beg)
+        local host_defaults = Map.new("maps/host-default.map", Map._str)
+        local closed_paths = Map.new("maps/closed-paths.map", Map._beg)
 
         local parse_patterns = Request.cached(function(line)
           local parsed = {}
@@ -112,51 +128,129 @@ spec:
           return parsed
         end)
 
-        -- A namespace's patterns are tried longest first. Between namespaces, the longer literal prefix and then the older
-        -- Ingress come first, so a long pattern cannot take over another tenant's paths.
-        local function find_candidates(host, path)
-          local found, ranks, count = {}, {}, 0
-          while path ~= "" do
-            local line, prefix = patterns:lookup(host .. path), ""
-            for length, namespace, ingress in (line or ""):gmatch("(%d+):([^:]*):(%x+)") do
-              prefix = path:sub(1, tonumber(length))
-              for _, parsed in ipairs(parse_patterns(targets:lookup(host .. prefix .. "~" .. namespace .. ":" .. ingress) or "")) do
-                count = count + 1
-                ranks[namespace] = ranks[namespace] or count
-                table.insert(found, setmetatable({ prefix = prefix, namespace = namespace, order = count }, { __index = parsed }))
-              end
+        -- Returns the length of a line's literal prefix, its namespaces from the oldest, and the Ingresses of each.
+        local parse_owners = Request.cached(function(line)
+          local owners = { namespaces = {}, ingresses = {} }
+          for length, namespace, ingress in line:gmatch("(%d+):([^:]*):(%x+)") do
+            if not owners.ingresses[namespace] then
+              table.insert(owners.namespaces, namespace)
+              owners.length, owners.ingresses[namespace] = tonumber(length), {}
             end
-            path = prefix:sub(1, -2)
+            table.insert(owners.ingresses[namespace], ingress)
           end
-          table.sort(found, function(a, b)
-            if a.namespace ~= b.namespace then return ranks[a.namespace] < ranks[b.namespace] end
-            if a.length ~= b.length then return a.length > b.length end
-            return a.order < b.order
-          end)
-          return found
-        end
+          return owners
+        end)
 
         local function stem_length(path)
           return path:len() - (path:sub(-1) == "/" and 1 or 0)
         end
 
+        local function is_guarded(target)
+          return target:find("^haptic%-closed") or target:find("[|&]guard=1")
+        end
+
+        local function namespace_of(target)
+          return target:match("^[^|]*|([^/|]*)/") or target:match("^[^_]*")
+        end
+
+        -- Returns the lines for a path, and the namespaces whose patterns can win: by longer literal prefix, and then by age.
+        -- A long pattern therefore cannot take over another tenant's paths, and is not even read for them.
+        local function find_lines(host, path, taken, owner)
+          local lines, namespaces, seen = {}, {}, {}
+          while path ~= "" do
+            local line = patterns:lookup(host .. path)
+            if not line then break end
+            local owners = parse_owners(line)
+            local prefix = path:sub(1, owners.length)
+            table.insert(lines, { prefix = prefix, ingresses = owners.ingresses })
+            local contenders = stem_length(prefix) > taken and owners.namespaces or owners.ingresses[owner] and { owner } or {}
+            for _, namespace in ipairs(contenders) do
+              if not seen[namespace] then table.insert(namespaces, namespace) end
+              seen[namespace] = true
+            end
+            path = prefix:sub(1, -2)
+          end
+          return lines, namespaces
+        end
+
+        -- Returns a namespace's patterns, the longest first.
+        local function find_candidates(host, lines, namespace)
+          local found = {}
+          for _, line in ipairs(lines) do
+            for _, ingress in ipairs(line.ingresses[namespace] or {}) do
+              local key = host .. line.prefix .. "~" .. namespace .. ":" .. ingress
+              for _, parsed in ipairs(parse_patterns(targets:lookup(key) or "")) do
+                table.insert(found, { parsed = parsed, stem = stem_length(line.prefix), order = rawlen(found) })
+              end
+            end
+          end
+          table.sort(found, function(a, b)
+            if a.parsed.length ~= b.parsed.length then return a.parsed.length > b.parsed.length end
+            return a.order < b.order
+          end)
+          return found
+        end
+
+        -- Returns the target of the pattern of `host` that wins over `plain`, whose path has `taken` characters, or nil.
+        local function match_host(host, path, subject, plain, taken)
+          local owner = plain and namespace_of(plain) or ""
+          local lines, namespaces = find_lines(host, path:lower(), taken, owner)
+          for _, namespace in ipairs(namespaces) do
+            local budget = checks and checks.budget(namespace)
+            for _, candidate in ipairs(find_candidates(host, lines, namespace)) do
+              local parsed = candidate.parsed
+              local target = targets:lookup(host .. "~" .. parsed.key)
+              -- Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
+              local by_text = target and namespace == owner and not parsed.claims_prefix
+                and (candidate.stem >= taken or is_guarded(target) or not is_guarded(plain))
+              local wins = target == plain or (by_text and parsed.length or candidate.stem) > taken
+              if target and wins and Request.match(parsed.pattern, subject, budget) then return target end
+            end
+          end
+        end
+
+        -- Returns the target for the path that the rules have looked up.
         local function find_target(txn, plain)
           local exact, whole, prefix = txn:get_var("txn.plain_keys"):match("^([^?]*)%?([^?]*)%?(.*)$")
           local path, own_host = txn:get_var("txn.path") or "", txn:get_var("txn.host") or ""
           local subject = Request.normalize(Request.decode(path))
-          local owner = plain and (plain:match("^[^|]*|([^/|]*)/") or plain:match("^[^_]*"))
           for _, host in ipairs({ own_host, txn:get_var("txn.wildcard") or "", "" }) do
             local is_last = txn:get_var("txn.key") == host .. path
             if is_last and exact ~= "" then return plain end
             local key = is_last and (whole ~= "" and whole or prefix) or ""
-            local taken = key == "" and -1 or stem_length(key) - host:len()
-            for _, candidate in ipairs(find_candidates(host, path:lower())) do
-              local target = targets:lookup(host .. "~" .. candidate.key)
-              local reach = candidate.namespace == owner and not candidate.claims_prefix and candidate.length
-              local wins = target == plain or (reach or stem_length(candidate.prefix)) > taken
-              if target and wins and Request.match(candidate.pattern, subject) then return target end
+            local target = match_host(host, path, subject, plain, key == "" and -1 or stem_length(key) - host:len())
+            if target or is_last then return target or plain end
+          end
+        end
+
+        -- Returns the plain target of a path and the length of its key's path. Lua gets no key from a lookup, so this
+        -- bisects for it.
+        local function find_prefix(host, path)
+          local target, low, high = whole_prefixes:lookup(host .. path), 1, path:len()
+          if target then return target, stem_length(path) end
+          target = prefixes:lookup(host .. path)
+          if not target then return host_defaults:lookup(host == "" and "*" or host), -1 end
+          while low < high do
+            local middle = (low + high) // 2
+            if prefixes:lookup(host .. path:sub(1, middle)) == target then high = middle else low = middle + 1 end
+          end
+          return target, stem_length(path:sub(1, low))
+        end
+
+        -- Returns the target that the rules and `find_target` would select for another reading of the path.
+        function readings.ingress(txn, path)
+          local own_host = txn:get_var("txn.host") or ""
+          local hosts = { own_host, "*." .. (own_host:match("%.(.*)") or ""), "" }
+          for index, host in ipairs(hosts) do
+            local target = exact_paths:lookup(host .. path)
+            if not target then
+              local plain, taken = find_prefix(host, path)
+              target = match_host(host, path, Request.decode(path), plain, taken) or plain
             end
-            if is_last then return plain end
+            for passed = 1, target and index or 0 do
+              if closed_paths:lookup((namespace_of(target) .. "|" .. hosts[passed] .. path):lower()) then return "haptic-closed" end
+            end
+            if target then return target end
           end
         end
 
@@ -187,7 +281,7 @@ spec:
         local UNSAFE_IN_QUERY = '[\0- "#%%&+;<>?\\^`{|}\127-\255]'
 
         local function matches(request, pattern, subject)
-          local groups = Request.match(pattern, subject)
+          local groups = Request.match(pattern, subject, request.budget)
           request.groups = groups or request.groups
           return groups ~= nil
         end
@@ -281,7 +375,7 @@ spec:
 
         local function is_on_route(request)
           local policy = request.policy
-          if policy.pattern then return Request.match(policy.pattern, request.path) end
+          if policy.pattern then return Request.match(policy.pattern, request.path, request.budget) end
           return policy.path and request.path:sub(1, policy.path:len()) == policy.path
         end
 

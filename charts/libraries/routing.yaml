@@ -13,6 +13,11 @@ spec:
         .if version_atleast(3.1)
         tune.lua.bool-sample-conversion pre-3.1-bug
         .endif
+    global/89-route-checks:
+      template: |
+        {% for name in ["checks", "readings", "spellings"] %}
+        lua-load-per-thread general/route-{{ name }}.lua
+        {% endfor %}
     global/90-routing:
       template: |
         {% set maps = [map_file("listeners.map"), map_file("routes.map")] %}
@@ -62,11 +67,16 @@ spec:
 
         {# Adds a route to a listener. `match` has `path`, `exact`, `tests`, and `order`, which ranks it among those of its path. #}
         {% macro add_route(listener, hosts, match, targets, backends) %}
+          {% set guard = targets[0][1] | regex_match("^haptic-closed|[|&]guard=1") %}
+          {% if guard %}
+            {{ map_entry("decoded-hosts.map", key=[listener, "|"], value="true", guard=true) }}
+          {% endif %}
           {% set path = match.path ~ "/?" if match.exact else match.path | regex_replace("/+$", "") ~ "/" %}
           {% set out = namespace() %}
           {{ route_value(out, targets, match.tests, path | length) }}
           {% for host in hosts %}
-            {{ map_entry("routes.map", key=[listener, "|", host, "|", path], value=out.value, join="^", order=match.order, backends=backends) }}
+            {{ map_entry("routes.map", key=[listener, "|", host, "|", path], value=out.value, join="^", order=match.order,
+                backends=backends, guard=guard) }}
             {% if host is startingwith("*.") %}
               {{ emit("routing-wildcards", key=["routes.map", listener]) }}
             {% endif %}
@@ -137,6 +147,22 @@ spec:
       template: |
         {% from "routing-rules" import select_target, http_rule %}
         {{ select_target(http_rule(), "haptic-default") }}
+    # A backend may read `/public/..%2Fadmin` or `/admin;x` as `/admin`, so the access control of that path applies too.
+    routed/01-readings:
+      template: |
+        {% set found = "map_str(" ~ map_file("decoded-hosts.map") ~ ")" %}
+        {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
+        acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
+        {% endfor %}
+        http-request lua.check_readings if { path -m sub % ; \\ // /. } haptic_guarded_host
+    # An old worker gets the access control of new routes, but not their backends. The client must connect again.
+    default-backend/10-outdated:
+      template: |
+        http-request reject if { stopping } { var(txn.filters),param(guard) -m found } !{ var(txn.backend) -m str haptic-default }
+    # Some frameworks read `delete` as `DELETE`, which a route's conditions would not.
+    filters/59-method:
+      template: |
+        http-request deny deny_status 400 if { var(txn.filters) -m found } { capture.req.method -m reg [a-z] }
     # The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
     routed/60-filters:
       template: |
@@ -172,6 +198,15 @@ spec:
         {% for code in [301, 302, 303, 307, 308] %}
         http-request redirect location %[var(txn.location)] code {{ code }} if { var(txn.redirect) -m str {{ code }} }
         {% endfor %}
+    # A rewrite can turn `/files../admin` into `/public/../admin`.
+    filters/72-dot-segments:
+      template: |
+        acl haptic_rewritten var(txn.new_path) -m found
+        acl haptic_rewritten var(txn.new_target) -m found
+        http-request deny deny_status 400 if haptic_rewritten { path -m reg -i '(/|%2f|\\|%5c)(\.|%2e){2}(/|%2f|\\|%5c|;|%3b|$)' }
+    filters/74-header-spellings:
+      template: |
+        http-request lua.remove_spellings if { var(txn.filters),param(request_remove) -m found } { req.hdr_names -m sub _ }
     filters/75-headers:
       template: |
         {% for rule, side in [["http-request", "request"], ["http-after-response", "response"]] %}
@@ -184,6 +219,12 @@ spec:
         {% endif %}
         {% endfor %}
         {% endfor %}
+    # A script that edits headers sets `txn.editing` until it has finished. No rule can deny a finished response, but HAProxy
+    # replaces it with 500 if an edit fails, and it cannot store a header name of 256 characters.
+    filters/79-failed-edits:
+      template: |
+        http-request deny deny_status 500 if { var(txn.editing) -m found }
+        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.editing) -m found } !{ status 500 }
     filters/80-mirror:
       template: |
         http-request wait-for-body time 1s if { var(txn.filters),param(mirror) -m found } { req.hdr_val(content-length) 1:{{ max_header_bytes }} }
@@ -220,18 +261,222 @@ spec:
           http-request return status {{ code }} content-type text/plain string "this route is {{ text }}\n"
           {% endif %}
         {% endfor %}
+    backends/31-ambiguous:
+      template: |
+        backend haptic-ambiguous from haptic
+          http-request deny deny_status 400
   files:
+    route-checks.lua:
+      template: |
+        -- The calls into HAProxy that could otherwise block a thread or fail unnoticed: matching patterns and adding headers.
+        local checks = {}
+        package.loaded["haptic.checks"] = checks
+
+        -- PCRE counts backtracking steps, and each of them may scan the whole subject. This limits their product.
+        local MAX_SCANNED_BYTES = 1 << 26
+        local MAX_STEPS = 100000
+        local MAX_CACHED_PATTERNS = 8192
+        -- A request that has matched for a slice, or has a long subject, waits for its namespace's share of the thread.
+        local SLICE_MS = 5
+        local SHORT_SUBJECT_BYTES = 128
+        local CPU_SHARE = 0.25
+        local MAX_WAIT_MS = 2000
+        local MAX_MS_WITHOUT_WAITING = 200
+
+        local busy_until, compiled, compiled_count = {}, {}, 0
+
+        local function milliseconds()
+          local now = core.now()
+          return now.sec * 1000 + now.usec // 1000
+        end
+
+        -- Returns the namespace in `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
+        function checks.tenant(route)
+          return (route or ""):match("([^/]*)/[^/]*$") or ""
+        end
+
+        -- Returns the time budget of one request. Without a tenant, it never waits, as scripts on a finished response must not.
+        function checks.budget(tenant)
+          return { tenant = tenant, spent = 0 }
+        end
+
+        local function wait_for_turn(budget)
+          budget.deadline = budget.deadline or milliseconds() + MAX_WAIT_MS
+          while (busy_until[budget.tenant] or 0) > milliseconds() do
+            assert(busy_until[budget.tenant] < budget.deadline, "the regular expressions of a namespace take too much time")
+            core.msleep(busy_until[budget.tenant] - milliseconds())
+          end
+        end
+
+        local function charge(budget, seconds)
+          budget.spent = budget.spent + seconds * 1000
+          if not budget.tenant then
+            assert(budget.spent < MAX_MS_WITHOUT_WAITING, "a route's regular expressions take too much time")
+          elseif budget.spent > SLICE_MS then
+            local start = math.max(milliseconds(), busy_until[budget.tenant] or 0)
+            busy_until[budget.tenant], budget.spent, budget.is_slow = start + math.ceil(budget.spent / CPU_SHARE), 0, true
+          end
+        end
+
+        local function is_anchored(pattern)
+          local outer = pattern:gsub("^%(%?i%)", ""):gsub("\\.", "x"):gsub("%[%^?.[^%]]*%]", "x")
+          return outer:find("^%^[^?*{]") and not outer:gsub("%b()", ""):find("|", 1, true) and not pattern:find("\\Q", 1, true)
+        end
+
+        -- PCRE applies its limit to each start position, so the pattern itself does the search.
+        local function compile(pattern, steps, suffix)
+          local key = steps .. suffix .. " " .. pattern
+          if not compiled[key] then
+            -- A Unicode property costs several times as much for each byte.
+            local limit = math.min(MAX_STEPS, pattern:find("\\[pPX]") and steps // 16 or steps)
+            local start = is_anchored(pattern) and "" or "(?s:.*?)\\K"
+            local valid, regex = Regex.new(("(*LIMIT_MATCH=%d)\\A(?:%s(?:%s)%s)"):format(limit, start, pattern, suffix), true)
+            assert(valid, "a route has an invalid regular expression")
+            if compiled_count >= MAX_CACHED_PATTERNS then compiled, compiled_count = {}, 0 end
+            compiled[key], compiled_count = regex, compiled_count + 1
+          end
+          return compiled[key]
+        end
+
+        local function run(budget, pattern, suffix, subject)
+          if budget.tenant and (budget.is_slow or subject:len() > SHORT_SUBJECT_BYTES) then wait_for_turn(budget) end
+          local length, before = 512, os.clock()
+          while length < subject:len() do length = length * 2 end
+          local matched, groups = compile(pattern, MAX_SCANNED_BYTES // length, suffix):match(subject)
+          charge(budget, os.clock() - before)
+          return matched and groups or nil
+        end
+
+        -- Returns the first match and its groups, or nil. Raises an error at a limit, which must not count as a mismatch.
+        function checks.match(budget, pattern, subject)
+          local groups = run(budget, pattern, "", subject)
+          -- HAProxy reports a limit as a mismatch. With an empty alternative, a pattern can fail in no other way.
+          assert(groups or run(budget, pattern, "|", subject), "a route's regular expression backtracks too much")
+          return groups
+        end
+
+        -- Adds a header to the message `req` or `res`. HAProxy does not report that the buffer is full.
+        function checks.add_header(txn, message, name, value)
+          local count = txn.f[message .. "_fhdr_cnt"]
+          local before = count(txn.f, name)
+          txn.http[message .. "_add_header"](txn.http, name, value)
+          assert(count(txn.f, name) > before, "a route's headers do not fit into the buffer")
+        end
+
+        -- Runs `edit`, and makes the rules fail the request unless it returns. A response with status 500 is left as it is.
+        function checks.editing(edit)
+          return function(txn)
+            if txn:get_var("txn.editing") then return end
+            txn:set_var("txn.editing", 1)
+            edit(txn)
+            txn:unset_var("txn.editing")
+          end
+        end
+    route-readings.lua:
+      template: |
+        -- Applies the access control of every path that a backend may take the request's path for.
+        local readings = {}
+        package.loaded["haptic.readings"] = readings
+
+        local function decode(path)
+          return (path:gsub("%%([2-7]%x)", function(hex)
+            return string.char(tonumber(hex, 16)):match("[%w/\\;@:!$&'()*+,=._~^|%[%]-]")
+          end))
+        end
+
+        local function strip_parameters(path)
+          return (path:gsub(";[^/]*", ""))
+        end
+
+        local function resolve_dots(path)
+          local segments, last = {}, nil
+          for segment in path:gmatch("/([^/]*)") do
+            last = segment
+            if segment == ".." then
+              table.remove(segments)
+            elseif segment ~= "" and segment ~= "." then
+              table.insert(segments, segment)
+            end
+          end
+          if last == "" or last == "." or last == ".." then table.insert(segments, "") end
+          return "/" .. table.concat(segments, "/")
+        end
+
+        -- Returns the distinct readings of a path, except the one that has selected the route.
+        local function other_readings(path, routed)
+          local found, seen, decoded = {}, { [routed] = true }, decode(path)
+          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)) }) do
+            for _, reading in ipairs({ base, strip_parameters(base) }) do
+              for _, form in ipairs({ reading, (reading:gsub("//+", "/")), resolve_dots(reading) }) do
+                if not seen[form] then table.insert(found, form) end
+                seen[form] = true
+              end
+            end
+          end
+          return found
+        end
+
+        -- Returns a text that is equal for targets with the same access control, or nil for a target without any.
+        local function guard_of(target)
+          if target:find("^haptic%-closed") then return "closed" end
+          return target:find("[|&]guard=1") and (target:match("[|&]policy=([^&]*)") or target) or nil
+        end
+
+        local function select_target(txn, target)
+          local backend, route, filters = target:match("^([^|]*)|?([^|]*)|?(.*)$")
+          txn:set_var("txn.route", route)
+          if filters == "" then txn:unset_var("txn.filters") else txn:set_var("txn.filters", filters) end
+          txn:set_var("txn.backend", backend)
+        end
+
+        -- The scripts that own the tables set `readings.listener` and `readings.ingress`, which return the target of a path.
+        core.register_action("check_readings", { "http-req" }, function(txn)
+          local find = readings[txn:get_var("txn.listener") and "listener" or "ingress"]
+          local target = txn:get_var("txn.target") or txn:get_var("txn.backend")
+          if not find or not target then return end
+          local guard, routed = guard_of(target), txn:get_var("txn.listener") and txn.sf:path() or txn:get_var("txn.path")
+          select_target(txn, "haptic-invalid")
+          for _, path in ipairs(other_readings(txn.sf:path(), routed)) do
+            local other = guard ~= "closed" and find(txn, path)
+            local other_guard = other and guard_of(other)
+            if other_guard and (not guard or other_guard == "closed") then
+              target, guard = other, other_guard
+            elseif other_guard and other_guard ~= guard then
+              return select_target(txn, "haptic-ambiguous")
+            end
+          end
+          select_target(txn, target)
+        end)
+    route-spellings.lua:
+      template: |
+        -- CGI-style servers treat `_` as `-`, so a route that removes or replaces a header removes all its spellings.
+        local checks = require("haptic.checks")
+
+        core.register_action("remove_spellings", { "http-req" }, checks.editing(function(txn)
+          local block = txn.c:b64dec(("&" .. txn:get_var("txn.filters")):match("&request_remove=([^&]*)"))
+          local names = {}
+          -- The block has each name after its length, which takes one byte below 240 and two above.
+          local position = 1
+          while block:byte(position) ~= 0 do
+            local length = block:byte(position)
+            if length >= 240 then length, position = length + (block:byte(position + 1) << 4), position + 1 end
+            names[block:sub(position + 1, position + length):lower():gsub("_", "-")] = true
+            position = position + length + 1
+          end
+          for name in pairs(txn.http:req_get_headers()) do
+            if names[name:gsub("_", "-")] then txn.http:req_del_header(name) end
+          end
+        end))
     routing.lua:
       template: |
         -- Finds the listener and the target where map lookups alone cannot: deep wildcards, tests and weights.
+        local checks = require("haptic.checks")
         local listeners = Map.new("maps/listeners.map", Map._str)
         local routes = Map.new("maps/routes.map", Map._beg)
 
         local MAX_HOST = 253
         local MAX_KEY_PATH = 4096
         local MAX_CACHED_BYTES = 1024 * 1024
-        -- Limits backtracking, so that one route's pattern cannot occupy a thread.
-        local PATTERN_LIMIT = "(*LIMIT_MATCH=20000)"
 
         local function decode(text)
           return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
@@ -263,8 +508,7 @@ spec:
           if operator == "equals" then
             test.value = decode(value)
           else
-            local compiled, pattern = Regex.new(PATTERN_LIMIT .. "^(?:" .. decode(value) .. ")\\z", true)
-            test.pattern = compiled and pattern or nil
+            test.pattern = "^(?:" .. decode(value) .. ")\\z"
           end
           return test
         end
@@ -273,6 +517,7 @@ spec:
           local length, tests, targets = text:match("^%?(%d+)([^>]*)>(.*)$")
           if not length then return { tests = {}, total = 1, { limit = 1, target = text } } end
           local candidate = { key_length = tonumber(length), tests = {}, total = 0 }
+          candidate.tenant = checks.tenant(targets:match("|([^|!]*)"))
           for test in tests:gmatch("[^&]+") do table.insert(candidate.tests, parse_test(test)) end
           for weight, target in targets:gmatch("(%d+)%*([^!]+)") do
             candidate.total = candidate.total + tonumber(weight)
@@ -297,8 +542,8 @@ spec:
 
         local subjects = {}
 
-        function subjects.method(txn) return txn.f:method() end
-        function subjects.path(txn) return txn.f:path() end
+        function subjects.method(txn) return txn.sf:method():upper() end
+        function subjects.path(txn, _, request) return request.path or txn.f:path() end
         function subjects.header(txn, name) return txn.f:req_fhdr(name, 1) end
 
         function subjects.query(txn, name, request)
@@ -313,11 +558,19 @@ spec:
           return value and decode((value:gsub("%+", " ")))
         end
 
-        local function passes(txn, tests, request)
-          for _, test in ipairs(tests) do
+        local function matches(request, tenant, pattern, value)
+          request.budgets = request.budgets or {}
+          request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
+          return checks.match(request.budgets[tenant], pattern, value)
+        end
+
+        local function passes(txn, candidate, request)
+          for _, test in ipairs(candidate.tests) do
             local value = subjects[test.subject](txn, test.name, request)
             if not value then return false end
-            if value ~= test.value and not (test.pattern and test.pattern:exec(value)) then return false end
+            if value ~= test.value and not (test.pattern and matches(request, candidate.tenant, test.pattern, value)) then
+              return false
+            end
           end
           return true
         end
@@ -326,7 +579,7 @@ spec:
         local function choose(txn, value, request)
           local candidates = parse_candidates(value)
           for _, candidate in ipairs(candidates) do
-            if passes(txn, candidate.tests, request) then
+            if passes(txn, candidate, request) then
               local draw = math.random(candidate.total)
               for _, weighted in ipairs(candidate) do
                 if draw <= weighted.limit then return weighted.target end
@@ -338,7 +591,7 @@ spec:
 
         -- Tries shorter paths and then wider host names. It steps from entry to entry, so a long path costs no more.
         local function search(txn, listener, request, tried)
-          local full_path = (txn:get_var("txn.route_path") or ""):sub(1, MAX_KEY_PATH)
+          local full_path = (request.path and request.path .. "/?" or txn:get_var("txn.route_path") or ""):sub(1, MAX_KEY_PATH)
           for _, name in ipairs(host_names(txn:get_var("txn.host") or "")) do
             local path = full_path
             while path ~= "" do
@@ -350,6 +603,10 @@ spec:
               path = path:sub(1, math.max(0, math.min(length, path:len()) - 1))
             end
           end
+        end
+
+        require("haptic.readings").listener = function(txn, path)
+          return search(txn, txn:get_var("txn.listener"), { path = path }, {})
         end
 
         core.register_action("find_listener", { "http-req", "tcp-req" }, function(txn)
@@ -364,9 +621,10 @@ spec:
           end
         end)
 
-        -- If this fails, txn.backend names no backend, and the request is not served.
+        -- After an error, the request must not reach another route.
         core.register_action("select_target", { "http-req", "tcp-req" }, function(txn, otherwise)
           local request, value, listener = {}, txn:get_var("txn.backend"), txn:get_var("txn.listener")
+          txn:set_var("txn.backend", "haptic-invalid")
           local target, length = choose(txn, value, request)
           if not target and listener then target = search(txn, listener, request, { value = value, length = length }) end
           txn:set_var("txn.backend", target or otherwise)
@@ -374,7 +632,10 @@ spec:
     route-filters.lua:
       template: |
         -- The route filters that HAProxy's rules cannot express: CORS, mirroring, and header edits before HAProxy 3.4.
+        local checks = require("haptic.checks")
+
         local MIRROR_SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+        -- The limit for each namespace and thread.
         local MAX_MIRRORS_IN_FLIGHT = 128
         local MIRROR_TIMEOUT_MS = 10000
 
@@ -404,19 +665,19 @@ spec:
 
         for side, prefix in pairs({ request = "req", response = "res" }) do
           local phase = { side == "request" and "http-req" or "http-after-res" }
-          core.register_action("remove_" .. side .. "_headers", phase, function(txn)
+          core.register_action("remove_" .. side .. "_headers", phase, checks.editing(function(txn)
             for name in block_strings(txn, side .. "_remove") do
               if name == "" then break end
               txn.http[prefix .. "_del_header"](txn.http, name)
             end
-          end)
-          core.register_action("add_" .. side .. "_headers", phase, function(txn)
+          end))
+          core.register_action("add_" .. side .. "_headers", phase, checks.editing(function(txn)
             local next_string = block_strings(txn, side .. "_add")
             for name in next_string do
               if name == "" then break end
-              txn.http[prefix .. "_add_header"](txn.http, name, next_string())
+              checks.add_header(txn, prefix, name, next_string())
             end
-          end)
+          end))
         end
 
         local function allows_origin(allowed, origin, wildcard)
@@ -439,14 +700,13 @@ spec:
           return (list:gsub(",", ", "))
         end
 
-        local function matches_origin(pattern, origin)
-          local compiled, regex = Regex.new("(*LIMIT_MATCH=20000)\\A.*?(?:" .. decode(pattern) .. ")", true)
-          return compiled and regex:exec(origin)
+        local function matches_origin(txn, pattern, origin)
+          return checks.match(checks.budget(checks.tenant(txn:get_var("txn.route"))), decode(pattern), origin)
         end
 
         -- Without a mode, this follows Gateway API. With one, `*` is sent as it is, a wildcard stands for one label, and every
         -- response has all headers. In the mode `options`, any OPTIONS request counts as a preflight, and in `pass` none does.
-        core.register_action("cors_request", { "http-req" }, function(txn)
+        core.register_action("cors_request", { "http-req" }, checks.editing(function(txn)
           local origin, mode, allowed, lines = txn.f:req_fhdr("origin"), parameter(txn, "cors_mode"), parameter(txn, "cors"), {}
           local function add(name, value)
             if value and value ~= "" then table.insert(lines, "access-control-" .. name .. ":" .. value) end
@@ -454,7 +714,7 @@ spec:
           local pattern = parameter(txn, "cors_pattern")
           local granted = mode and ("," .. allowed .. ","):find(",%2A,", 1, true) and "*"
             or origin and allows_origin(allowed, origin:lower(), mode and "^[%w_-]+$" or "^[%w._-]+$") and origin
-            or origin and pattern and matches_origin(pattern, origin) and origin
+            or origin and pattern and matches_origin(txn, pattern, origin) and origin
           local preflight = txn.f:method() == "OPTIONS"
             and (mode == "options" and granted or not mode and origin and txn.f:req_fhdr("access-control-request-method"))
           if granted then
@@ -470,22 +730,22 @@ spec:
           table.insert(lines, "vary:Origin")
           txn:set_var("txn.cors_headers", table.concat(lines, "\n"))
           if preflight then txn:set_var("txn.cors_preflight", 1) end
-        end)
+        end))
 
         -- The route's policy replaces that of the backend.
-        core.register_action("cors_response", { "http-after-res" }, function(txn)
+        core.register_action("cors_response", { "http-after-res" }, checks.editing(function(txn)
           for _, name in ipairs({ "allow-origin", "allow-credentials", "expose-headers" }) do
             txn.http:res_del_header("access-control-" .. name)
           end
           for name, value in txn:get_var("txn.cors_headers"):gmatch("([^:\n]+):([^\n]*)") do
             if name ~= "vary" then txn.http:res_del_header(name) end
-            txn.http:res_add_header(name, value)
+            checks.add_header(txn, "res", name, value)
           end
-        end)
+        end))
 
         local BODILESS_METHODS = { GET = true, HEAD = true, DELETE = true, OPTIONS = true }
         local HOP_HEADERS = { "connection", "content-length", "expect", "te", "upgrade" }
-        local mirrors_in_flight = 0
+        local mirrors_in_flight = {}
 
         -- Returns nil unless the whole body is in the buffer, because a truncated copy would be another request.
         local function whole_body(txn)
@@ -498,14 +758,16 @@ spec:
           return (txn.sf:req_ver():sub(1, 1) == "1" or BODILESS_METHODS[txn.f:method()]) and "" or nil
         end
 
-        -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route.
-        local function send_copy(txn, backend, body, host, path, remote)
+        -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route. `txn.depth` and
+        -- `txn.is_copy` hold the loop guards from before the route's header edits.
+        local function send_copy(txn, tenant, backend, body, host, path, remote)
           local headers = {}
           for name, values in pairs(txn.http:req_get_headers()) do
             headers[name] = table.move(values, 0, rawlen(values), 1, {})
           end
           for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
-          if host and headers["x-haptic-copy"] then return end
+          if host and (headers["x-haptic-copy"] or txn:get_var("txn.is_copy")) then return end
+          if txn:get_var("txn.depth") then headers["x-haptic-depth"] = { tostring(txn:get_var("txn.depth")) } end
           if host then headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { "1" } end
           -- The client has few methods, so the receiving frontend restores the real one.
           headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
@@ -513,13 +775,13 @@ spec:
             url = "http://127.0.0.1" .. (path or txn.sf:pathq()), dst = MIRROR_SOCKET, timeout = MIRROR_TIMEOUT_MS,
             headers = headers, body = body ~= "" and body or nil,
           }
-          mirrors_in_flight = mirrors_in_flight + 1
+          mirrors_in_flight[tenant] = (mirrors_in_flight[tenant] or 0) + 1
           core.register_task(function()
             pcall(function()
               local client = core.httpclient()
               client[request.body and "post" or "get"](client, request)
             end)
-            mirrors_in_flight = mirrors_in_flight - 1
+            mirrors_in_flight[tenant] = mirrors_in_flight[tenant] > 1 and mirrors_in_flight[tenant] - 1 or nil
           end)
         end
 
@@ -527,9 +789,10 @@ spec:
           local host, path, remote, with_body = (txn:get_var("txn.mirror_to") or ""):match("^(.*)\n(.*)\n(.*)\n(.*)$")
           local body = with_body == "" and "" or whole_body(txn)
           if not body then return end
+          local tenant = checks.tenant(txn:get_var("txn.route"))
           for per_million, backend in decode(parameter(txn, "mirror")):gmatch("(%d+):([^,]+)") do
-            if mirrors_in_flight < MAX_MIRRORS_IN_FLIGHT and math.random(1000000) <= tonumber(per_million) then
-              send_copy(txn, backend, body, host, path, remote)
+            if (mirrors_in_flight[tenant] or 0) < MAX_MIRRORS_IN_FLIGHT and math.random(1000000) <= tonumber(per_million) then
+              send_copy(txn, tenant, backend, body, host, path, remote)
             end
           end
         end)

@@ -80,7 +80,7 @@ cases:
     annotations: {haproxy-ingress.github.io/oauth: oauth2_proxy}
     paths: [/]
     ingresses: [{paths: [/oauth2], service: login}]
-    requests: [{path: "/admin/..%2Foauth2/x", expect: {status: 401, backend: none}}]
+    requests: [{path: "/admin/..%2Foauth2/x", expect: {status: 302, backend: none}}]
   - name: default-secret-for-another-option
     without: [ingress-nginx]
     settings: {default_annotations: {haptic.rs/basic-auth-secret: operator/users}}

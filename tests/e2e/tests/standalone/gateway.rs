@@ -1,5 +1,6 @@
 //! The library `gateway` in standalone mode, with real requests. The official suite runs in `make conformance`.
 
+mod access;
 mod churn;
 mod filters;
 mod guide;

@@ -3,6 +3,7 @@
 
 mod bad_objects;
 mod fixtures;
+mod guards;
 mod ingress;
 mod limits;
 mod tls;
