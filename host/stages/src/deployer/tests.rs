@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MinorVersion, Plan};
+use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
 use haptic_pipeline::config::Pacing;
-use haptic_wire::{ApplyMode, WorkerAudit};
+use haptic_wire::{ApplyMode, FEATURE_GUARDS, WorkerAudit};
 use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{
@@ -486,6 +486,44 @@ async fn restarted_agent_gets_a_complete_manifest_without_a_reload() {
     assert_eq!(deltas, [false, true, false, true, false]);
     let state = fixture.agent.state_now();
     assert_eq!((state.reloads, state.lkg_plan), (1, Some(second.plan())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_agent_that_supports_guards_receives_barriers() {
+    let map = FilePath::new("maps/a.map").unwrap();
+    for is_supported in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.agent.modify_state(|state| {
+            state.inventory.maps.push(map.clone());
+            state.features.extend(is_supported.then(|| FEATURE_GUARDS.to_owned()));
+        });
+        // The second render changes only the flag, which decides the order of the deletions.
+        let entries: [&[_]; 4] =
+            [&[("/a", false), ("/b", false)], &[("/a", true), ("/b", false)], &[], &[("/", false), ("/c", true)]];
+        let renders: Vec<_> = (1..).zip(entries).map(|(seq, entries)| with_map(seq, &map, entries)).collect();
+        fixture.deploy_all(&renders).await;
+        let applies = fixture.agent.applies();
+        let [_, deletion, addition] = applies.as_slice() else { panic!("{applies:?}") };
+        assert_eq!(deletion.ops.last(), Some(&Op::MapDel { map: map.clone(), key: "/a".into() }));
+        assert_eq!((addition.ops.contains(&Op::Barrier), addition.guards.restricts), (is_supported, is_supported));
+    }
+}
+
+/// Builds a render with a map of these keys, each with whether it is a guard.
+fn with_map(seq: u64, path: &FilePath, keys: &[(&str, bool)]) -> Arc<Render> {
+    let mut render = Render::clone(&render(seq, "a"));
+    let rendered = &mut render.output.rendered;
+    let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+    let file =
+        File::new(path.clone(), FileKind::Map, keys.iter().flat_map(|(key, _)| [*key, " v\n"]).collect::<String>());
+    let entry = |&(key, guard): &(&str, bool)| MapEntry { key: key.into(), value: "v".into(), backends: None, guard };
+    let entries = haptic_model::Entries::Map { ordered: false, entries: keys.iter().map(entry).collect() };
+    let (digest, size, kind) = (file.digest, file.content.len() as u64, file.kind);
+    let record = FileRecord { digest, size, kind, reload_on_change: false, sensitive: false, entries };
+    plan.files.insert(path.clone(), Arc::new(record));
+    files.insert(path.clone(), file);
+    plan.id = Plan::identify(&plan.files);
+    Arc::new(render)
 }
 
 /// Builds a render with numbered files that no worker loads.
