@@ -7,8 +7,11 @@
 //! The load gate and the offline commands run these steps before their render, with [`ContentReview::load`]. In a
 //! running controller, the HTTPFetcher stage runs them in the background.
 
+mod body;
 mod client;
 mod first_fetch;
+mod gzip;
+mod retry_after;
 mod review;
 mod sources;
 mod update;

@@ -13,7 +13,7 @@ use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
     check::Cancellation,
-    http::{HttpSources, Response, sources::Source},
+    http::{HttpSources, Response, body, retry_after, sources::Source, update::Fetched},
 };
 
 const MAX_REDIRECTS: usize = 5;
@@ -25,6 +25,9 @@ const CANCELLATION_POLL: Duration = Duration::from_millis(50);
 impl HttpSources {
     /// Makes one attempt to fetch the entry's request.
     pub async fn fetch(self: Arc<Self>, entry: HttpEntry) -> Response {
+        if let Some((_, error)) = retry_after::pending(&entry.request) {
+            return Response::new(entry, Err(error));
+        }
         let result = match self.resolve(entry.request.url()) {
             Ok((url, source)) => timeout(source.timeout, self.follow_redirects(&entry, url, source))
                 .await
@@ -62,13 +65,17 @@ impl HttpSources {
         thread::scope(|scope| scope.spawn(fetch).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 
-    async fn follow_redirects(&self, entry: &HttpEntry, mut url: Url, first: &Source) -> Result<HttpContent, String> {
+    async fn follow_redirects(&self, entry: &HttpEntry, mut url: Url, first: &Source) -> Result<Fetched, String> {
         let mut source = first;
-        let known = entry.content.as_ref().filter(|known| known.etag.is_some() || known.last_modified.is_some());
         for redirects in 0..=MAX_REDIRECTS {
+            // An entity tag or a date describes one URL, and the target of a redirect can change. They are therefore
+            // kept and sent only for the requested URL.
+            let is_direct = redirects == 0;
+            let known = entry.content.as_ref();
+            let known = known.filter(|known| is_direct && (known.etag.is_some() || known.last_modified.is_some()));
             let mut request = source.client()?.get(url.clone());
             // Any of the template's headers may be a credential.
-            for (name, value) in entry.request.headers().iter().filter(|_| redirects == 0) {
+            for (name, value) in entry.request.headers().iter().filter(|_| is_direct) {
                 let mut value = HeaderValue::from_bytes(value.as_bytes())
                     .map_err(|_| format!("the value of the header `{name}` is invalid"))?;
                 value.set_sensitive(true);
@@ -82,15 +89,29 @@ impl HttpSources {
             };
             let response = request.send().await.map_err(transport_error)?;
             match (response.status(), known) {
-                (StatusCode::OK, _) => return read(response, first.max_size).await,
-                (StatusCode::NOT_MODIFIED, Some(known)) => return Ok(known.clone()),
+                (StatusCode::OK, _) => {
+                    let [etag, last_modified] = [header::ETAG, header::LAST_MODIFIED]
+                        .map(|name| header_text(&response, &name).filter(|_| is_direct));
+                    let (text, reservation) = body::read(response, first.max_size, &self.budget).await?;
+                    return Ok(Fetched {
+                        content: HttpContent { text, etag, last_modified },
+                        reservation: Some(reservation),
+                    });
+                }
+                (StatusCode::NOT_MODIFIED, Some(known)) => {
+                    return Ok(Fetched { content: known.clone(), reservation: None });
+                }
                 (status, _) if matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308) => {
                     (url, source) = self.redirect_target(&url, &response)?;
                 }
                 (status, _) => {
                     let dropped = redirects > 0 && !entry.request.headers().is_empty();
                     let note = if dropped { " after a redirect, which credentials do not follow" } else { "" };
-                    return Err(format!("the server returned HTTP {}{note}", status.as_u16()));
+                    let error = format!("the server returned HTTP {}{note}", status.as_u16());
+                    if let Some(delay) = header_text(&response, &header::RETRY_AFTER) {
+                        retry_after::record(&entry.request, &delay, &error);
+                    }
+                    return Err(error);
                 }
             }
         }
@@ -133,27 +154,10 @@ impl Source {
     }
 }
 
-async fn read(mut response: reqwest::Response, limit: u64) -> Result<HttpContent, String> {
-    let too_large = || format!("the response exceeds the maxSize of {limit} bytes");
-    if response.content_length().is_some_and(|length| length > limit) {
-        return Err(too_large());
-    }
-    let (etag, last_modified) = (header_text(&response, &header::ETAG), header_text(&response, &header::LAST_MODIFIED));
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(transport_error)? {
-        if (body.len() + chunk.len()) as u64 > limit {
-            return Err(too_large());
-        }
-        body.extend_from_slice(&chunk);
-    }
-    let text = String::from_utf8(body).map_err(|_| "the response is not UTF-8 text")?;
-    Ok(HttpContent { text: text.into(), etag, last_modified })
-}
-
 fn header_text(response: &reqwest::Response, name: &HeaderName) -> Option<String> {
     Some(response.headers().get(name)?.to_str().ok()?.to_owned())
 }
 
-fn transport_error(error: reqwest::Error) -> String {
+pub(super) fn transport_error(error: reqwest::Error) -> String {
     format!("the request failed: {}", root_cause(&error.without_url()))
 }

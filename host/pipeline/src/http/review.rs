@@ -152,6 +152,10 @@ impl ContentReview<'_> {
     /// Accepts the updates, or returns the first error that they cause.
     fn try_updates(&self, progress: &mut Progress, updates: &[Update]) -> Result<(), String> {
         let snapshot = progress.snapshot_with(updates);
+        let size = total_size(snapshot.http());
+        if size > self.sources.budget.limit && size > total_size(progress.snapshot.http()) {
+            return Err(self.sources.budget.exceeded());
+        }
         let errors = self.errors(&snapshot, &mut progress.memo);
         let errors = errors.map_err(|error| error.findings.first().map_or_else(|| error.to_string(), describe))?;
         if !errors.is_empty() {
@@ -234,6 +238,10 @@ fn first_new_error<'a>(known: &[Finding], errors: &'a [Finding]) -> Option<&'a F
     errors.iter().find(|error| {
         !exempt.contains(&error.object) && surplus[&(error.object.clone(), error.code)] > 0 && !known.contains(error)
     })
+}
+
+fn total_size(contents: &HttpContents) -> u64 {
+    contents.entries().filter_map(HttpEntry::text).map(|text| text.len() as u64).sum()
 }
 
 fn describe(error: &Finding) -> String {

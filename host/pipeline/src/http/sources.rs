@@ -10,17 +10,25 @@ use haptic_store::{HttpEntry, UrlPolicy};
 use haptic_util::Backoff;
 use reqwest::{Certificate, Client, Url};
 
+use crate::http::{body::Budget, retry_after};
+
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_TIMEOUT: Duration = Duration::from_mins(1);
 const DEFAULT_MAX_SIZE: u64 = 10 << 20;
+/// The limit on the content of all URLs, unless one source's `maxSize` is larger.
+const MAX_TOTAL_SIZE: u64 = 64 << 20;
 /// The number of times that servers on the way might percent-decode a path.
 const DECODINGS: usize = 3;
 
 /// The allowed URLs of a configuration. The default allows none.
-#[derive(Debug, Default)]
-pub struct HttpSources(Vec<Source>);
+#[derive(Debug)]
+pub struct HttpSources {
+    sources: Vec<Source>,
+    /// Its limit also applies, separately, to the active content.
+    pub(super) budget: Budget,
+}
 
 /// One allowed URL or prefix.
 #[derive(Debug)]
@@ -50,19 +58,22 @@ impl HttpSources {
             }
             sources.push(source);
         }
-        Ok(Self(sources))
+        let limit = sources.iter().map(|source| source.max_size).fold(MAX_TOTAL_SIZE, u64::max);
+        Ok(Self { sources, budget: Budget::new(limit) })
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.sources.is_empty()
     }
 
     /// Returns when the entry is fetched next: after its source's interval, or after a backoff of at most that long.
+    /// A server's `Retry-After` can delay it further.
     pub fn next_attempt(&self, entry: &HttpEntry, now: Instant) -> Option<Instant> {
         let Some(attempted) = entry.attempted else { return Some(now) };
         let interval = self.resolve(entry.request.url()).ok()?.1.interval;
         let backoff = Backoff::new(MIN_INTERVAL, interval);
-        attempted.checked_add(if entry.failures == 0 { interval } else { backoff.delay(entry.failures) })
+        let due = attempted.checked_add(if entry.failures == 0 { interval } else { backoff.delay(entry.failures) })?;
+        Some(retry_after::pending(&entry.request).map_or(due, |(end, _)| end.max(due)))
     }
 
     /// Parses a URL and finds its source.
@@ -78,9 +89,15 @@ impl HttpSources {
         if may_leave_directory(url.path()) {
             return Err("its path contains an encoded `..`".to_owned());
         }
-        let allowing = self.0.iter().filter(|source| source.allows(url));
+        let allowing = self.sources.iter().filter(|source| source.allows(url));
         let longest = allowing.max_by_key(|source| source.url.path().len());
         longest.ok_or_else(|| "no entry of httpSources matches it".to_owned())
+    }
+}
+
+impl Default for HttpSources {
+    fn default() -> Self {
+        Self { sources: Vec::new(), budget: Budget::new(MAX_TOTAL_SIZE) }
     }
 }
 

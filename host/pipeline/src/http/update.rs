@@ -5,6 +5,8 @@ use std::time::Instant;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_store::{HttpContent, HttpEntry, HttpRequest};
 
+use crate::http::body::Reservation;
+
 /// The maximum number of requests that have content or are being fetched for the first time.
 pub const MAX_URLS: usize = 256;
 /// The minimum length of a value to redact. Shorter ones would match ordinary words.
@@ -21,6 +23,13 @@ pub enum Response {
 pub struct NewContent {
     previous: HttpEntry,
     content: HttpContent,
+    _reservation: Option<Reservation>,
+}
+
+/// The content of a successful attempt, with its part of the budget if it was downloaded.
+pub(super) struct Fetched {
+    pub(super) content: HttpContent,
+    pub(super) reservation: Option<Reservation>,
 }
 
 /// The next state of an entry.
@@ -41,12 +50,14 @@ pub enum FetchOutcome {
 // === impl Response ===
 
 impl Response {
-    pub(super) fn new(previous: HttpEntry, result: Result<HttpContent, String>) -> Self {
+    pub(super) fn new(previous: HttpEntry, result: Result<Fetched, String>) -> Self {
         match result {
-            Ok(content) if previous.text() == Some(&content.text) => {
+            Ok(Fetched { content, .. }) if previous.text() == Some(&content.text) => {
                 Self::Settled(Update::succeeded(&previous, content, FetchOutcome::Unchanged))
             }
-            Ok(content) => Self::Changed(NewContent { previous, content }),
+            Ok(Fetched { content, reservation }) => {
+                Self::Changed(NewContent { previous, content, _reservation: reservation })
+            }
             Err(error) => Self::Settled(Update::failed(previous, &error, FetchOutcome::Failed)),
         }
     }

@@ -3,7 +3,7 @@
 mod offline;
 mod origin;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use haptic_e2e::{
@@ -123,5 +123,32 @@ async fn urls_of_objects_are_isolated_and_dropped() -> Result<()> {
     })
     .await;
     assert!(scrape.sum("haptic_http_fetches_total", &[("result", "rejected")]) >= 1.0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refresh_follows_a_moved_redirect_and_honours_retry_after() -> Result<()> {
+    const DELAY: Duration = Duration::from_secs(3);
+    let (shop, origin) = (Shop::open().await?, Origin::start(None)?);
+    configure(&shop, &origin, &[("units/90-list", "{% set path = file('list', http.fetch(origin ~ '/list')) %}")])?;
+    origin.set("/v1", Reply::Dated("Wed, 01 Jan 2020 00:00:00 GMT", "first"));
+    origin.set("/v2", Reply::Dated("Fri, 01 Jan 2021 00:00:00 GMT", "second"));
+    origin.set("/list", Reply::Redirect("/v2".to_owned()));
+    let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let wait_for_list = async |text: &str| {
+        let list = || std::fs::read_to_string(shop.state().join("haproxy/general/list")).ok();
+        eventually(text, async || list().filter(|list| list == text)).await;
+    };
+    wait_for_list("second").await;
+    origin.set("/list", Reply::Redirect("/v1".to_owned()));
+    wait_for_list("first").await;
+
+    // The target's requests count only attempts that were throttled. Without the header, one follows every second.
+    let throttled = format!("HTTP/1.1 429 X\r\nretry-after: {}\r\n\r\n", DELAY.as_secs());
+    origin.set("/throttled", Reply::Raw(throttled.into_bytes()));
+    let started = Instant::now();
+    origin.set("/list", Reply::Redirect("/throttled".to_owned()));
+    eventually("a retry", async || (origin.requests("/throttled").len() >= 2).then_some(())).await;
+    assert!(started.elapsed() >= DELAY, "{:?}", started.elapsed());
     Ok(())
 }

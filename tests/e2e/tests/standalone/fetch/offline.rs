@@ -135,3 +135,44 @@ fn validate_checks_dependent_content_with_haproxy_and_tests_use_fixtures() -> Re
     assert_eq!(origin.requests("/tested").len(), 0);
     Ok(())
 }
+
+#[test]
+fn gzip_responses_are_decoded_within_the_limit() -> Result<()> {
+    // `one` with a file name, `two`, and 1,000 times `a`.
+    const ONE: &[u8] =
+        b"\x1f\x8b\x08\x08\x00\x00\x00\x00\x02\xff\x6c\x69\x73\x74\x00\xcb\xcf\x4b\x05\x00\xf1\x86\x6c\x7a\x03\x00\x00\x00";
+    const TWO: &[u8] = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\x2b\x29\xcf\x07\x00\x66\x8a\xca\x11\x03\x00\x00\x00";
+    const LARGE: &[u8] =
+        b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\x03\x4b\x4c\x1c\x05\xa3\x60\x14\x0c\x77\x00\x00\x03\xda\x38\x9a\xe8\x03\x00\x00";
+    let origin = Origin::start(None)?;
+    let sources = json!([{ "url": origin.url("/"), "maxSize": 100 }]);
+    let mut corrupt = TWO.to_vec();
+    corrupt[TWO.len() - 5] ^= 1;
+    for (body, code, needle) in [
+        ([ONE, TWO].concat(), 0, "description onetwo"),
+        (LARGE.to_vec(), 1, "maxSize"),
+        (TWO[..12].to_vec(), 1, "not valid gzip"),
+        (TWO[..TWO.len() - 1].to_vec(), 1, "not valid gzip"),
+        (corrupt, 1, "not valid gzip"),
+    ] {
+        origin.set("/list", Reply::Raw([&b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n"[..], &body].concat()));
+        assert_result(render(&origin.url("/list"), "", &sources)?, code, needle);
+    }
+    Ok(())
+}
+
+#[test]
+fn content_of_all_urls_is_limited() -> Result<()> {
+    let origin = Origin::start(None)?;
+    origin.set("/large", Reply::Raw([&b"HTTP/1.1 200 OK\r\n\r\n"[..], &vec![b'a'; 10 << 20]].concat()));
+    let fetch = |count: usize| {
+        let fetch = format!("http.fetch('{}?' ~ n, critical=false)", origin.url("/large"));
+        let lines = format!("{{% for n in range({count}) if {fetch} %}}# fetched {{{{ n }}}}\n{{% endfor %}}");
+        run("render", &lines, json!({ "httpSources": [{ "url": origin.url("/") }] }))
+    };
+    let (_, output) = fetch(6)?;
+    assert_eq!(output.matches("# fetched").count(), 6, "{output}");
+    let (_, output) = fetch(7)?;
+    assert!(output.matches("# fetched").count() <= 6 && output.contains("content of all URLs"), "{output}");
+    Ok(())
+}

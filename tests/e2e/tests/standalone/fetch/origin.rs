@@ -27,6 +27,8 @@ pub(super) struct Origin {
 pub(super) enum Reply {
     /// Status 200 with an entity tag, or 304 for a request with that tag.
     Text(String),
+    /// Status 200 with this `Last-Modified`, or 304 for any `If-Modified-Since`, as for an older file.
+    Dated(&'static str, &'static str),
     Status(u16),
     Redirect(String),
     /// These bytes, after which the connection is closed.
@@ -106,6 +108,8 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> Result<()> {
             if head.contains(&tag) { response(304, "", "") } else { response(200, &format!("etag: {tag}\r\n"), &text) }
                 .into_bytes()
         }
+        Reply::Dated(..) if head.contains("if-modified-since") => response(304, "", "").into_bytes(),
+        Reply::Dated(date, text) => response(200, &format!("last-modified: {date}\r\n"), text).into_bytes(),
         Reply::Status(status) => response(status, "", "").into_bytes(),
         Reply::Redirect(location) => response(302, &format!("location: {location}\r\n"), "").into_bytes(),
         Reply::Raw(bytes) => bytes,
