@@ -3,15 +3,17 @@
 
 mod layers;
 mod live;
+mod managed;
 
 use std::collections::BTreeMap;
 
-use haptic_model::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, StatusLayer, StatusPhase};
+use haptic_model::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, ObjectRef, StatusLayer, StatusPhase};
 pub use haptic_render::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
 pub use live::{merge_patch, with_declared, with_transition_times, without_own};
+pub use managed::{is_applied_by, is_only_writer, status_writers};
 use serde_json::{Map, Value};
 
-/// The annotation that names the unit that declared an object.
+/// The annotation that names the unit that declared an object: `SNIPPET/KIND/NAMESPACE/NAME` if its item is an object.
 pub const UNIT_ANNOTATION: &str = "haptic.rs/unit";
 
 /// The fields of a status.
@@ -101,6 +103,15 @@ pub fn annotated_manifest(declared: &DeclaredObject) -> Value {
 pub fn skipped_unit<'a>(declarations: &Declarations, object: &'a Value) -> Option<&'a str> {
     let unit = object["metadata"]["annotations"][UNIT_ANNOTATION].as_str();
     unit.filter(|unit| declarations.skipped_units.contains(*unit))
+}
+
+/// Returns the object for which a unit declared an existing object, if the unit's item was an object.
+pub fn declared_for(object: &Value) -> Option<ObjectRef> {
+    let unit = object["metadata"]["annotations"][UNIT_ANNOTATION].as_str()?;
+    let [name, namespace, kind, _snippet] = unit.rsplitn(4, '/').collect::<Vec<_>>().try_into().ok()?;
+    let is_kind = kind.starts_with(|c: char| c.is_ascii_uppercase()) && kind.chars().all(|c| c.is_ascii_alphanumeric());
+    // The key of a unit for a collected key ends with a JSON list.
+    (is_kind && !name.ends_with(']')).then(|| ObjectRef::new(kind, namespace, name))
 }
 
 /// Returns whether `live` has every field of `declared`. The API server adds defaults and omits empty values.

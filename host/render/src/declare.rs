@@ -1,4 +1,4 @@
-//! `status`, `resource` and `installation`: the declarations that the controller writes to the cluster.
+//! `status`, `resource`, `keep_resources` and `installation`: the declarations that the controller writes to the cluster.
 
 mod index;
 mod json;
@@ -19,6 +19,8 @@ pub(crate) use index::DeclarationIndex;
 pub(crate) struct Declared {
     statuses: Vec<StatusClaim>,
     objects: Vec<ObjectClaim>,
+    /// The keys of the units whose earlier objects must not be pruned.
+    kept: Vec<Arc<str>>,
     /// The reason, if the unit is skipped.
     failure: Option<Box<Finding>>,
 }
@@ -27,6 +29,7 @@ pub(crate) struct Declared {
 pub(crate) struct Checkpoint {
     statuses: usize,
     objects: usize,
+    kept: usize,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +60,9 @@ pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>
         let access = Arc::clone(access);
         env.add_function("resource", move |manifest: Value| object::resource(&access, &manifest));
     }
+    if is_free("keep_resources") {
+        env.add_function("keep_resources", object::keep_resources);
+    }
     if is_free("installation") {
         let installation = &access.installation;
         let value = json!({ "namespace": &*installation.namespace, "standalone": installation.standalone });
@@ -70,15 +76,17 @@ impl Declared {
     pub(crate) fn append(&mut self, other: &Self) {
         self.statuses.extend_from_slice(&other.statuses);
         self.objects.extend_from_slice(&other.objects);
+        self.kept.extend_from_slice(&other.kept);
     }
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
-        Checkpoint { statuses: self.statuses.len(), objects: self.objects.len() }
+        Checkpoint { statuses: self.statuses.len(), objects: self.objects.len(), kept: self.kept.len() }
     }
 
     pub(crate) fn roll_back(&mut self, checkpoint: &Checkpoint) {
         self.statuses.truncate(checkpoint.statuses);
         self.objects.truncate(checkpoint.objects);
+        self.kept.truncate(checkpoint.kept);
     }
 
     /// Returns the declarations for a unit's output, or `None` if there are none, as for most units.
@@ -86,12 +94,14 @@ impl Declared {
         (self != Self::default()).then(|| Arc::new(self))
     }
 
-    /// Returns what remains of a unit's declarations when it is skipped: the statuses for the phase `failed`.
+    /// Returns what remains of a unit's declarations when it is skipped: the statuses for the phase `failed`, and the
+    /// calls of `keep_resources`.
     pub(crate) fn of_skipped(declared: Option<&Self>, finding: &Finding) -> Arc<Self> {
         let statuses = declared.iter().flat_map(|declared| &declared.statuses);
         Arc::new(Self {
             statuses: statuses.filter(|claim| claim.layer.phase == StatusPhase::Failed).cloned().collect(),
             objects: Vec::new(),
+            kept: declared.map(|declared| declared.kept.clone()).unwrap_or_default(),
             failure: Some(Box::new(finding.clone())),
         })
     }

@@ -68,6 +68,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
          URL that `httpSources` allows",
     ),
     (
+        "keep_resources",
+        "keep_resources(snippet, object): prevents the pruning of what the snippet declared earlier for the object",
+    ),
+    (
         "map_entry",
         "map_entry(map, key, value, join=none, order=[], backends=[], guard=false): adds a line to a map, or with `join` \
          a part of a line; a key may be a list of parts",

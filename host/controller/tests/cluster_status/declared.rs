@@ -1,5 +1,6 @@
 //! Tests the statuses and owned objects that templates declare, with a custom resource.
 
+mod lifetimes;
 mod objects;
 mod statuses;
 
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::{
     permissions::account,
-    scene::{Fixture, compiled, eventually, render_resource},
+    scene::{Fixture, LEASE, compiled, eventually, render_resource},
 };
 
 /// A fixture with its own CRD for the kind `Widget`, whose stages run as a ServiceAccount.
@@ -41,7 +42,7 @@ impl Widgets {
                         "ownEntries": [{ "list": "parents", "field": "controllerName", "setting": "controller" }],
                         "ownConditions": ["Ready", "Accepted"],
                     },
-                } },
+                }, "services": { "apiVersion": "v1", "resources": "services", "namespaces": [namespace] } },
                 "ownedResources": owned(&group),
                 "extraContext": { "controller": "us", "group": group },
                 "haproxyConfig": { "template": "global\n{{ render_each('widget', resources.widgets.list()) }}" },
@@ -51,13 +52,16 @@ impl Widgets {
         fixture.compiled = ActiveConfig::new(Arc::new(compiled(&config)?));
         let rules = vec![
             json!({ "apiGroups": ["haptic.rs", "events.k8s.io"], "resources": ["*"], "verbs": ["*"] }),
+            json!({ "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get"] }),
             json!({ "apiGroups": [group], "resources": ["widgets"], "verbs": ["get", "list"] }),
             json!({ "apiGroups": [group], "resources": ["widgets/status"], "verbs": ["patch"] }),
             json!({
-                "apiGroups": ["", group], "resources": ["configmaps", "gizmos"],
+                "apiGroups": ["", group], "resources": ["configmaps", "gizmos", "services"],
                 "verbs": ["create", "delete", "get", "list", "patch"],
             }),
         ];
+        let leases = fixture.room.path("apis/coordination.k8s.io/v1", "leases");
+        fixture.room.send(Method::POST, &leases, &json!({ "metadata": { "name": LEASE } })).await?;
         let (api, token) = account(&fixture.room, rules).await?;
         fixture.api = api;
         let widgets = Self { fixture, group, _token: token };
@@ -73,7 +77,10 @@ impl Widgets {
         });
         let status = json!({
             "type": "object", open: true,
-            "properties": { "conditions": conditions, "size": { "type": "integer", "maximum": 9 } },
+            "properties": {
+                "conditions": conditions, "size": { "type": "integer", "maximum": 9 },
+                "parents": { "type": "array", "maxItems": 2, "items": { "type": "object", open: true } },
+            },
         });
         let crd = json!({
             "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -120,8 +127,12 @@ impl Widgets {
 
     /// Renders the Widgets that exist now.
     async fn render(&self, seq: u64) -> Result<Arc<Render>> {
-        let widgets = self.fixture.list(&self.api(), "widgets").await?;
-        Ok(render_resource(&self.fixture.compiled.get(), "widgets", seq, &widgets))
+        Ok(self.render_only(seq, &self.fixture.list(&self.api(), "widgets").await?))
+    }
+
+    /// Renders these Widgets, as after a watch that lags.
+    fn render_only(&self, seq: u64, widgets: &[Value]) -> Arc<Render> {
+        render_resource(&self.fixture.compiled.get(), "widgets", seq, widgets)
     }
 
     /// Waits until the status of a Widget has this value at a JSON pointer, and returns the Widget.
@@ -141,6 +152,16 @@ impl Widgets {
             Ok(event.map(|event| event["note"].to_string()))
         })
         .await
+    }
+
+    /// Waits for an Event whose note contains `text`.
+    async fn event(&self, text: &str) -> Result<Value> {
+        eventually(&format!("an Event has `{text}`"), || self.find_event(text)).await
+    }
+
+    async fn find_event(&self, text: &str) -> Result<Option<Value>> {
+        let events = self.fixture.list("apis/events.k8s.io/v1", "events").await?;
+        Ok(events.into_iter().find(|event| event["note"].as_str().is_some_and(|note| note.contains(text))))
     }
 
     /// Counts the requests of the stages for a resource by verb, from the API server's audit log.

@@ -42,6 +42,9 @@ use crate::cluster::{Cluster, TestEnv};
 /// A timeout that no step should reach.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
+/// The name of the controllers' Lease.
+pub(crate) const LEASE: &str = "leader";
+
 /// A template that gives every Ingress its own backend and a map entry.
 pub(crate) const CONFIG: &str = r#"global
   log stdout format raw local0
@@ -166,6 +169,7 @@ impl Fixture {
             self.own_writes.clone(),
             self.clock.clone(),
             Reporter::new("haptic-0"),
+            LEASE,
             write_settings,
         );
         bus.start();

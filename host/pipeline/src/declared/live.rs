@@ -43,9 +43,17 @@ pub fn with_declared(kind: &StatusKind, declared: &Fields, live: &Fields, now: T
 }
 
 /// Returns the status of an object that no unit declares. Other controllers use the same condition types on their own
-/// objects, so a condition is removed only if `was_written` confirms that haptic wrote it.
-pub fn without_own(kind: &StatusKind, live: &Fields, was_written: impl Fn(&str) -> bool) -> Fields {
+/// objects, so a condition is removed only if `was_written` confirms that haptic wrote it. `written_fields` are the
+/// top-level fields that only haptic wrote.
+pub fn without_own(
+    kind: &StatusKind,
+    live: &Fields,
+    written_fields: &[String],
+    was_written: impl Fn(&str) -> bool,
+) -> Fields {
     let mut status = live.clone();
+    let is_merged = |name: &str| name == CONDITIONS || kind.shared_lists.iter().any(|shared| shared.list == name);
+    status.retain(|name, _| is_merged(name) || !written_fields.contains(name));
     if let Some(Value::Array(conditions)) = status.get_mut(CONDITIONS) {
         conditions
             .retain(|condition| !kind.own_conditions.iter().any(|own| condition["type"] == **own && was_written(own)));

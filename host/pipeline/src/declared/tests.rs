@@ -115,9 +115,9 @@ fn undeclared_object_loses_only_what_haptic_wrote() {
     let live =
         fields(json!({ "conditions": [condition("Own", "True")], "parents": [{ "by": "them" }, { "by": "us" }] }));
     let theirs = json!({ "conditions": [condition("Own", "True")], "parents": [{ "by": "them" }] });
-    assert_eq!(without_own(&kind(), &live, |_| false), fields(theirs));
-    assert_eq!(without_own(&kind(), &live, |_| true)["conditions"], json!([]));
-    assert!(without_own(&kind(), &Fields::new(), |_| true).is_empty());
+    assert_eq!(without_own(&kind(), &live, &[], |_| false), fields(theirs));
+    assert_eq!(without_own(&kind(), &live, &[], |_| true)["conditions"], json!([]));
+    assert!(without_own(&kind(), &Fields::new(), &[], |_| true).is_empty());
 }
 
 #[test]

@@ -32,6 +32,10 @@ pub(crate) struct DeclarationIndex {
     by_unit: OrdMap<Arc<str>, Claimant>,
     status_claimants: Claimants,
     object_claimants: Claimants,
+    /// For each of the declarations' `skipped_units`, the number of reasons: its failure, and calls of `keep_resources`.
+    protections: OrdMap<Arc<str>, usize>,
+    /// The units that are skipped because they failed.
+    failed_units: OrdSet<Arc<str>>,
     /// The message for each unit whose `failed` statuses apply.
     failures: BTreeMap<Arc<str>, String>,
     conflicts: OrdMap<ObjectKey, Vec<Finding>>,
@@ -130,7 +134,7 @@ impl DeclarationIndex {
             sensitive.mask(std::slice::from_mut(&mut finding));
             messages.entry(Arc::clone(unit)).or_insert(finding.message);
         };
-        self.declarations.skipped_units.iter().for_each(|unit| add(unit, None));
+        self.failed_units.iter().for_each(|unit| add(unit, None));
         dropped.for_each(|(unit, finding)| add(unit, Some(finding)));
         messages
     }
@@ -158,8 +162,14 @@ impl DeclarationIndex {
                 withdraw(&mut self.object_claimants, key, unit);
                 touched.objects.insert(key.clone());
             }
-            if declared.failure.is_some() {
-                self.declarations.skipped_units.remove(unit);
+            let failed = self.failed_units.remove(unit);
+            for protected in declared.kept.iter().chain(&failed) {
+                let count = self.protections.entry(Arc::clone(protected)).or_insert(1);
+                *count -= 1;
+                if *count == 0 {
+                    self.protections.remove(protected);
+                    self.declarations.skipped_units.remove(protected);
+                }
             }
         }
         let Some(claimant) = claimant else { return };
@@ -171,8 +181,11 @@ impl DeclarationIndex {
             self.object_claimants.entry(key.clone()).or_default().insert(Arc::clone(unit));
             touched.objects.insert(key.clone());
         }
-        if claimant.declared.failure.is_some() {
-            self.declarations.skipped_units.insert(Arc::clone(unit));
+        let failed = claimant.declared.failure.as_ref().map(|_| unit);
+        self.failed_units.extend(failed.cloned());
+        for protected in claimant.declared.kept.iter().chain(failed) {
+            *self.protections.entry(Arc::clone(protected)).or_default() += 1;
+            self.declarations.skipped_units.insert(Arc::clone(protected));
         }
         self.by_unit.insert(Arc::clone(unit), claimant);
     }

@@ -1,8 +1,9 @@
-//! `resource(manifest)`.
+//! `resource(manifest)` and `keep_resources(snippet, object)`.
 
 use std::sync::Arc;
 
 use haptic_model::{ObjectKey, ObjectRef};
+use haptic_store::Object;
 use minijinja::{Error, Value};
 use serde_json::{Map, Value as Json};
 
@@ -13,7 +14,7 @@ use super::{
 use crate::{
     OwnedKind, WriteAccess,
     failure::Cause,
-    session::{safe, try_with},
+    session::{safe, try_with, with},
 };
 
 /// The fields of `metadata` that a manifest may have. The API server sets the others.
@@ -49,6 +50,18 @@ pub(super) fn resource(access: &WriteAccess, manifest: &Value) -> Result<Value, 
         }
         Ok(())
     })?;
+    Ok(safe(""))
+}
+
+/// Protects the objects of the unit that `snippet` is, or would be, for `object`, as if that unit were skipped.
+pub(super) fn keep_resources(snippet: &str, object: &Value) -> Result<Value, Error> {
+    let Some(ObjectRef { kind, namespace, name }) = Object::from_value(object).map(Object::reference) else {
+        return Err(invalid(format!("`keep_resources` needs an object of a watched resource, not {}", object.kind()))
+            .hint("pass the whole object, as `render_each` does")
+            .into());
+    };
+    let unit = format!("{snippet}/{kind}/{namespace}/{name}").into();
+    with(|session| session.records().declared.kept.push(unit))?;
     Ok(safe(""))
 }
 

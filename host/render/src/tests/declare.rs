@@ -188,7 +188,8 @@ proptest! {
     fn incremental_declarations_equal_cold_ones(worlds in prop::collection::vec(prop::collection::btree_map(0..5_u8, 0..5_u8, 0..5), 1..8)) {
         let unit = format!(
             "{PHASES}{{% if item.mode == 1 %}}{CONFIG_MAP}{{% elif item.mode == 2 %}}{{{{ fail('x') }}}}{{% elif item.mode == 3 %}}\
-             {{% for other in resources.things.fetch('n', 't0') %}}{{{{ status(other, {{item.metadata.name: 1}}) }}}}{{% endfor %}}{{% endif %}}"
+             {{% for other in resources.things.fetch('n', 't0') %}}{{{{ status(other, {{item.metadata.name: 1}}) }}}}\
+             {{{{ keep_resources('unit', other) }}}}{{% endfor %}}{{% endif %}}"
         );
         let fixture = fixture(&unit);
         let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());

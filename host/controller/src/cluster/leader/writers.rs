@@ -100,6 +100,7 @@ impl Writers {
             self.own_writes.clone(),
             self.clock.clone(),
             Reporter::new(&self.identity),
+            &self.term_settings.lease,
             WriteSettings::new(jitter),
         );
         supervisor.spawn("StatusApplier", status.run());

@@ -29,7 +29,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 pub(in crate::cluster) use conditions::accepted;
 use haptic_kubernetes::{Api, Backoff, BackoffState, Jitter};
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, plugin_loader::PluginState};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, declared::WriteAccess, plugin_loader::PluginState};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::EventKind,
@@ -41,7 +41,7 @@ use crate::{
         own_writes::OwnWrites,
         status::applier::{
             config_pass::ConfigPass,
-            declared::{Driver, ObjectWriter, StatusWriter},
+            declared::{Driver, ObjectWriter, StatusWriter, Watches, report_abandoned},
             event_pass::EventPass,
             ingress_pass::IngressPass,
             inputs::StatusInputs,
@@ -88,6 +88,8 @@ pub struct ClusterStatusApplier {
     statuses: StatusWriter,
     objects: ObjectWriter,
     event: EventPass,
+    access: Arc<WriteAccess>,
+    watches: Watches,
 }
 
 // === impl Reporter ===
@@ -127,6 +129,7 @@ impl ClusterStatusApplier {
         own_writes: OwnWrites,
         clock: WallClock,
         reporter: Reporter,
+        lease: &str,
         settings: WriteSettings,
     ) -> Self {
         let kinds = [
@@ -139,6 +142,7 @@ impl ClusterStatusApplier {
         ];
         let grace = settings.grace;
         let access = compiled.get().pipeline.renderer.write_access().clone();
+        let watches = Watches::of(&compiled.get());
         Self {
             events: bus.subscribe("StatusApplier", &kinds),
             config_state,
@@ -150,9 +154,11 @@ impl ClusterStatusApplier {
             config: ConfigPass::new(api.clone(), compiled.clone(), own_writes.clone(), clock.clone(), grace),
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
             statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
-            objects: ObjectWriter::new(api.clone(), access),
+            objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), lease),
             ingress: IngressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
+            access,
+            watches,
             clock,
         }
     }
@@ -180,6 +186,9 @@ impl ClusterStatusApplier {
                 .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.status_findings = findings)),
             Driver::new(self.objects, settings.clone())
                 .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.object_findings = findings)),
+            report_abandoned(&self.access, &self.watches, subscribe(), |findings| {
+                inputs.send_modify(|inputs| inputs.abandoned_findings = findings);
+            }),
         );
         let collector = async {
             let (mut config_state_open, mut manifests_open, mut plugins_open, mut rejected_open) =
@@ -213,6 +222,7 @@ impl ClusterStatusApplier {
             never = writers.3 => match never {},
             never = writers.4 => match never {},
             never = writers.5 => match never {},
+            never = writers.6 => match never {},
         }
     }
 }

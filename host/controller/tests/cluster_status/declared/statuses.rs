@@ -3,9 +3,11 @@
 use anyhow::Result;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use haptic_stages::pod::PodOutcome;
+use http::Method;
 use serde_json::{Value, json};
 
 use super::Widgets;
+use crate::scene::eventually;
 
 const UNIT: &str = r#"{% if item.spec.ours %}
 {{ status(item, {"conditions": [{"type": "Ready", "status": false, "reason": "Failed"}]}, when="failed") }}
@@ -58,7 +60,7 @@ async fn phases_follow_the_pods_and_foreign_entries_survive() -> Result<()> {
     widgets.patch("a", json!({ "spec": { "ours": false } })).await?;
     term.rendered(&widgets.render(4).await?);
     let released = widgets.until("a", "/conditions", json!([condition("Theirs")])).await?;
-    assert_eq!(released["status"]["parents"], json!([foreign]));
+    assert_eq!(released["status"], json!({ "parents": [foreign], "conditions": [condition("Theirs")] }));
     term.end().await
 }
 
@@ -126,4 +128,48 @@ async fn rejected_and_recreated_objects_do_not_affect_others() -> Result<()> {
     // The store drops the status, so the write changes nothing that templates read.
     assert_eq!(widgets.render(3).await?.output.timing.units_rendered, 0);
     term.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_shared_list_gets_no_entry_until_it_has_room() -> Result<()> {
+    let widgets = Widgets::new(UNIT, |_| json!({})).await?;
+    widgets.create("a", ours(1)).await?;
+    let foreign = ["x", "y"].map(|name| json!({ "controllerName": name }));
+    widgets.patch("a/status", json!({ "status": { "parents": foreign } })).await?;
+    let term = widgets.fixture.lead(&["p"]);
+    term.deploy(&widgets.render(1).await?, &["p"]);
+    assert_eq!(widgets.until("a", "/size", json!(1)).await?["status"]["parents"], json!(foreign));
+    let note = widgets.write_failure("a").await?;
+    assert!(note.contains("status.parents is limited to 2"), "{note}");
+
+    widgets.patch("a/status", json!({ "status": { "parents": [foreign[0]] } })).await?;
+    widgets.until("a", "/parents/1/controllerName", json!("us")).await?;
+    term.end().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statuses_of_unseen_objects_and_of_other_installations_stay() -> Result<()> {
+    let widgets = Widgets::new(UNIT, |_| json!({})).await?;
+    for name in ["unseen", "withdrawn"] {
+        widgets.create(name, ours(1)).await?;
+    }
+    let term = widgets.fixture.lead(&["p"]);
+    term.deploy(&widgets.render(1).await?, &["p"]);
+    let unseen = widgets.until("unseen", "/size", json!(1)).await?;
+    widgets.until("withdrawn", "/size", json!(1)).await?;
+    term.end().await?;
+
+    widgets.create("peers", json!({})).await?;
+    let entry = json!({ "controllerName": "us", "conditions": [{ "type": "Accepted", "observedGeneration": 1 }] });
+    let path = format!("{}/status?fieldManager=haptic:other/shop", widgets.path("peers"));
+    let peers = widgets.fixture.room.send(Method::PATCH, &path, &json!({ "status": { "parents": [entry] } })).await?;
+    let withdrawn = widgets.patch("withdrawn", json!({ "spec": { "ours": false } })).await?;
+    let term = widgets.fixture.lead(&["p"]);
+    term.deploy(&widgets.render_only(1, &[peers.clone(), withdrawn]), &["p"]);
+    widgets.until("withdrawn", "", json!({ "conditions": [], "parents": [] })).await?;
+    term.resync();
+    eventually("the next list", || async { Ok((widgets.requests("widgets")?["list"] == 3).then_some(())) }).await?;
+    term.end().await?;
+    assert_eq!((widgets.get("unseen").await?, widgets.get("peers").await?), (unseen, peers));
+    Ok(())
 }

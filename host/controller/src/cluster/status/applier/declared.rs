@@ -4,9 +4,12 @@
 //! In between, it queues only the objects whose declaration changed. Every object has its own backoff, so a rejected
 //! write blocks no other.
 
+mod abandoned;
 mod objects;
 mod queue;
+mod recreations;
 mod statuses;
+mod watches;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -24,9 +27,12 @@ use thiserror::Error;
 use tokio::{sync::watch, time::Instant};
 
 use crate::cluster::status::applier::{WriteSettings, inputs::StatusInputs};
+pub(super) use abandoned::report_abandoned;
 pub(super) use objects::ObjectWriter;
 use queue::Queue;
+use recreations::Recreations;
 pub(super) use statuses::StatusWriter;
+pub(super) use watches::Watches;
 
 /// Maximum number of concurrent lists and writes of one writer.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -34,6 +40,8 @@ const MAX_CONCURRENT_REQUESTS: usize = 16;
 const MAX_ATTEMPTS: usize = 4;
 /// Number of consecutive failures after which an error is reported even if it may be transient.
 const REPORT_AFTER: u32 = 3;
+/// Number of consecutive attempts after which a watch that lags behind the API server is reported.
+const REPORT_LAG_AFTER: u32 = 6;
 /// The factor by which the backoff is longer if the API server would reject the same write again.
 const REJECTED_BACKOFF_FACTOR: u32 = 10;
 
@@ -95,6 +103,9 @@ pub(super) enum WriteError {
     /// The write is not attempted, or cannot succeed in this cluster.
     #[error("{message}")]
     Impossible { message: String, hint: &'static str },
+    /// The render is based on an outdated state of this object.
+    #[error("the watch has not delivered the current version of {0}")]
+    WatchLags(ObjectRef),
 }
 
 /// Runs one writer.
@@ -110,6 +121,7 @@ pub(super) struct Driver<W: Writer> {
     /// For each running list, the objects that were written since it started. Their listed state is outdated.
     listing: BTreeMap<Arc<str>, BTreeSet<ObjectKey>>,
     failures: HashMap<ObjectKey, (u32, BackoffState)>,
+    recreations: Recreations,
     /// The backoff and the end of the pause while the API server is unreachable or throttles.
     outage: (BackoffState, Instant),
     findings: BTreeMap<ObjectKey, Finding>,
@@ -139,6 +151,7 @@ impl<W: Writer> Driver<W> {
             listed: BTreeSet::new(),
             listing: BTreeMap::new(),
             failures: HashMap::new(),
+            recreations: Recreations::new(settings.backoff),
             outage: (settings.failures(), Instant::now()),
             findings: BTreeMap::new(),
             report_due: None,
@@ -188,10 +201,28 @@ impl<W: Writer> Driver<W> {
         }
         for key in &changes.deleted {
             self.written.remove(key);
+            self.deleted(key);
         }
         for key in changes.keys.into_iter().chain(changes.deleted) {
             self.enqueue_if_outdated(key);
         }
+    }
+
+    /// Delays the creation of an object that keeps being deleted. Each creation may allocate something, such as a load
+    /// balancer.
+    fn deleted(&mut self, key: &ObjectKey) {
+        if self.recreations.record_deletion(key, Instant::now()) < REPORT_AFTER {
+            return;
+        }
+        let (what, object) = self.writer.describe(key);
+        let message = format!("waiting to {what} again, because another client keeps deleting it");
+        let finding = Finding::warning(FindingCode::WriteFailed, message).about(object);
+        self.report(key.clone(), finding.hint("find the client in the API server's audit log, and exclude the object"));
+    }
+
+    fn schedule(&mut self, key: ObjectKey, due: Instant) {
+        let due = self.recreations.not_before(&key).map_or(due, |earliest| earliest.max(due));
+        self.queue.add(key, due);
     }
 
     fn enqueue_if_outdated(&mut self, key: ObjectKey) {
@@ -201,7 +232,7 @@ impl<W: Writer> Driver<W> {
         // A failed write may have reached the object, and its finding must go when the declaration does.
         let retry = || self.failures.contains_key(&key).then_some(Duration::ZERO);
         if let Some(delay) = self.writer.delay(&key, self.written.get(&key)).or_else(retry) {
-            self.queue.add(key, Instant::now() + delay);
+            self.schedule(key, Instant::now() + delay);
         }
     }
 
@@ -267,7 +298,7 @@ impl<W: Writer> Driver<W> {
                 Listed::Differs(live) => {
                     self.live.insert(key.clone(), live);
                     let delay = self.writer.delay(&key, None).unwrap_or_default();
-                    self.queue.add(key, Instant::now() + delay);
+                    self.schedule(key, Instant::now() + delay);
                 }
             }
         }
@@ -293,6 +324,9 @@ impl<W: Writer> Driver<W> {
             }
             WriteError::Api(error) => (Some(error), "correct the template or the object that it renders"),
             WriteError::Impossible { hint, .. } => (None, *hint),
+            WriteError::WatchLags(_) => {
+                (None, "the object stays until then; check the controller's log for watch errors")
+            }
         };
         let hints = api_error.map(|error| error as &dyn RetryHints);
         let is_outage = hints.is_some_and(|hints| hints.is_unreachable() || hints.retry_after().is_some());
@@ -308,11 +342,22 @@ impl<W: Writer> Driver<W> {
             (0, BackoffState::new(Backoff { max, ..usual }, self.settings.jitter.clone()))
         });
         *count += 1;
-        let is_persistent = is_rejected || api_error.is_none() || (!is_outage && *count >= REPORT_AFTER);
-        self.queue.add(key.clone(), now + backoff.next_delay(hints));
+        let is_persistent = match error {
+            WriteError::Api(_) => is_rejected || (!is_outage && *count >= REPORT_AFTER),
+            WriteError::Impossible { .. } => true,
+            WriteError::WatchLags(_) => *count >= REPORT_LAG_AFTER,
+        };
+        let due = now + backoff.next_delay(hints);
+        self.schedule(key.clone(), due);
         let message = format!("failed to {what}: {}", ErrorChain(error));
         let finding = Finding::error(FindingCode::WriteFailed, message).about(object).hint(hint);
-        if is_persistent && self.findings.get(&key) != Some(&finding) {
+        if is_persistent {
+            self.report(key, finding);
+        }
+    }
+
+    fn report(&mut self, key: ObjectKey, finding: Finding) {
+        if self.findings.get(&key) != Some(&finding) {
             tracing::warn!(target: "haptic::finding", code = %finding.code, "{finding}");
             self.findings.insert(key, finding);
             self.report_soon();

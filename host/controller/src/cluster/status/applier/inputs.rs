@@ -31,6 +31,8 @@ pub(super) struct StatusInputs {
     pub(super) status_findings: Arc<[Finding]>,
     /// Findings about owned objects that could not be applied or pruned.
     pub(super) object_findings: Arc<[Finding]>,
+    /// Findings about owned objects whose kind has left `ownedResources`.
+    pub(super) abandoned_findings: Arc<[Finding]>,
     /// Increases when everything should be compared with the API server again.
     pub(super) resync_count: u64,
 }
@@ -83,7 +85,8 @@ impl StatusInputs {
         let rejected = self.config_state.rejected.iter().flat_map(|rejected| rejected.findings.iter());
         let ConfigState { credentials, certificates, watches, .. } = &*self.config_state;
         let config_state = credentials.iter().chain(certificates.iter()).chain(watches.iter());
-        let writes = self.status_findings.iter().chain(self.object_findings.iter());
+        let writes =
+            self.status_findings.iter().chain(self.object_findings.iter()).chain(self.abandoned_findings.iter());
         self.manifests
             .all()
             .chain(rendered)

@@ -4,14 +4,16 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use haptic_kubernetes::{Api, ApiError, DeletePreconditions, Discovery, Objects, ServedResource, WatchRequest};
 use haptic_model::{Declarations, DeclaredObject, Digest, Framer, ObjectKey, ObjectRef};
-use haptic_pipeline::declared::{OwnedKind, WriteAccess, annotated_manifest, is_subset, skipped_unit};
+use haptic_pipeline::declared::{
+    OwnedKind, WriteAccess, annotated_manifest, declared_for, is_applied_by, is_subset, skipped_unit,
+};
 use haptic_stages::events::Render;
 use haptic_store::Snapshot;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Changes, Listed, Listing, MAX_ATTEMPTS, WriteError, Writer};
+use super::{Changes, Listed, Listing, MAX_ATTEMPTS, Watches, WriteError, Writer};
 use crate::{
     cluster::{
         kinds::{CONFIG, config_reference},
@@ -24,20 +26,28 @@ use crate::{
 };
 
 /// The label by which owned objects are recognised and pruned.
-const OWNER_LABEL: &str = "haptic.rs/owner";
+pub(super) const OWNER_LABEL: &str = "haptic.rs/owner";
 /// The digest of the applied manifest. Comparing fields cannot show that the manifest has lost one.
 const DIGEST_ANNOTATION: &str = "haptic.rs/manifest-digest";
 /// How long objects wait for the pods to acknowledge their render, so that one failing pod cannot block them.
 const DEPLOYMENT_WAIT: Duration = Duration::from_secs(10);
 /// A resource version that no object has. An apply with it creates the object, or fails with a conflict if it exists.
 const MUST_NOT_EXIST: &str = "1";
+const LEASE_VERSION: &str = "coordination.k8s.io/v1";
 
 #[derive(Clone)]
 pub(in crate::cluster::status::applier) struct ObjectWriter {
     api: Api,
     access: Arc<WriteAccess>,
+    watches: Watches,
     owner: Option<ConfigOwner>,
+    /// The name of the controllers' Lease.
+    lease: Arc<str>,
+    /// The UID of that Lease at the last list, if it existed.
+    lease_uid: Arc<Mutex<Option<String>>>,
     declarations: Declarations,
+    /// The snapshot from which `declarations` were rendered.
+    rendered_from: Option<Arc<Snapshot>>,
     /// The sequence number of the render that `declarations` are from.
     seq: Option<u64>,
     /// Since when a newer render has been waiting for the pods.
@@ -53,19 +63,28 @@ pub(in crate::cluster::status::applier) struct ObjectWriter {
 
 pub(in crate::cluster::status::applier) enum WrittenObject {
     Applied(Arc<DeclaredObject>),
-    /// The object is not declared, but the unit with this key, which declared it, is skipped.
+    /// The object is not declared, but the unit with this key, which declared it, is skipped or named by `keep_resources`.
     Kept(Arc<str>),
 }
 
 // === impl ObjectWriter ===
 
 impl ObjectWriter {
-    pub(in crate::cluster::status::applier) fn new(api: Api, access: Arc<WriteAccess>) -> Self {
+    pub(in crate::cluster::status::applier) fn new(
+        api: Api,
+        access: Arc<WriteAccess>,
+        watches: Watches,
+        lease: &str,
+    ) -> Self {
         Self {
             api,
             access,
+            watches,
             owner: None,
+            lease: lease.into(),
+            lease_uid: Arc::default(),
             declarations: Declarations::default(),
+            rendered_from: None,
             seq: None,
             waiting_since: None,
             snapshot: None,
@@ -100,6 +119,9 @@ impl ObjectWriter {
             let keys = kinds.map(|kind| ObjectKey::new(&kind.resource.name, &object));
             deleted.extend(keys.filter(|key| self.declarations.objects.contains_key(key)));
         }
+        // Several watches may cover one object.
+        deleted.sort();
+        deleted.dedup();
         deleted
     }
 
@@ -137,10 +159,39 @@ impl ObjectWriter {
             }
             return Some(WrittenObject::Kept(unit));
         };
-        let mut manifest = manifest(kind, owner, declared);
+        let mut manifest = self.manifest(kind, owner, declared);
         // The items of a list omit these fields for built-in kinds.
         manifest.as_object_mut()?.retain(|name, _| name != "apiVersion" && name != "kind");
-        is_subset(&manifest, live).then(|| WrittenObject::Applied(declared.clone()))
+        let is_applied = is_subset(&manifest, live) && is_applied_by(&field_manager(owner), &manifest, live);
+        is_applied.then(|| WrittenObject::Applied(declared.clone()))
+    }
+
+    /// Returns the manifest to apply.
+    fn manifest(&self, kind: &OwnedKind, owner: &ConfigOwner, declared: &DeclaredObject) -> Value {
+        let mut manifest = annotated_manifest(declared);
+        let digest = Digest::of(manifest.to_string().as_bytes());
+        let metadata = &mut manifest["metadata"];
+        metadata["annotations"][DIGEST_ANNOTATION] = digest.to_string().into();
+        metadata["labels"][OWNER_LABEL] = label(&kind.resource.resources, owner).into();
+        // The garbage collector deletes an object once all of its owners are gone. With two, the object outlasts a
+        // recreation of either, but not an uninstallation.
+        if let Some(lease_uid) = self.lease_uid.lock().as_ref().filter(|_| declared.object.namespace == owner.namespace)
+        {
+            let mut references = metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
+            references.extend([
+                json!({ "apiVersion": CONFIG.api_version, "kind": CONFIG.name, "name": &*owner.name, "uid": &*owner.uid }),
+                json!({ "apiVersion": LEASE_VERSION, "kind": "Lease", "name": &*self.lease, "uid": lease_uid }),
+            ]);
+            metadata["ownerReferences"] = references.into();
+        }
+        manifest
+    }
+
+    async fn read_lease(&self, owner: &ConfigOwner) -> Result<(), ApiError> {
+        let lease =
+            Objects::in_namespace(&self.api, LEASE_VERSION, "leases", &owner.namespace).get(&self.lease).await?;
+        *self.lease_uid.lock() = lease.and_then(|lease| lease["metadata"]["uid"].as_str().map(str::to_owned));
+        Ok(())
     }
 
     /// Applies or deletes an object, on the condition that it is still as in `live`.
@@ -153,7 +204,7 @@ impl ObjectWriter {
     ) -> Result<Option<WrittenObject>, WriteError> {
         let declared = self.declarations.objects.get(key);
         if let Some(live) = &live {
-            if live["metadata"]["labels"][OWNER_LABEL] != label(kind, owner) {
+            if live["metadata"]["labels"][OWNER_LABEL] != label(&kind.resource.resources, owner) {
                 let message = "it already exists, and this configuration does not own it".to_owned();
                 let hint = "delete the existing object, or declare another name";
                 return if declared.is_some() { Err(WriteError::Impossible { message, hint }) } else { Ok(None) };
@@ -165,13 +216,17 @@ impl ObjectWriter {
         let field = |name: &str| live.as_ref().and_then(|live| live["metadata"][name].as_str()).map(str::to_owned);
         let Some(declared) = declared else {
             if let Some(uid) = field("uid").filter(|_| field("deletionTimestamp").is_none()) {
+                // The render may lack the declaration only because a watch lags.
+                if let (Some(source), Some(snapshot)) = (live.as_ref().and_then(declared_for), &self.rendered_from) {
+                    self.watches.confirm(&self.api, snapshot, &source).await?;
+                }
                 objects
                     .delete(&key.name, &DeletePreconditions { uid, resource_version: field("resourceVersion") })
                     .await?;
             }
             return Ok(None);
         };
-        let mut manifest = manifest(kind, owner, declared);
+        let mut manifest = self.manifest(kind, owner, declared);
         manifest["metadata"]["resourceVersion"] = field("resourceVersion").as_deref().unwrap_or(MUST_NOT_EXIST).into();
         objects.apply(&key.name, &manifest).await?;
         Ok(Some(WrittenObject::Applied(declared.clone())))
@@ -183,7 +238,6 @@ impl Writer for ObjectWriter {
     type Written = WrittenObject;
 
     fn advance(&mut self, inputs: &StatusInputs) -> Option<Changes> {
-        // Without the configuration object, the garbage collector would delete what this writer creates.
         let (owner, newest) = (inputs.config_state.owner.as_ref()?, inputs.newest.as_ref()?);
         if self.access.owned.is_empty() {
             return None;
@@ -193,6 +247,7 @@ impl Writer for ObjectWriter {
             let declarations = render.output.rendered.declarations.clone();
             changes.keys = declarations.objects_changed_since(&self.declarations);
             self.declarations = declarations;
+            self.rendered_from = Some(render.snapshot.clone());
             self.kept.lock().retain(|unit, keys| {
                 let is_skipped = self.declarations.skipped_units.contains(unit);
                 if !is_skipped {
@@ -239,13 +294,14 @@ impl Writer for ObjectWriter {
             let message = format!("{} is cluster-scoped", served.kind);
             return Err(WriteError::Impossible { message, hint: "set its `scope` to Cluster" });
         }
+        self.read_lease(owner).await?;
         let visit = |object: Value| {
             let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
             let key = ObjectKey { resource: resource.clone(), namespace: text("namespace"), name: text("name") };
             let listed = self.up_to_date(kind, owner, &key, &object).map_or(Listed::Differs(object), Listed::UpToDate);
             listing.push((key, listed));
         };
-        let selector = format!("{OWNER_LABEL}={}", label(kind, owner));
+        let selector = format!("{OWNER_LABEL}={}", label(&kind.resource.resources, owner));
         self.objects(&served, owner, kind.namespace().unwrap_or_default()).for_each(&selector, "", visit).await?;
         Ok(listing)
     }
@@ -292,27 +348,10 @@ impl Writer for ObjectWriter {
 /// Returns the value of the owner label. It does not use the configuration's UID, so that a reinstallation recognises
 /// the objects in other namespaces. It includes the resource, because Kubernetes copies the labels of a Service to its
 /// EndpointSlices.
-fn label(kind: &OwnedKind, owner: &ConfigOwner) -> String {
+pub(super) fn label(resources: &str, owner: &ConfigOwner) -> String {
     let mut framer = Framer::default();
-    framer.field(&*owner.namespace).field(&*owner.name).field(kind.resource.resources.as_str());
+    framer.field(&*owner.namespace).field(&*owner.name).field(resources);
     framer.finish().to_string().chars().take(32).collect()
-}
-
-/// Returns the manifest to apply.
-fn manifest(kind: &OwnedKind, owner: &ConfigOwner, declared: &DeclaredObject) -> Value {
-    let mut manifest = annotated_manifest(declared);
-    let digest = Digest::of(manifest.to_string().as_bytes());
-    let metadata = &mut manifest["metadata"];
-    metadata["annotations"][DIGEST_ANNOTATION] = digest.to_string().into();
-    metadata["labels"][OWNER_LABEL] = label(kind, owner).into();
-    if declared.object.namespace == owner.namespace {
-        let mut references = metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
-        references.push(json!({
-            "apiVersion": CONFIG.api_version, "kind": CONFIG.name, "name": &*owner.name, "uid": &*owner.uid,
-        }));
-        metadata["ownerReferences"] = references.into();
-    }
-    manifest
 }
 
 fn not_served(kind: &OwnedKind) -> WriteError {

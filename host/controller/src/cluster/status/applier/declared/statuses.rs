@@ -1,16 +1,25 @@
 //! Writes the statuses that templates declare.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use haptic_kubernetes::{Api, Discovery, Objects, WatchRequest};
+use haptic_kubernetes::{Api, ApiError, Discovery, FIELD_MANAGER, Objects, WatchRequest};
 use haptic_model::{DeclaredStatus, ObjectKey, ObjectRef};
 use haptic_pipeline::{
     clock::WallClock,
-    declared::{Fields, Progress, StatusKind, WriteAccess, merge_patch, merged_status, with_declared, without_own},
+    declared::{
+        Fields, Progress, StatusKind, WriteAccess, is_only_writer, merge_patch, merged_status, status_writers,
+        with_declared, without_own,
+    },
 };
+use haptic_store::Snapshot;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::{Changes, Listed, Listing, MAX_ATTEMPTS, WriteError, Writer};
+use super::{Changes, Listed, Listing, MAX_ATTEMPTS, WriteError, Writer, watches::is_current};
 use crate::{
     cluster::{
         kinds::{config_reference, decode, record},
@@ -33,8 +42,25 @@ pub(in crate::cluster::status::applier) struct StatusWriter {
     owner: Option<ConfigOwner>,
     manager: Arc<str>,
     progress: Progress,
+    /// The snapshot of the newest render.
+    snapshot: Option<Arc<Snapshot>>,
     /// `None` until the first render.
     resync_count: Option<u64>,
+    /// The maximum lengths of shared lists, as the API server reported them when it rejected a write.
+    max_entries: Arc<Mutex<BTreeMap<ListKey, usize>>>,
+}
+
+/// The names of a watched resource and of a list in its status.
+type ListKey = (Arc<str>, String);
+
+/// The difference between a live status and the declarations.
+#[derive(Default)]
+struct Difference {
+    patch: Fields,
+    /// The declaration that the object matches after the patch.
+    written: Option<WrittenStatus>,
+    /// A shared list that has no room for all declared entries.
+    full_list: Option<String>,
 }
 
 /// The parts of an object that decide on a status write.
@@ -45,6 +71,8 @@ pub(in crate::cluster::status::applier) struct LiveStatus {
     status: Fields,
     /// The types in `ownConditions` that only this configuration has written.
     written_conditions: BTreeSet<String>,
+    /// The top-level fields that only this configuration has written.
+    written_fields: Vec<String>,
 }
 
 pub(in crate::cluster::status::applier) struct WrittenStatus {
@@ -62,7 +90,18 @@ impl StatusWriter {
         clock: WallClock,
     ) -> Self {
         let (manager, progress) = ("".into(), Progress::default());
-        Self { api, access, own_writes, clock, owner: None, manager, progress, resync_count: None }
+        Self {
+            api,
+            access,
+            own_writes,
+            clock,
+            owner: None,
+            manager,
+            progress,
+            snapshot: None,
+            resync_count: None,
+            max_entries: Arc::default(),
+        }
     }
 
     fn kind(&self, resource: &str) -> Option<&StatusKind> {
@@ -74,33 +113,78 @@ impl StatusWriter {
             .managed_by(self.manager.to_string())
     }
 
-    fn live(&self, kind: &StatusKind, api_version: &Arc<str>, mut object: Value) -> LiveStatus {
+    fn live(&self, kind: &StatusKind, api_version: &Arc<str>, object: &Value) -> LiveStatus {
         let metadata = &object["metadata"];
         let text = |name: &str| metadata[name].as_str().unwrap_or_default().to_owned();
         let written = kind.own_conditions.iter().filter(|condition| is_only_writer(metadata, &self.manager, condition));
         let (uid, resource_version, written_conditions) =
             (text("uid"), text("resourceVersion"), written.cloned().collect());
-        let status = if let Some(Value::Object(status)) = object.get_mut("status").map(Value::take) {
-            status
-        } else {
-            Fields::new()
+        let status = object["status"].as_object().cloned().unwrap_or_default();
+        let is_written = |field: &&String| {
+            let mut writers = status_writers(metadata, field).peekable();
+            writers.peek().is_some() && writers.all(|writer| writer == &*self.manager)
         };
-        LiveStatus { api_version: api_version.clone(), uid, resource_version, status, written_conditions }
+        let written_fields = status.keys().filter(is_written).cloned().collect();
+        LiveStatus {
+            api_version: api_version.clone(),
+            uid,
+            resource_version,
+            status,
+            written_conditions,
+            written_fields,
+        }
     }
 
-    /// Returns the merge patch for an object's status, and the declaration that the object matches afterwards.
-    fn compare(&self, kind: &StatusKind, key: &ObjectKey, live: &LiveStatus) -> (Fields, Option<WrittenStatus>) {
+    fn compare(&self, kind: &StatusKind, key: &ObjectKey, live: &LiveStatus) -> Difference {
         let Some(written) = self.written(key, &live.status) else {
-            let status = without_own(kind, &live.status, |condition| live.written_conditions.contains(condition));
-            return (merge_patch(&live.status, &status), None);
+            let was_written = |condition: &str| live.written_conditions.contains(condition);
+            let status = without_own(kind, &live.status, &live.written_fields, was_written);
+            return Difference { patch: merge_patch(&live.status, &status), ..Difference::default() };
         };
         // The object was recreated. A later render declares the status of the new one.
         if written.declared.subject.uid.as_deref().is_some_and(|uid| uid != live.uid) {
-            return (Fields::new(), Some(written));
+            return Difference { written: Some(written), ..Difference::default() };
         }
         let declared = merged_status(&written.declared, &written.applying);
-        let status = with_declared(kind, &declared, &live.status, self.clock.timestamp());
-        (merge_patch(&live.status, &status), Some(written))
+        let mut status = with_declared(kind, &declared, &live.status, self.clock.timestamp());
+        let mut full_list = None;
+        for ((_, list), max) in self.max_entries.lock().iter().filter(|((resource, _), _)| *resource == key.resource) {
+            // New entries are at the end, so no live one is lost.
+            let max = live.status.get(list).and_then(Value::as_array).map_or(0, Vec::len).max(*max);
+            if let Some(entries) = status.get_mut(list).and_then(Value::as_array_mut).filter(|it| it.len() > max) {
+                entries.truncate(max);
+                full_list = Some(format!("status.{list} is limited to {max} entries, so an entry is missing"));
+            }
+        }
+        Difference { patch: merge_patch(&live.status, &status), written: Some(written), full_list }
+    }
+
+    /// Records the limit of a shared list if `error` reports one. Returns whether it does.
+    fn learn_limit(&self, kind: &StatusKind, error: &ApiError) -> bool {
+        let ApiError::Rejected(response) = error else { return false };
+        kind.shared_lists.iter().any(|shared| {
+            max_entries(&response.message, &shared.list).is_some_and(|max| {
+                self.max_entries.lock().insert((kind.resource.name.clone(), shared.list.clone()), max);
+                true
+            })
+        })
+    }
+
+    /// Returns whether a listed object without a declaration must keep its status: because the render is based on
+    /// another version of it, or because another installation with the same controller name serves it.
+    fn is_left_alone(&self, kind: &StatusKind, reference: &ObjectRef, object: &Value) -> bool {
+        let metadata = &object["metadata"];
+        let is_peer = |writer: &str| {
+            writer != &*self.manager && writer.split_once(':').is_some_and(|(program, _)| program == FIELD_MANAGER)
+        };
+        let is_served_by_peer = kind.shared_lists.iter().any(|shared| {
+            let entries = object["status"][&shared.list].as_array().into_iter().flatten();
+            let mut own = entries.filter(|entry| shared.is_own(entry));
+            status_writers(metadata, &shared.list).any(is_peer)
+                && own.any(|entry| entry["conditions"][0]["observedGeneration"] == metadata["generation"])
+        });
+        is_served_by_peer
+            || self.snapshot.as_ref().is_none_or(|snapshot| !is_current(snapshot, &kind.resource, reference, object))
     }
 
     fn written(&self, key: &ObjectKey, live: &Fields) -> Option<WrittenStatus> {
@@ -137,6 +221,7 @@ impl Writer for StatusWriter {
         };
         let keys = progress.statuses_changed_since(&self.progress);
         self.progress = progress;
+        self.snapshot = Some(newest.snapshot.clone());
         let relist = self.resync_count.replace(inputs.resync_count) != Some(inputs.resync_count);
         Some(Changes { keys, relist, ..Changes::default() })
     }
@@ -178,14 +263,18 @@ impl Writer for StatusWriter {
                 let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
                 let key = ObjectKey { resource: resource.clone(), namespace: text("namespace"), name: text("name") };
                 // An object that the watch does not select may belong to another installation.
-                if !self.progress.newest.statuses.contains_key(&key) && !watch.field_selector.matches(&object) {
+                let is_declared = self.progress.newest.statuses.contains_key(&key);
+                if !is_declared && !watch.field_selector.matches(&object) {
                     return;
                 }
-                let live = self.live(kind, &served.api_version, object);
-                match self.compare(kind, &key, &live) {
-                    (patch, _) if !patch.is_empty() => listing.push((key, Listed::Differs(live))),
-                    (_, Some(written)) => listing.push((key, Listed::UpToDate(written))),
-                    (_, None) => {}
+                let live = self.live(kind, &served.api_version, &object);
+                let Difference { patch, written, full_list } = self.compare(kind, &key, &live);
+                if patch.is_empty() && full_list.is_none() {
+                    listing.extend(written.map(|written| (key, Listed::UpToDate(written))));
+                } else if is_declared
+                    || !self.is_left_alone(kind, &ObjectRef::new(&served.kind, &key.namespace, &key.name), &object)
+                {
+                    listing.push((key, Listed::Differs(live)));
                 }
             };
             self.objects(kind, &served.api_version, namespace).for_each(&labels, &fields, visit).await?;
@@ -207,22 +296,33 @@ impl Writer for StatusWriter {
         let objects = self.objects(kind, &api_version, &key.namespace);
         let mut attempt = 1;
         loop {
-            let live = match listed.take() {
+            let mut live = match listed.take() {
                 Some(live) => live,
                 None => match objects.get(&key.name).await? {
-                    Some(object) => self.live(kind, &api_version, object),
+                    Some(object) => self.live(kind, &api_version, &object),
                     None => return Ok(self.written(key, &Fields::new())),
                 },
             };
-            let (status, written) = self.compare(kind, key, &live);
+            let Difference { patch: status, written, full_list } = self.compare(kind, key, &live);
+            let removes_fields = written.is_none() && status.values().any(Value::is_null);
+            let hint = "remove the entries of controllers that no longer exist, or split the object";
+            let result = full_list.map_or(Ok(written), |message| Err(WriteError::Impossible { message, hint }));
             if status.is_empty() {
-                return Ok(written);
+                return result;
             }
             let patch = json!({ "metadata": { "resourceVersion": live.resource_version }, "status": status });
             match objects.merge_status(&key.name, &patch).await {
                 Ok(object) => {
                     record(&self.own_writes, &decode(&object)?);
-                    return Ok(written);
+                    return result;
+                }
+                Err(error) if attempt < MAX_ATTEMPTS && self.learn_limit(kind, &error) => {
+                    (attempt, listed) = (attempt + 1, Some(live));
+                }
+                // The schema may require a field, which must not keep the conditions from being removed.
+                Err(error) if error.is_permanent_rejection() && removes_fields => {
+                    live.written_fields.clear();
+                    listed = Some(live);
                 }
                 Err(error) if (error.is_conflict() || error.is_not_found()) && attempt < MAX_ATTEMPTS => attempt += 1,
                 Err(error) if error.is_not_found() => {
@@ -247,14 +347,8 @@ impl Writer for StatusWriter {
     }
 }
 
-/// Returns whether the field managers show that `manager`, and no other controller, wrote a top-level condition.
-fn is_only_writer(metadata: &Value, manager: &str, condition: &str) -> bool {
-    let key = format!("k:{}", json!({ "type": condition }));
-    let has_condition = |entry: &&Value| {
-        let conditions = entry["fieldsV1"]["f:status"]["f:conditions"].as_object();
-        // A list that is not keyed by type has one owner, who is recorded without any entries.
-        entry["subresource"] == "status" && conditions.is_some_and(|list| list.is_empty() || list.contains_key(&key))
-    };
-    let mut writers = metadata["managedFields"].as_array().into_iter().flatten().filter(has_condition).peekable();
-    writers.peek().is_some() && writers.all(|entry| entry["manager"] == manager)
+/// Reads the limit from an error such as `status.ancestors: Too many: 17: must have at most 16 items`.
+fn max_entries(message: &str, list: &str) -> Option<usize> {
+    let (_, rest) = message.split_once(&format!("status.{list}: Too many: "))?;
+    rest.split_once("at most ")?.1.split(' ').next()?.parse().ok()
 }
