@@ -22,10 +22,10 @@ spec:
           {% endfor %}
         {% endmacro %}
 
-        {# Sets `out.service` to the name of a Gateway's Service. #}
+        {# Sets `out.service` to the name of a Gateway's Service. An existing one keeps its name if the controller name changes. #}
         {% macro name_service(out, gateway) %}
-          {% set out.service = ("gw-" ~ gateway | regex_replace("[^a-z0-9]+", "-"))[:46] | trim("-")
-              ~ "-" ~ ((gateway_controller ~ " " ~ gateway) | sha256)[:16] %}
+          {% set out.service = collected("_gateway-existing-services", gateway) | first
+              or ("gw-" ~ gateway | regex_replace("[^a-z0-9]+", "-"))[:46] | trim("-") ~ "-" ~ ((gateway_controller ~ " " ~ gateway) | sha256)[:16] %}
         {% endmacro %}
 
         {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
@@ -448,6 +448,47 @@ spec:
             {{ resource({"apiVersion": "v1", "kind": "Service", "metadata": dict(metadata, namespace=item.metadata.namespace),
                 "spec": {"type": "ExternalName", "externalName": out.service ~ "." ~ installation.namespace ~ ".svc." ~ external_names.cluster_domain}}) }}
           {% endif %}
+        {% endif %}
+    _gateway-existing-service:
+      template: |
+        {% set id = item | dig("metadata", "annotations", "haptic.rs/gateway") %}
+        {% if id and item | dig("metadata", "labels", "haptic.rs/owner") and item | dig("spec", "type") != "ExternalName" %}
+          {{ emit("_gateway-existing-services", key=[id], value=item.metadata.name) }}
+        {% endif %}
+    # A Gateway that is not served keeps its Service, unless it has moved to another class that exists. A Service that the watch
+    # has not delivered is kept as well.
+    _gateway-keep-service:
+      template: |
+        {% from "gateway-listener-macros" import name_service %}
+        {% set out = namespace() %}
+        {{ name_service(out, item.metadata.namespace ~ "/" ~ item.metadata.name) }}
+        {% set service = resources.services.get_single(installation.namespace, out.service) %}
+        {% set name = item | dig("spec", "gatewayClassName") or "" %}
+        {% set class = resources.gatewayclasses.get_single(name) if resources.gatewayclasses is defined else none %}
+        {% set recorded = service or resources.services.get_single(item.metadata.namespace, out.service) %}
+        {# A name that is too long for a label is not recorded. #}
+        {% set has_moved = class and recorded and recorded | dig("metadata", "labels", "gateway.networking.k8s.io/gateway-class-name")
+            != (name if name | length <= 63 else none) %}
+        {% set is_served = collected("gateway-classes", name) | length > 0 %}
+        {% if not (service if is_served else has_moved) %}
+          {{ keep_resources("gateway-service", item) }}
+          {% if service and service | dig("spec", "selector") == gateway_services.selector %}
+            {% include "_gateway-report-kept-service" %}
+          {% endif %}
+        {% endif %}
+    _gateway-report-kept-service:
+      template: |
+        {% set problem = "GatewayClass " ~ name ~ (" belongs to another controller" if class else " does not exist") %}
+        {{ warn(problem ~ "; Service " ~ installation.namespace ~ "/" ~ out.service ~ " keeps the Gateway's address, but serves nothing",
+            reason="ServiceKept", hint="restore the class or the controller name, or delete the Service") }}
+        {# The status belongs to the controller of the class. Without one, the address stays, so that DNS records do. #}
+        {% if not class %}
+          {% set id, gateway = item.metadata.namespace ~ "/" ~ item.metadata.name, {"addresses": []} %}
+          {% set out.addresses = [] %}
+          {% include "gateway-addresses" %}
+          {{ status(item, {"addresses": out.addresses, "listeners": [], "attachedListenerSets": 0, "conditions": [
+              {"type": "Accepted", "status": "Unknown", "reason": "Pending", "message": problem},
+              {"type": "Programmed", "status": "False", "reason": "Pending", "message": problem}]}) }}
         {% endif %}
     # `listener_statuses(out, reports)` sets `out.listeners`, and `out.deployed` to what changes once HAProxy serves them.
     gateway-listener-statuses:

@@ -133,10 +133,21 @@ spec:
       maxItems: 16
       items: {type: string, minLength: 1}
   templateSnippets:
+    frontends/79-gateway-services:
+      template: |
+        {% if gateway_services.enabled and resources.gateways is defined %}
+          {{ render_each("_gateway-existing-service", resources.services.select("metadata.namespace", [installation.namespace])) }}
+        {% endif %}
+    # The annotation divides the classes among installations that have the same controller name.
     frontends/80-gateway-classes:
       template: |
         {% if resources.gatewayclasses is defined and resources.gateways is defined %}
-          {{ render_each("gateway-class", resources.gatewayclasses.select("spec.controllerName", [gateway_controller])) }}
+          {% set own = namespace(classes=[]) %}
+          {% for class in resources.gatewayclasses.select("spec.controllerName", [gateway_controller])
+              if class | dig("metadata", "annotations", "haptic.rs/controller-namespace") in [none, installation.namespace] %}
+            {% set own.classes = own.classes + [class] %}
+          {% endfor %}
+          {{ render_each("gateway-class", own.classes) }}
         {% endif %}
     frontends/81-gateway-claims:
       template: |
@@ -269,6 +280,11 @@ spec:
           {{ render_each("gateway-status", gateways) }}
           {{ render_each("gateway-set-status", resources.listenersets.list() if resources.listenersets is defined else []) }}
           {{ render_each("gateway-policy-status", resources.backendtlspolicies.list() if resources.backendtlspolicies is defined else []) }}
+        {% endif %}
+    units/67-gateway-kept-services:
+      template: |
+        {% if gateway_services.enabled and resources.gateways is defined %}
+          {{ render_each("_gateway-keep-service", resources.gateways.list()) }}
         {% endif %}
     gateway-class:
       template: |

@@ -53,7 +53,8 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
 metadata:
   name: {{ .Values.gateway.className }}
-  {{- include "haptic.metadata" (list . "controller") | nindent 2 }}
+  {{- $extra := dict "annotations" (dict "haptic.rs/controller-namespace" .Release.Namespace) }}
+  {{- include "haptic.metadata" (list . "controller" $extra) | nindent 2 }}
 spec:
   controllerName: {{ .Values.gateway.controller }}
 {{- end }}

@@ -41,3 +41,22 @@ async fn gateways_keep_their_pod_ports_and_services() -> Result<()> {
     assert_eq!(services(&shop)?, [own]);
     Ok(())
 }
+
+#[tokio::test]
+async fn existing_service_keeps_its_name_and_ports_with_another_controller_name() -> Result<()> {
+    let shop = open(http_listener()).await?;
+    shop.configure(&json!({ "gateway_services": { "enabled": true } }))?;
+    let own = services(&shop)?.remove(0);
+    assert_eq!(
+        own["metadata"]["name"], "gw-shop-edge-80d3a0fb9ed6b7ca",
+        "the names of released Services must not change"
+    );
+    let mut live = own.clone();
+    live["metadata"]["labels"]["haptic.rs/owner"] = "owner".into();
+    shop.apply("owned", &[live])?;
+
+    shop.edit("common/gateway-class.yaml", "haptic.rs/gateway", "example.com/renamed")?;
+    shop.configure(&json!({ "gateway_services": { "enabled": true }, "gateway_controller": "example.com/renamed" }))?;
+    assert_eq!(services(&shop)?, [own]);
+    Ok(())
+}

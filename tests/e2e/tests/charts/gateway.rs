@@ -1,0 +1,129 @@
+//! The addresses of Gateways through the life of a release.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::{
+    cluster::{Kind, SERVICE, TEMPLATE_CONFIG, TestEnv, condition, tool},
+    exclusive, within,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    helm::{Helm, chart},
+    release::Release,
+};
+
+const GROUP: &str = "gateway.networking.k8s.io";
+const GATEWAY: Kind = Kind { group: GROUP, version: "v1", kind: "Gateway", plural: "gateways", namespaced: true };
+const CLASS: Kind =
+    Kind { group: GROUP, version: "v1", kind: "GatewayClass", plural: "gatewayclasses", namespaced: false };
+const OWNED: &str = "haptic.rs/owner";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled() -> Result<()> {
+    let _guard = exclusive().await;
+    let release = install().await?;
+    let (env, chart) = (&release.env, chart("haptic"));
+    for name in ["deleted", "edge", "moved", "renamed"] {
+        let listeners = json!([{ "name": "http", "protocol": "HTTP", "port": 80 }]);
+        let gateway = json!({
+            "apiVersion": format!("{GROUP}/v1"), "kind": "Gateway", "metadata": { "name": name, "namespace": env.shop() },
+            "spec": { "gatewayClassName": "haptic", "listeners": listeners },
+        });
+        env.objects.apply(&gateway).await?;
+    }
+    let addresses = programmed(env, "True").await?;
+    let uid = services(env, &["deleted", "edge", "moved", "renamed"]).await?[1]["metadata"]["uid"].clone();
+
+    // Each pruned Service shows that the controller has acted on the render in which `edge` is not served.
+    let mut class = env.objects.get(CLASS, "", "haptic").await?;
+    env.objects.delete(CLASS, "", "haptic").await?;
+    assert_eq!(programmed(env, "False").await?, addresses);
+    event(env, "Gateway", "edge", "does not exist").await;
+    env.objects.merge(GATEWAY, env.shop(), "moved", &json!({ "spec": { "gatewayClassName": "second" } })).await?;
+    env.objects.delete(GATEWAY, env.shop(), "deleted").await?;
+    services(env, &["edge", "moved", "renamed"]).await?;
+    release.apply(&chart, &json!({}))?;
+    assert_eq!(programmed(env, "True").await?, addresses);
+
+    // The class of a second release with the same controller name.
+    assert_eq!(class["metadata"]["annotations"]["haptic.rs/controller-namespace"], env.system());
+    class["metadata"] = json!({ "name": "second", "annotations": { "haptic.rs/controller-namespace": "second" } });
+    class.as_object_mut().context("the class is an object")?.remove("status");
+    env.cluster().apply_text(&class.to_string()).await?;
+    services(env, &["edge", "renamed"]).await?;
+    let is_cleared = |gateway: &Value| {
+        let status = &gateway["status"];
+        (status["addresses"].is_null() && !status.to_string().contains("True")).then_some(())
+    };
+    env.objects.until((GATEWAY, env.shop(), "moved"), "the status to be cleared", is_cleared).await?;
+
+    // The controller name of a class is immutable, but Helm has changed the configuration by then.
+    let renamed = json!({ "gateway": { "controller": "example.com/renamed" } });
+    ensure!(release.apply(&chart, &renamed).is_err(), "the upgrade must fail");
+    event(env, "Gateway", "edge", "another controller").await;
+    env.objects.until((GATEWAY, env.shop(), "edge"), "the status to be cleared", is_cleared).await?;
+    env.objects.delete(GATEWAY, env.shop(), "renamed").await?;
+    services(env, &["edge"]).await?;
+    env.objects.delete(CLASS, "", "haptic").await?;
+    release.apply(&chart, &renamed)?;
+    assert_eq!(programmed(env, "True").await?, addresses);
+
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, env.objects.get(TEMPLATE_CONFIG, env.system(), "haptic").await?.to_string())?;
+    env.cluster().kubectl(&["replace", "--force", "-f", &file.path().to_string_lossy()]).await?;
+    let config = env.objects.get(TEMPLATE_CONFIG, env.system(), "haptic").await?["metadata"]["uid"].to_string();
+    let is_adopted = |all: &[&Value]| all.first()?["metadata"]["ownerReferences"].to_string().find(&config);
+    env.objects.until_all((SERVICE, env.system(), OWNED), "the new owner", is_adopted).await?;
+
+    release.apply(&chart, &json!({ "gateway": { "enabled": false } }))?;
+    event(env, "HAProxyTemplateConfig", "haptic", "kubectl delete services").await;
+    assert_eq!(services(env, &["edge"]).await?[0]["metadata"]["uid"], uid);
+    release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
+    services(env, &[]).await?;
+    release.env.close().await
+}
+
+/// Installs a release in a cluster of its own, because other tests run without the Gateway API.
+async fn install() -> Result<Release> {
+    let env = TestEnv::open_isolated_bare("gateway").await?;
+    let definitions = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
+    for plural in [CLASS.plural, GATEWAY.plural] {
+        let file = definitions.join(format!("{GROUP}_{plural}.yaml"));
+        env.cluster().kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()]).await?;
+    }
+    env.cluster().kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).await?;
+    let mut release = Release::prepare_in(env, Helm::three()?, &chart("haptic-crds")).await?;
+    release.set(&json!({
+        "controller": { "replicas": 1, "haproxyVersions": ["3.4"] }, "haproxy": { "replicas": 1, "preStopSeconds": 0 },
+        "gateway": { "enabled": true, "service": { "type": "ClusterIP" } },
+    }));
+    release.deploy(&chart("haptic"), &json!({}))?;
+    Ok(release)
+}
+
+/// Waits until `Programmed` of the Gateway `edge` has this status and the Gateway has addresses, and returns them.
+async fn programmed(env: &TestEnv, status: &str) -> Result<Value> {
+    let addresses = |gateway: &Value| {
+        let addresses = &gateway["status"]["addresses"];
+        (condition(gateway, "Programmed")?["status"] == status && addresses[0].is_object()).then(|| addresses.clone())
+    };
+    env.objects.until((GATEWAY, env.shop(), "edge"), &format!("Programmed={status}"), addresses).await
+}
+
+/// Waits until exactly these Gateways have a Service.
+async fn services(env: &TestEnv, gateways: &[&str]) -> Result<Vec<Value>> {
+    let are_expected = |all: &[&Value]| {
+        let names = all.iter().map(|service| service["metadata"]["labels"][format!("{GROUP}/gateway-name")].as_str());
+        names.eq(gateways.iter().copied().map(Some)).then(|| all.iter().copied().cloned().collect())
+    };
+    env.objects.until_all((SERVICE, env.system(), OWNED), &format!("Services for {gateways:?}"), are_expected).await
+}
+
+async fn event(env: &TestEnv, kind: &str, name: &str, text: &str) {
+    within(Duration::from_mins(2), &format!("an Event with `{text}`"), async || {
+        env.events(kind, name).await.ok()?.into_iter().find(|event| event.contains(text))
+    })
+    .await;
+}
