@@ -149,6 +149,7 @@ spec:
     gateway-port:
       template: |
         {% from "gateway-certificates" import read_authorities %}
+        {% from "_gateway-revocations" import read_revocations %}
         {% from "gateway-listener-macros" import hop_name %}
         {% set id, port = item %}
         {% set gateway = collected("gateways", id) | first %}
@@ -158,10 +159,11 @@ spec:
         {% set socket = "routes:" ~ id ~ ":" ~ port %}
         {% set settings = (gateway.frontend_tls | dig("perPort") or []) | selectattr("port", "eq", port) | map("dig", "tls") | list %}
         {% set validation = (settings[0] if settings else gateway.frontend_tls | dig("default")) | dig("validation") %}
-        {% set clients = namespace(problem=none, pem="") %}
+        {% set clients = namespace(problem=none, pem="", crl="") %}
         {% if family == "tls" %}
           {% if validation %}
             {{ read_authorities(clients, validation.caCertificateRefs or [], "Gateway", gateway.namespace, "InvalidCACertificateKind") }}
+            {{ read_revocations(clients, validation.caCertificateRefs or [], gateway.namespace) }}
           {% endif %}
           {% for mode in ["https", "terminate"] %}
             {{ map_entry("routes.map", key=[socket, "/", mode, "||/"], value="gateway-hop:" ~ hop_name(id, port, mode)) }}
@@ -169,6 +171,8 @@ spec:
         {% endif %}
         {{ emit("gateway-ports", key=[id, port], value=dict(binding, family=family, owner=owner,
             socket=socket, files="gateway_" ~ id | replace("/", "_") ~ "_" ~ port, client_authorities=clients.pem, client_problem=clients.problem,
+            client_revocations=clients.crl,
+            requires_clients=true if settings and validation and validation.mode != "AllowInsecureFallback" else false,
             client_validation=(validation.mode or "AllowValidOnly") if validation and family == "tls" else none)) }}
     gateway-listeners:
       template: |
@@ -268,7 +272,9 @@ spec:
           {% set state.rejected = ["Invalid", "the host name must be a lower-case DNS name, and a TCP listener has none"] %}
         {% elif state.conflict or port.problem %}
           {% set state.rejected = state.conflict or port.problem %}
-        {% elif mode == "https" and port.client_validation %}
+        {% elif mode not in ["https", "terminate"] %}
+          {% include "_gateway-check-unvalidated" %}
+        {% elif port.client_validation %}
           {% set state.problem = port.client_problem or state.problem %}
           {% if not port.client_authorities %}
             {% set state.rejected = ["NoValidCACertificate", "client certificates cannot be validated without a CA certificate; fix spec.tls.frontend"] %}
@@ -276,6 +282,17 @@ spec:
         {% endif %}
         {% if listener | dig("tls", "options") %}
           {{ warn("listener " ~ listener.name ~ ": tls.options has no effect", reason="UnsupportedValue", hint="remove it") }}
+        {% endif %}
+    # A listener that does not terminate TLS cannot validate clients. It is rejected if `perPort` can be meant for no other listener.
+    _gateway-check-unvalidated:
+      template: |
+        {% set others = listeners | selectattr("port", "eq", listener.port) | map("dig", "tls", "certificateRefs") | select | list %}
+        {% if port.requires_clients and not (family == "tls" and others and not listener | dig("tls", "certificateRefs")) %}
+          {% set state.rejected = ["UnsupportedValue", "spec.tls.frontend.perPort requires client certificates on this port, but the listener "
+              ~ "does not terminate TLS; terminate it, or remove the entry"] %}
+        {% elif port.client_validation %}
+          {{ warn("listener " ~ listener.name ~ ": spec.tls.frontend has no effect on TLS passthrough", reason="UnsupportedValue",
+              hint="validate clients in the backend, and give the port an entry without `validation` in perPort") }}
         {% endif %}
     # Declares the certificates of `listener`. The first one serves its host name. Each also serves its own DNS names, if these
     # belong to this listener and not to a more specific one.
@@ -341,8 +358,8 @@ spec:
         {% if valid %}
           {{ emit("gateway-sockets", key=[id, listener.port, mode], value=[rank, own, item.metadata.name, listener.name]) }}
           {{ emit("gateway-modes", key=[mode]) }}
-          {% if mode == "https" and port.client_validation %}
-            {{ emit("gateway-modes", key=["mtls"]) }}
+          {% if mode in ["https", "terminate"] and port.client_validation %}
+            {{ emit("gateway-modes", key=["mtls" if mode == "https" else "stream-mtls"]) }}
           {% endif %}
         {% endif %}
     # `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one
@@ -366,9 +383,10 @@ spec:
             {{- crt_list_entry(list, default, sni=["*"], options="ssl-min-ver " ~ minimum_tls_version) }}
           # default certificate {{ (default | sha256)[:16] }}
           {% endif %}
-          {% if mode == "https" and port.client_validation %}
+          {% if port.client_validation %}
             {% set required = port.client_validation != "AllowInsecureFallback" %}
             {% set tls.options = dict(tls.options, ca_file=ca_file(port.files ~ "_clients.pem", port.client_authorities),
+                crl_file=crl_file(port.files ~ "_revoked.pem", port.client_revocations) if port.client_revocations else none,
                 verify="required" if required else "optional", ca_ignore_err=none if required else "all", crt_ignore_err=none if required else "all") %}
             {% if required %}
           acl gateway_mtls so_name -m str {{ name }}

@@ -184,27 +184,79 @@ spec:
         {% include "gateway-tcp-frontend" %}
         {% endif %}
         {% endif %}
-    # HAProxy shares one session cache among all sockets and does not verify a resumed session again. A socket that requires
-    # client certificates therefore accepts a resumed session only for a certificate that it has verified itself.
     gateway-http-frontend:
       template: |
+        {% from "frontend-macros" import with_shortcuts %}
+        {% from "routing-listeners" import with_listeners %}
+        {% from "_gateway-clients" import verify_clients, with_identity %}
+        {% set rules = hook("frontend") ~ hook("frontend-gateway") %}
         frontend gateway from haptic
           {{ render_each("gateway-http-binds", ports) }}
           {% if "mtls" in modes %}
-          acl gateway_mtls always_false
-          tcp-request session set-var(sess.socket) so_name if gateway_mtls
-          tcp-request session track-sc2 ssl_c_sha1,hex,concat(,sess.socket),sha2 table gateway-clients if gateway_mtls
-          tcp-request session sc-set-gpt0(2) 1 if gateway_mtls !{ ssl_fc_is_resumed }
-          tcp-request session reject if gateway_mtls !{ sc_get_gpt0(2) eq 1 }
+          {{ render_each("_gateway-http-clients", ports) }}
+          {{ verify_clients("gateway-clients") }}
           {% endif %}
-          {% from "frontend-macros" import with_shortcuts %}
-          {% from "routing-listeners" import with_listeners %}
-          {{ with_shortcuts(with_listeners(hook("frontend") ~ hook("frontend-gateway"))) }}
+          {{ with_shortcuts(with_listeners(with_identity(rules) if "mtls" in modes else rules)) }}
           default_backend haptic-invalid
         {% if "mtls" in modes %}
 
         backend gateway-clients from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
+        {% endif %}
+    _gateway-clients:
+      template: |
+        {# HAProxy shares one session cache among all sockets and does not verify a resumed session again. A certificate therefore
+           counts only if a full handshake on the same socket has verified it. #}
+        {% macro verify_clients(table) %}
+        acl gateway_mtls always_false
+        acl gateway_validates always_false
+        tcp-request session set-var(sess.socket) so_name if gateway_validates { ssl_c_used } { ssl_c_verify 0 }
+        tcp-request session track-sc2 ssl_c_sha1,hex,concat(,sess.socket),sha2 table {{ table }} if { var(sess.socket) -m found }
+        tcp-request session sc-set-gpt0(2) 1 if { var(sess.socket) -m found } !{ ssl_fc_is_resumed }
+        tcp-request session set-var(sess.gateway_client) int(1) if { var(sess.socket) -m found } { sc_get_gpt0(2) eq 1 }
+        tcp-request session reject if gateway_mtls !{ var(sess.gateway_client) -m found }
+        {% endmacro %}
+
+        {# The comment causes a reload when the CAs or revocation lists change, which discards all sessions and the table. #}
+        {% macro mark_socket(port, name) %}
+        # clients of {{ name }}: {{ ((port.client_authorities ~ (port.client_revocations or "")) | sha256)[:32] }}
+        acl gateway_validates so_name -m str {{ name }}
+        {% if port.client_validation != "AllowInsecureFallback" %}
+        acl gateway_mtls so_name -m str {{ name }}
+        {% endif %}
+        {% endmacro %}
+
+        {# CGI-style servers treat `_` as `-`. The rules precede the routes' filters. #}
+        {% set identity %}
+        acl gateway_identifies always_false
+        http-request set-var(req.gateway_identifies) int(1) if gateway_identifies
+        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
+        http-request del-header {{ prefix }} -m beg if { var(req.gateway_identifies) -m found }
+        {% endfor %}
+        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates
+        http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found }
+        http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
+        http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
+        #listener-lookup
+        {% endset %}
+        {% macro with_identity(rules) %}{{ rules | replace("#listener-lookup", identity) }}{% endmacro %}
+    # All listeners of a Gateway that validates clients remove the identity headers, because they can share backends.
+    _gateway-http-clients:
+      template: |
+        {% from "_gateway-clients" import mark_socket %}
+        {% set port = collected("gateway-ports", item) | first %}
+        {% if collected("gateway-ports", item[0]) | selectattr("client_validation") | list %}
+        acl gateway_identifies so_name -m str {{ port.socket }}
+        {% endif %}
+        {% if port.client_validation %}
+        {{ mark_socket(port, port.socket) }}
+        {% endif %}
+    _gateway-stream-clients:
+      template: |
+        {% from "_gateway-clients" import mark_socket %}
+        {% set port = collected("gateway-ports", item) | first %}
+        {% if port.client_validation %}
+        {{ mark_socket(port, port.socket ~ "/tls") }}
         {% endif %}
     # Routes by SNI name without decrypting. Listeners that terminate TLS on the same port take a second hop.
     gateway-tls-frontend:
@@ -228,9 +280,15 @@ spec:
       template: |
         {% from "log-macros" import log_connections %}
         {% from "routing-rules" import find_route, select_target, tcp_rule %}
+        {% from "_gateway-clients" import verify_clients %}
         frontend gateway-tcp from haptic-tcp
           {{ render_each("gateway-tcp-binds", ports) }}
           {% include "frontend/00-accept-proxy" %}
+          {% if "stream-mtls" in modes %}
+          {{ render_each("_gateway-stream-clients", ports) }}
+          stick-table type binary len 32 size 100k expire 1h store gpt0
+          {{ verify_clients("gateway-tcp") }}
+          {% endif %}
           {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
           {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}
           {{ select_target(tcp_rule(), "none") }}
@@ -417,6 +475,26 @@ spec:
               {% else %}
                 {% set out.pem = out.pem ~ pem | trim ~ "\n" %}
               {% endif %}
+            {% endif %}
+          {% endfor %}
+        {% endmacro %}
+    # Joins the key `ca.crl` of `refs` in `out.crl`. An unusable list clears `out.pem`, so that no revoked certificate is accepted.
+    _gateway-revocations:
+      template: |
+        {% from "gateway-permissions" import is_granted %}
+
+        {% macro read_revocations(out, refs, own) %}
+          {% for ref in refs if not ref.group and ref.kind in ["ConfigMap", "Secret"]
+              and is_granted("Gateway", own, ref.kind, ref.namespace or own, ref.name) %}
+            {% set object = (resources.secrets if ref.kind == "Secret" else resources.configmaps).get_single(ref.namespace or own, ref.name) %}
+            {% set data = object | dig("data", "ca.crl") or "" %}
+            {% set pem = (object | dig("stringData", "ca.crl") or data | b64decode(invalid="?")) if ref.kind == "Secret" else data %}
+            {% if "-----END X509 CRL-----" in pem %}
+              {% set out.crl = out.crl ~ pem | trim ~ "\n" %}
+            {% elif pem %}
+              {% set out.pem = "" %}
+              {% set out.problem = ["InvalidCACertificateRef", ref.kind ~ " " ~ (ref.namespace or own) ~ "/" ~ ref.name
+                  ~ " is not usable: ca.crl is not a PEM revocation list; fix or remove the key"] %}
             {% endif %}
           {% endfor %}
         {% endmacro %}

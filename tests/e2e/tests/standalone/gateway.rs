@@ -2,6 +2,7 @@
 
 mod access;
 mod churn;
+mod clients;
 mod filters;
 mod guide;
 mod invalid;

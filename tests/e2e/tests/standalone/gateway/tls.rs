@@ -14,13 +14,13 @@ use super::{PORT, address, apply, backends, expect_condition, gateway, http_list
 
 const MIXED: u16 = 9443;
 
-fn listener(name: &str, protocol: &str, port: u16, host: Option<&str>, secrets: &[&str]) -> Value {
+pub(super) fn listener(name: &str, protocol: &str, port: u16, host: Option<&str>, secrets: &[&str]) -> Value {
     let mode = if secrets.is_empty() { "Passthrough" } else { "Terminate" };
     let secrets: Vec<_> = secrets.iter().map(|name| json!({ "name": name })).collect();
     json!({ "name": name, "protocol": protocol, "port": port, "hostname": host, "tls": { "mode": mode, "certificateRefs": secrets } })
 }
 
-fn attached(kind: &str, name: &str, parent: &Value, backend: &str) -> Value {
+pub(super) fn attached(kind: &str, name: &str, parent: &Value, backend: &str) -> Value {
     object(kind, name, json!({ "parentRefs": [parent], "rules": [{ "backendRefs": backends(backend) }] }))
 }
 
@@ -115,14 +115,14 @@ async fn sessions_do_not_bypass_mtls(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 /// Sends one request with `openssl s_client`, and returns its output.
-async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments: &[&str]) -> Result<String> {
+pub(super) async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new("openssl");
     command.args(["s_client", "-ign_eof", "-servername", "mtls.test", "-connect", &address(shop, port).to_string()]);
     command.args(arguments).current_dir(directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn()?;
     let mut input = child.stdin.take().expect("standard input is piped");
     // The client may already have been rejected.
-    let _ = input.write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\nConnection: close\r\n\r\n").await;
+    let _ = input.write_all(b"GET / HTTP/1.1\r\nHost: mtls.test\r\nX-Reflect: 1\r\nConnection: close\r\n\r\n").await;
     drop(input);
     Ok(String::from_utf8_lossy(&child.wait_with_output().await?.stdout).into_owned())
 }
