@@ -8,6 +8,7 @@
 
 mod deployed;
 mod faults;
+mod policies;
 mod traffic;
 mod verdicts;
 mod view;
@@ -22,7 +23,7 @@ use haptic_e2e::{HaproxyBuild, Haptic, Shop, on_haproxy};
 use self::{
     faults::{Fault, Schedule},
     traffic::Traffic,
-    world::{Changes, World},
+    world::{Changes, Libraries, World},
 };
 
 /// Enough rounds for every kind of fault.
@@ -85,11 +86,19 @@ fn setting(name: &str, default: u64) -> Result<u64> {
     std::env::var(name).map_or(Ok(default), |text| text.parse().with_context(|| format!("{name} must be a number")))
 }
 
+async fn with_ingresses(haproxy: HaproxyBuild) -> Result<()> {
+    worker_equals_a_fresh_haproxy(haproxy, Libraries::Shop).await
+}
+
+async fn with_annotations_and_gateway_routes(haproxy: HaproxyBuild) -> Result<()> {
+    worker_equals_a_fresh_haproxy(haproxy, Libraries::ChartWithGateway).await
+}
+
 #[allow(clippy::print_stdout, reason = "the summary is the result of a long run")]
-async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild) -> Result<()> {
+async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Libraries) -> Result<()> {
     let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, setting("HAPTIC_MODEL_SEED", 1)?);
     let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
-    let world = World::create(&shop, &mut random).await?;
+    let world = World::create(&shop, &mut random, libraries).await?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
     let mut run = Run { haptic, traffic: Traffic::start(shop.http()), world, shop, haproxy, random, comparisons: 0 };
     deployed::converge(&mut run).await?;
@@ -108,7 +117,7 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild) -> Result<()> {
         (done, rounds) = (done + count, rounds + 1);
     }
     println!(
-        "HAProxy {}, seed {seed}: {done} steps in {rounds} rounds and {:.0?}; {} comparisons; {} requests; faults {:?}",
+        "HAProxy {}, {libraries:?}, seed {seed}: {done} steps in {rounds} rounds and {:.0?}; {} comparisons; {} requests; faults {:?}",
         run.haproxy.version,
         started.elapsed(),
         run.comparisons,
@@ -119,7 +128,11 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-on_haproxy!(worker_equals_a_fresh_haproxy:
+on_haproxy!(with_annotations_and_gateway_routes:
+    annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_0 = "3.0",
+    annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_4 = "3.4",
+);
+on_haproxy!(with_ingresses:
     a_deployed_worker_equals_a_fresh_haproxy_on_3_0 = "3.0",
     a_deployed_worker_equals_a_fresh_haproxy_on_3_4 = "3.4",
 );

@@ -116,7 +116,8 @@ impl FreshHaproxy {
         let config = fs::read_to_string(root.join("haproxy.cfg"))?;
         let moved = config.replace(&format!("bind {live}:"), &format!("bind {address}:"));
         ensure!(moved != config, "the configuration does not bind {live}");
-        fs::write(root.join("haproxy.cfg"), moved)?;
+        // The internal sockets belong to the network namespace, which the live worker shares.
+        fs::write(root.join("haproxy.cfg"), moved.replace("abns@haptic-", "abns@fresh-"))?;
         let socket = root.join("worker.sock");
         fs::write(root.join("socket.cfg"), format!("global\n  stats socket {} level admin\n", socket.display()))?;
         let child = Command::new(&run.haproxy.path)

@@ -18,11 +18,15 @@ use tokio::{
     net::UnixStream,
 };
 
+use super::policies::GATEWAY_PORT;
+
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Probes {
     /// Host and path.
     pub(crate) requests: Vec<(String, String)>,
+    /// Host and path, for the Gateway's listener.
+    pub(crate) gateway_requests: Vec<(String, String)>,
     pub(crate) server_names: Vec<String>,
 }
 
@@ -42,8 +46,11 @@ pub(crate) struct View(BTreeMap<String, String>);
 impl View {
     pub(crate) async fn of(instance: &Instance, probes: &Probes) -> Result<Self> {
         let mut view = Self::default();
-        for (host, path) in &probes.requests {
-            let response = get(instance.http, host, path).await?;
+        let gateway = SocketAddr::new(instance.http.ip(), GATEWAY_PORT);
+        let requests = probes.requests.iter().map(|request| (instance.http, request));
+        for (address, (host, path)) in requests.chain(probes.gateway_requests.iter().map(|request| (gateway, request)))
+        {
+            let response = get(address, host, path).await?;
             let seen = match (response.served_by(), response.status) {
                 // Load balancing decides between `web-1` and `web-2`.
                 (Some(server), _) => format!("200 {}", server.split('-').next().unwrap_or_default()),

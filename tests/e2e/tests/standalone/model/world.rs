@@ -7,7 +7,10 @@ use fastrand::Rng;
 use haptic_e2e::{CONFIG, Certificate, Echo, Shop, ingress};
 use serde_json::{Value, json};
 
-use super::view::{Probes, View, fingerprint};
+use super::{
+    policies::{self, GATEWAY_PATHS, GATEWAY_PORT, HttpRoute, Policy},
+    view::{Probes, View, fingerprint},
+};
 
 const TENANTS: u8 = 6;
 /// Echo servers per tenant.
@@ -26,6 +29,14 @@ pub(crate) enum Changes {
     /// Changes that need no reload on any version of HAProxy.
     RuntimeOnly,
     Any,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Libraries {
+    /// Those of the example. The tenants have plain Ingresses.
+    Shop,
+    /// The chart's defaults and `gateway`. Each tenant also has annotations and an HTTPRoute.
+    ChartWithGateway,
 }
 
 /// The state of the unit that can make HAProxy reject the configuration.
@@ -51,6 +62,8 @@ struct Tenant {
     number: u8,
     route: Option<Route>,
     pods: [Option<Pod>; 3],
+    policy: Policy,
+    http_route: Option<HttpRoute>,
 }
 
 struct Route {
@@ -75,15 +88,24 @@ enum Secret {
 
 impl World {
     /// Starts the tenants' servers and writes the first manifests.
-    pub(crate) async fn create(shop: &Shop, random: &mut Rng) -> Result<Self> {
+    pub(crate) async fn create(shop: &Shop, random: &mut Rng, libraries: Libraries) -> Result<Self> {
         shop.write("common/model.yaml", include_str!("library.yaml"))?;
         shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: model, revision: \"1\"}\n")?;
         let deployment = "{driftPreventionInterval: 700ms, minDeploymentInterval: 200ms}";
         shop.edit(CONFIG, "\nspec:\n", &format!("\nspec:\n  deployment: {deployment}\n"))?;
+        if libraries == Libraries::ChartWithGateway {
+            shop.add_libraries(&["annotations", "gateway"])?;
+            shop.add_gateway(GATEWAY_PORT)?;
+            shop.apply("model-users", &[policies::users()])?;
+        }
         let (mut tenants, mut servers) = (Vec::new(), Vec::new());
         for number in 0..TENANTS {
             let pods = [Some(Pod { address: 0, ready: true }), None, None];
-            let tenant = Tenant { number, route: Some(Route::random(random)), pods };
+            let mut tenant =
+                Tenant { number, route: Some(Route::random(random)), pods, policy: Policy::Plain, http_route: None };
+            if libraries == Libraries::ChartWithGateway {
+                tenant.change_policies(shop, random)?;
+            }
             for address in 0..ADDRESSES {
                 let address = SocketAddr::new(tenant.address(shop, address).parse()?, PORT);
                 servers.push(Echo::start(&tenant.name(), address).await?);
@@ -103,6 +125,9 @@ impl World {
     /// Makes one random change.
     pub(crate) fn change(&mut self, shop: &Shop, random: &mut Rng, changes: Changes) -> Result<()> {
         let tenant = &mut self.tenants[random.usize(..usize::from(TENANTS))];
+        if tenant.http_route.is_some() && random.u8(..4) == 0 {
+            return tenant.change_policies(shop, random);
+        }
         match random.u8(..if changes == Changes::Any { 20 } else { 14 }) {
             0..4 => {
                 let pod = Pod { address: random.u8(..ADDRESSES), ready: random.u8(..4) > 0 };
@@ -152,7 +177,14 @@ impl World {
         let routed = hosts.iter().flat_map(|host| RULES.map(|(.., path)| (host.clone(), path.to_owned())));
         let shop_paths = DENIABLE.map(str::to_owned).into_iter().chain([self.round_path(), "/".to_owned()]);
         let requests = routed.chain(shop_paths.map(|path| (SHOP.to_owned(), path))).collect();
-        Probes { requests, server_names: hosts.into_iter().chain([UNKNOWN_HOST.to_owned()]).collect() }
+        let with_routes = self.tenants.iter().filter(|tenant| tenant.http_route.is_some());
+        let gateway_requests =
+            with_routes.flat_map(|it| GATEWAY_PATHS.map(|path| (it.host("g"), path.to_owned()))).collect();
+        Probes {
+            requests,
+            gateway_requests,
+            server_names: hosts.into_iter().chain([UNKNOWN_HOST.to_owned()]).collect(),
+        }
     }
 
     /// Describes each way in which a worker's behaviour differs from the model.
@@ -160,7 +192,10 @@ impl World {
         let mut found = Vec::new();
         let mut expect = |key: String, expected: &str| {
             let seen = view.get(&key);
-            if seen != Some(expected) {
+            // A bare 403 stands for any page.
+            if seen.map(|seen| if expected == "403" { seen.split(' ').next().unwrap_or(seen) } else { seen })
+                != Some(expected)
+            {
                 found.push(format!("{key}: {seen:?}, but the model has {expected:?}"));
             }
         };
@@ -181,12 +216,18 @@ impl World {
             if tenant.route.is_some() {
                 expect(format!("backend shop_{0}_{0}_80", tenant.name()), &addresses.join(" "));
             }
+            if let Some(route) = &tenant.http_route {
+                for path in GATEWAY_PATHS {
+                    expect(format!("GET {}{path}", tenant.host("g")), route.status(path).as_ref().unwrap_or(&routed));
+                }
+            }
+            let routed = tenant.policy.status().unwrap_or(&routed);
             for (index, host) in HOSTS.map(|host| tenant.host(host)).iter().enumerate() {
                 let route = tenant.route.as_ref().map(|route| &route.hosts[index]);
                 let route = route.filter(|(rules, _)| !rules.is_empty());
                 for (rule, (.., path)) in RULES.iter().enumerate() {
                     let matches = route.is_some_and(|(rules, _)| rules.contains(&rule) || rules.contains(&0));
-                    expect(format!("GET {host}{path}"), if matches { &routed } else { "404" });
+                    expect(format!("GET {host}{path}"), if matches { routed } else { "404" });
                 }
                 match route.and_then(|(_, secret)| *secret).map(|secret| &self.secrets[secret]) {
                     Some(Secret::Valid(certificate)) => expect(format!("TLS {host}"), &fingerprint(&certificate.der)),
@@ -236,6 +277,13 @@ impl Tenant {
         shop.address(100 + self.number * ADDRESSES + index)
     }
 
+    fn change_policies(&mut self, shop: &Shop, random: &mut Rng) -> Result<()> {
+        let (name, route) = (self.name(), HttpRoute::random(random));
+        write_or_remove(shop, &format!("{name}-http-route"), &format!("{}\n", route.manifest(&name, &self.host("g"))))?;
+        (self.policy, self.http_route) = (Policy::random(random), Some(route));
+        self.write_route(shop)
+    }
+
     fn write_route(&self, shop: &Shop) -> Result<()> {
         let name = self.name();
         let Some(route) = &self.route else { return write_or_remove(shop, &format!("{name}-route"), "") };
@@ -247,10 +295,11 @@ impl Tenant {
             tls.extend(secret.map(|secret| json!({"hosts": [self.host(label)], "secretName": secret_name(secret)})));
         }
         let timeout = route.timeout.map(|seconds| ("haptic.rs/timeout-server", format!("{seconds}s")));
+        let annotations: Value = timeout.into_iter().chain(self.policy.annotation()).collect();
         let object = json!({
             "apiVersion": "networking.k8s.io/v1",
             "kind": "Ingress",
-            "metadata": {"name": name, "namespace": "shop", "annotations": timeout.into_iter().collect::<Value>()},
+            "metadata": {"name": name, "namespace": "shop", "annotations": annotations},
             "spec": {"ingressClassName": "haptic", "rules": rules, "tls": tls},
         });
         write_or_remove(shop, &format!("{name}-route"), &format!("{object}\n"))
