@@ -70,7 +70,7 @@ cases:
       - {host: off.<host>, tls: true, annotations: {ssl-redirect: false}}
       - {host: plain.<host>, annotations: {ssl-redirect: true}}
     requests:
-      - {expect: 301}
+      - {scheme: http, expect: 301}
       - {host: off.<host>}
       - {host: plain.<host>}
   - name: redirect-to

@@ -457,7 +457,7 @@ cases:
       - {path: [/page, /name], scheme: https, certificate: alice}
       - {path: /name, scheme: https, certificate: bob, expect: 403}
       - {path: /name, scheme: https, expect: *rejected}
-      - {path: /name, expect: 308}
+      - {path: /name, scheme: http, expect: 308}
 
   - name: two-client-cas-on-one-host
     secrets: {ca: {ca.crt: <client_ca>}, <other_namespace>/ca: {ca.crt: <other_ca>}}

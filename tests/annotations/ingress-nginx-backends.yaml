@@ -67,7 +67,7 @@ cases:
     ingresses: [{host: terminated.<host>, tls: true}]
     requests:
       - {scheme: https, certificate: bob, expect: {saw: {headers: {mock-sni: <host>, mock-client: bob, x-forwarded-for: null}}}}
-      - {expect: {status: 308, backend: none}}
+      - {scheme: http, expect: {status: 308, backend: none}}
       - {scheme: https, host: terminated.<host>, expect: {backend: app, saw: {headers: {x-forwarded-for: <client>}}}}
 
   - name: timeouts
@@ -87,7 +87,7 @@ cases:
   - name: connect-timeout
     annotations: {proxy-connect-timeout: 1, proxy-next-upstream-tries: 1}
     service: unresponsive
-    requests: [{expect: {status: 503, milliseconds: [900, 4500]}}]
+    requests: [{http2: false, expect: {status: 503, milliseconds: [900, 4500]}}]
 
   # A chunked body is counted on a second hop inside HAProxy.
   - name: chunked-body-keeps-backend-options

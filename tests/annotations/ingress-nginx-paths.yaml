@@ -197,11 +197,11 @@ cases:
     requests:
       - {path: /a?b=c, expect: {status: 308, headers: {location: https://<host>/a?b=c, strict-transport-security: null}, backend: none}}
       - {path: /on/, host: "<host>:8080", expect: {status: 308, headers: {location: https://<host>/on/}}}
-      - {path: [/, /bad], headers: {X-Forwarded-Proto: https}, expect: 308}
+      - {path: [/, /bad], scheme: http, headers: {X-Forwarded-Proto: https}, expect: 308}
       - {path: [/, /on], scheme: https, expect: {headers: {strict-transport-security: max-age=31536000; includeSubDomains}}}
       - {path: [/off, /.well-known/acme-challenge/token]}
       - {host: plain.<host>}
-      - {host: default.<host>, expect: 308}
+      - {host: default.<host>, scheme: http, expect: 308}
       - {host: forced.<host>, expect: {status: 308, headers: {location: https://forced.<host>/}}}
       - {host: forced.<host>, scheme: https}
 

@@ -17,6 +17,7 @@ cases:
       - {namespace: <other_namespace>, paths: [/plain]}
     requests:
       - path: /?id=7
+        scheme: http
         headers: {X-Fixed: [forged, twice], X-Source: web, Cookie: user=alice, X-Secret: [a, b], X-Internal: c}
         expect:
           saw:

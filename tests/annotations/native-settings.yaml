@@ -94,7 +94,7 @@ cases:
         ports: [{name: http, port: 9000}]
         endpoints: [{addresses: [<net>.70]}]
     requests:
-      - {path: [/, /basic], expect: {status: 503, milliseconds: [1400, 10000]}}
+      - {path: [/, /basic], http2: false, expect: {status: 503, milliseconds: [1400, 10000]}}
 
   - name: backend-snippet
     annotations: {default-auth: false, backend-snippet: http-request set-header X-Snippet applied}
@@ -106,7 +106,7 @@ cases:
     annotations: {default-auth: false, tls-passthrough: true}
     requests:
       - {scheme: https, expect: {saw: {headers: {mock-sni: <host>, x-forwarded-for: null}}}}
-      - {expect: 308}
+      - {scheme: http, expect: 308}
 
   # HAProxy cannot authenticate requests that it does not decrypt.
   - name: tls-passthrough-with-access-control

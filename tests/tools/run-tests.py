@@ -105,7 +105,8 @@ def suites_of(artifact: dict[str, Any]) -> list[Suite]:
         return [replace(suite, command=[*command, f"--test-threads={CLUSTER_THREADS}"], alone=True)]
     if suite.name == "e2e/standalone":
         rest, latency = suite.split("latency", alone=True)
-        return [*rest.split("oauth2_proxy", external=True), latency]
+        rest, http3 = rest.split("annotations::http3", external=True)
+        return [*rest.split("oauth2_proxy", external=True), http3, latency]
     if suite.name == "e2e/charts":
         # These need more builds, so only `make test-upgrade` and `make test-images` select them.
         return suite.split("previous_release")[0].split("published")[:1]

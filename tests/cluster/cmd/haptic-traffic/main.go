@@ -14,7 +14,8 @@ import (
 
 const usage = `usage:
   haptic-traffic serve --listen ADDR [--cert FILE --key FILE [--client-ca FILE]]
-  haptic-traffic grpc|websocket|http3 --address IP:PORT --host NAME [--tls] [--path PATH]`
+  haptic-traffic grpc|websocket|http3 --address IP:PORT --host NAME [--tls] [--path PATH]
+  haptic-traffic http3-relay --address IP:PORT --host NAME [--source IP] < REQUEST`
 
 // The time limit of a client, which leaves it time to exit within 10 s.
 const clientTimeout = 9 * time.Second
@@ -26,12 +27,15 @@ type target struct {
 	host string
 	tls  bool
 	path string
+	// source is the local IP address.
+	source string
 }
 
 var clients = map[string]func(context.Context, target) (string, error){
-	"grpc":      callGRPC,
-	"websocket": exchangeMessages,
-	"http3":     getOverHTTP3,
+	"grpc":        callGRPC,
+	"websocket":   exchangeMessages,
+	"http3":       getOverHTTP3,
+	"http3-relay": relayOverHTTP3,
 }
 
 func main() {
@@ -58,6 +62,7 @@ func run(args []string) error {
 	flags.StringVar(&to.host, "host", "", "the Host header and SNI name")
 	flags.BoolVar(&to.tls, "tls", false, "use TLS, without verifying the certificate")
 	flags.StringVar(&to.path, "path", "/", "the request path; for gRPC, a prefix of the method path")
+	flags.StringVar(&to.source, "source", "", "for http3-relay, send from this IP address")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
 	}

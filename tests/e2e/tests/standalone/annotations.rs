@@ -4,9 +4,11 @@ mod case;
 mod client;
 mod dns;
 mod expect;
+pub(crate) mod http2;
 mod manifests;
-mod message;
-mod mock;
+mod matrix;
+pub(crate) mod message;
+pub(crate) mod mock;
 mod resumption;
 mod run;
 mod stage;
@@ -23,7 +25,7 @@ use anyhow::{Result, ensure};
 use futures_util::{StreamExt as _, stream};
 use haptic_e2e::{HaproxyBuild, on_haproxy};
 
-use self::case::Source;
+use self::{case::Source, matrix::Variant};
 
 /// The number of haptic processes that one test runs at a time.
 const PARALLEL_GROUPS: usize = 2;
@@ -37,12 +39,32 @@ mod oauth2_proxy {
     haptic_e2e::on_haproxy!(oauth2_proxy_signs_in: signs_in_on_3_0 = "3.0", signs_in_on_3_4 = "3.4");
 }
 
+/// A module of its own, so that `make check` can skip it. The client is a Go program.
+mod http3 {
+    use haptic_e2e::{builds, is_long_run};
+
+    use super::{Result, Source, matrix, run_cases};
+
+    const FILES: [&str; 3] = ["native-access", "native-policies", "native-routing"];
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_sample_of_cases_passes() -> Result<()> {
+        let is_sampled = |source: &Source| {
+            source.case.has_default_configuration() && FILES.iter().any(|file| source.label.starts_with(file))
+        };
+        for haproxy in builds(if is_long_run() { &["3.0", "3.4"] } else { &["3.4"] }) {
+            run_cases(&haproxy, &matrix::HTTP3, is_sampled).await?;
+        }
+        Ok(())
+    }
+}
+
 async fn cases_pass(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, |source| !source.case.oauth2_proxy).await
+    run_cases(&haproxy, matrix::variants(&haproxy), |source| !source.case.oauth2_proxy).await
 }
 
 async fn oauth2_proxy_signs_in(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, |source| source.case.oauth2_proxy).await
+    run_cases(&haproxy, matrix::variants(&haproxy), |source| source.case.oauth2_proxy).await
 }
 
 #[test]
@@ -58,7 +80,7 @@ fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
     Ok(())
 }
 
-async fn run_cases(haproxy: &HaproxyBuild, filter: fn(&Source) -> bool) -> Result<()> {
+async fn run_cases(haproxy: &HaproxyBuild, variants: &[Variant], filter: fn(&Source) -> bool) -> Result<()> {
     let selection = env::var("HAPTIC_CASES").unwrap_or_default();
     let sources = case::load(&selection)?;
     ensure!(!sources.is_empty(), "HAPTIC_CASES={selection} selects no case");
@@ -69,7 +91,7 @@ async fn run_cases(haproxy: &HaproxyBuild, filter: fn(&Source) -> bool) -> Resul
     }
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| Reverse(group.len()));
-    let runs = groups.iter().map(|group| run::group(haproxy, group, &keys));
+    let runs = groups.iter().map(|group| run::group(haproxy, group, &keys, variants));
     let failures = stream::iter(runs).buffer_unordered(PARALLEL_GROUPS).concat().await;
     ensure!(
         failures.is_empty(),

@@ -20,6 +20,7 @@ pub(super) struct Source {
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[allow(clippy::struct_excessive_bools, reason = "independent options of the file format")]
 pub(super) struct Case {
     name: String,
     pub(super) ingresses: Vec<Ingress>,
@@ -30,6 +31,7 @@ pub(super) struct Case {
     pub(super) config: Map<String, Value>,
     pub(super) without: Vec<String>,
     alone: bool,
+    pub(super) once: bool,
     pub(super) oauth2_proxy: bool,
     pub(super) reload: bool,
     pub(super) findings: Vec<String>,
@@ -221,6 +223,15 @@ impl Source {
 // === impl Case ===
 
 impl Case {
+    pub(super) fn has_default_configuration(&self) -> bool {
+        self.settings.is_empty() && self.config.is_empty() && !self.alone
+    }
+
+    /// Returns whether a request uses the result of an earlier one.
+    pub(super) fn is_sequential(&self) -> bool {
+        self.requests.iter().any(Request::needs_previous)
+    }
+
     /// Returns the annotation keys that the case sets on Ingresses and Services.
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         let annotations = self.ingresses.iter().map(|ingress| &ingress.annotations);

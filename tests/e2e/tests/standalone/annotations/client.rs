@@ -1,16 +1,16 @@
-//! Sends the requests of a case. HTTP/1.1 is written by hand, which is much cheaper than starting curl.
+//! Sends the requests of a case. HTTP/1.1 and HTTP/2 are written by hand, which is much cheaper than starting curl.
 
 use std::{
     collections::BTreeMap,
-    fs,
     net::SocketAddr,
+    process::Stdio,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use haptic_e2e::{Curl, tls};
+use haptic_e2e::tls;
 use parking_lot::Mutex;
 use rustls::{ClientConfig, HandshakeKind, client::Resumption, pki_types::ServerName};
 use serde::Deserialize;
@@ -18,6 +18,7 @@ use serde_json::{Map, Value};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     net::TcpSocket,
+    process::Command,
     time::timeout,
 };
 use tokio_rustls::TlsConnector;
@@ -25,17 +26,19 @@ use tokio_rustls::TlsConnector;
 use super::{
     case::{OneOrMore, text},
     expect::Expectation,
+    http2,
+    matrix::{Bodies, LARGE_BODY_BYTES, Variant, Version},
     message::Message,
     mock::{ID_HEADER, Role, Seen},
     resumption::LatestTicket,
-    stage::Stage,
+    stage::{Stage, go_tool},
 };
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[allow(clippy::struct_excessive_bools, reason = "independent options of the file format")]
 pub(super) struct Request {
-    pub(super) scheme: Schemes,
+    pub(super) scheme: Option<Schemes>,
     pub(super) method: Option<String>,
     pub(super) path: Option<OneOrMore>,
     pub(super) host: Option<String>,
@@ -44,7 +47,7 @@ pub(super) struct Request {
     user: Option<String>,
     body: Option<Body>,
     chunked: bool,
-    http2: bool,
+    pub(super) http2: Option<bool>,
     source: Option<u8>,
     certificate: Option<String>,
     resume: bool,
@@ -57,10 +60,9 @@ pub(super) struct Request {
     pub(super) expect: Option<Expectation>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Schemes {
-    #[default]
     Http,
     Https,
     Both,
@@ -73,10 +75,11 @@ enum Body {
     Text(String),
 }
 
-/// A request with one scheme and one path.
+/// A request with one protocol and one path.
+#[derive(Clone, Copy)]
 pub(super) struct Call<'a> {
     pub(super) request: &'a Request,
-    pub(super) scheme: &'static str,
+    pub(super) variant: Variant,
     pub(super) host: &'a str,
     pub(super) path: &'a str,
     pub(super) namespace: &'a str,
@@ -114,15 +117,38 @@ const CHUNK_BYTES: usize = 8000;
 /// The last octet of the client's address, unless a request has `source`.
 const DEFAULT_SOURCE: u8 = 100;
 
-// === impl Schemes ===
+// === impl Request ===
 
-impl Schemes {
-    pub(super) fn names(&self) -> &'static [&'static str] {
-        match self {
-            Self::Http => &["http"],
-            Self::Https => &["https"],
-            Self::Both => &["http", "https"],
-        }
+impl Request {
+    /// Returns whether the expectation holds only for plain HTTP, because it names a scheme or an effect of TLS.
+    pub(super) fn depends_on_scheme(&self) -> bool {
+        self.controls_tls() || self.expects(&["http:", "https", "\"http\"", "secure", "strict-transport"])
+    }
+
+    pub(super) fn controls_tls(&self) -> bool {
+        self.sni.is_some() || self.certificate.is_some() || self.resume
+    }
+
+    pub(super) fn has_body_over(&self, bytes: usize) -> bool {
+        matches!(self.body, Some(Body::Size(size)) if size > bytes)
+    }
+
+    pub(super) fn needs_previous(&self) -> bool {
+        self.cookies || self.resume || self.expects(&["\"previous\""])
+    }
+
+    /// Returns whether the request checks an edit, and its expectation holds with any body.
+    pub(super) fn can_be_large(&self) -> bool {
+        let controls_mock = |name: &String| name.starts_with("Mock-") && name != "Mock-Header";
+        self.body.is_none()
+            && self.method.is_none()
+            && !self.headers.keys().any(controls_mock)
+            && self.expect.as_ref().is_some_and(Expectation::checks_an_edit)
+            && !self.expects(&["\"body\"", "\"mirror\"", "content-length", "content-encoding"])
+    }
+
+    pub(super) fn expects(&self, words: &[&str]) -> bool {
+        self.expect.as_ref().is_some_and(|expect| words.iter().any(|word| expect.mentions(word)))
     }
 }
 
@@ -135,13 +161,8 @@ impl Call<'_> {
 
     pub(super) async fn send(&self, stage: &Stage, proxy: Proxy, client: &Client) -> Exchange {
         let (id, log_position, start) = (fastrand::u64(..).to_string(), stage.mocks.position(), Instant::now());
-        let address = if self.scheme == "https" { proxy.https } else { proxy.http };
-        let headers = self.header_lines(&id, client);
-        let result = if self.request.http2 {
-            self.send_http2(stage, address, &headers).await
-        } else {
-            timeout(TIMEOUT, self.send_http1(stage, client, address, headers)).await.context("no response").flatten()
-        };
+        let sending = Box::pin(self.try_send(stage, client, proxy, self.header_lines(&id, client)));
+        let result = timeout(TIMEOUT, sending).await.context("no response").flatten();
         let (status, response) = match result {
             Ok(response) => (response.word(1).parse().unwrap_or_default(), response),
             Err(error) => (0, Message { start_line: format!("{error:#}"), ..Message::default() }),
@@ -150,7 +171,7 @@ impl Call<'_> {
     }
 
     fn header_lines(&self, id: &str, client: &Client) -> Vec<String> {
-        let mut lines = vec![format!("Host: {}", self.host), format!("{ID_HEADER}: {id}")];
+        let mut lines = vec![format!("{ID_HEADER}: {id}")];
         for (name, value) in &self.request.headers {
             let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
             lines.extend(values.iter().map(|value| format!("{name}: {}", text(value))));
@@ -162,13 +183,19 @@ impl Call<'_> {
             let pairs: Vec<_> = client.cookies.iter().map(|(name, value)| format!("{name}={value}")).collect();
             lines.push(format!("Cookie: {}", pairs.join("; ")));
         }
-        if self.request.chunked {
-            lines.push("Transfer-Encoding: chunked".to_owned());
+        if self.variant.bodies == Bodies::Large {
+            lines.push(format!("Mock-Size: {LARGE_BODY_BYTES}"));
         }
+        lines.extend(
+            self.body().filter(|_| !self.request.chunked).map(|body| format!("Content-Length: {}", body.len())),
+        );
         lines
     }
 
     fn body(&self) -> Option<Vec<u8>> {
+        if self.variant.bodies == Bodies::Large {
+            return Some(vec![b'x'; LARGE_BODY_BYTES]);
+        }
         self.request.body.as_ref().map(|body| match body {
             Body::Size(size) => vec![b'x'; *size],
             Body::Text(text) => text.clone().into_bytes(),
@@ -183,38 +210,53 @@ impl Call<'_> {
         self.request.sni.as_deref().unwrap_or_else(|| self.host.split(':').next().unwrap_or_default())
     }
 
-    async fn send_http1(
-        &self,
-        stage: &Stage,
-        client: &Client,
-        address: SocketAddr,
-        mut headers: Vec<String>,
-    ) -> Result<Message> {
-        let mut body = self.body();
-        if self.request.chunked {
-            let plain = body.unwrap_or_default();
-            let frame = |chunk: &[u8]| [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat();
-            body = Some(plain.chunks(CHUNK_BYTES).chain([&[][..]]).map(frame).collect::<Vec<_>>().concat());
-        } else if let Some(body) = &body {
-            headers.push(format!("Content-Length: {}", body.len()));
+    async fn try_send(&self, stage: &Stage, client: &Client, proxy: Proxy, headers: Vec<String>) -> Result<Message> {
+        let address = if self.variant.scheme == "https" { proxy.https } else { proxy.http };
+        if self.variant.version == Version::Http3 {
+            return self.send_http3(stage, address, headers).await;
         }
-        let head = format!("{} {} HTTP/1.1\r\n{}\r\n\r\n", self.method(), self.path, headers.join("\r\n"));
-        let bytes = [head.into_bytes(), body.unwrap_or_default()].concat();
-
         let socket = TcpSocket::new_v4()?;
         socket.bind(SocketAddr::new(self.source(stage).parse()?, 0))?;
         let stream = socket.connect(address).await?;
         stream.set_nodelay(true)?;
-        if self.scheme == "http" {
-            return self.exchange(stream, &bytes).await;
+        if self.variant.scheme == "http" {
+            return self.exchange(stream, headers).await;
         }
-        let config = self.tls_config(stage, client)?;
+        let mut config = ClientConfig::clone(&*self.tls_config(stage, client)?);
+        config.alpn_protocols.extend((self.variant.version == Version::Http2).then(|| b"h2".to_vec()));
         let name = ServerName::try_from(if config.enable_sni { self.server_name() } else { "unused" }.to_owned())?;
-        let stream = TlsConnector::from(config).connect(name, stream).await?;
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         let resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
-        let mut response = self.exchange(stream, &bytes).await?;
+        let mut response = self.exchange(stream, headers).await?;
         response.headers.push(("mock-resumed".to_owned(), resumed.to_string()));
         Ok(response)
+    }
+
+    async fn exchange(&self, stream: impl AsyncRead + AsyncWrite + Unpin, headers: Vec<String>) -> Result<Message> {
+        if self.variant.version == Version::Http1 {
+            return self.exchange_http1(stream, &self.http1_bytes(headers)).await;
+        }
+        let pseudo = [
+            (":method", self.method()),
+            (":scheme", self.variant.scheme),
+            (":authority", self.host),
+            (":path", self.path),
+        ];
+        let fields = pseudo.into_iter().chain(headers.iter().filter_map(|line| line.split_once(": ")));
+        let fields: Vec<_> = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        http2::exchange(stream, &fields, self.body().as_deref()).await
+    }
+
+    fn http1_bytes(&self, mut headers: Vec<String>) -> Vec<u8> {
+        let mut body = self.body().unwrap_or_default();
+        if self.request.chunked {
+            headers.push("Transfer-Encoding: chunked".to_owned());
+            let frame = |chunk: &[u8]| [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat();
+            body = body.chunks(CHUNK_BYTES).chain([&[][..]]).map(frame).collect::<Vec<_>>().concat();
+        }
+        let (method, headers) = (self.method(), headers.join("\r\n"));
+        [format!("{method} {} HTTP/1.1\r\nHost: {}\r\n{headers}\r\n\r\n", self.path, self.host).into_bytes(), body]
+            .concat()
     }
 
     fn tls_config(&self, stage: &Stage, client: &Client) -> Result<Arc<ClientConfig>> {
@@ -229,7 +271,7 @@ impl Call<'_> {
     }
 
     /// Reads while it writes, because a proxy may reject a request before its body is complete.
-    async fn exchange(&self, stream: impl AsyncRead + AsyncWrite, bytes: &[u8]) -> Result<Message> {
+    async fn exchange_http1(&self, stream: impl AsyncRead + AsyncWrite, bytes: &[u8]) -> Result<Message> {
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = BufReader::new(reader);
         let write = async {
@@ -260,29 +302,15 @@ impl Call<'_> {
         }
     }
 
-    async fn send_http2(&self, stage: &Stage, address: SocketAddr, headers: &[String]) -> Result<Message> {
-        let url = format!("{}://{}{}", self.scheme, self.server_name(), self.path);
-        let version = if self.scheme == "https" { "--http2" } else { "--http2-prior-knowledge" };
-        let mut curl = Curl::new(address, &url).source(&self.source(stage)).header("Expect:");
-        curl = headers.iter().fold(curl, |curl, line| curl.header(line));
-        curl = curl.arguments(&[version, "--request", self.method()]);
-        let directory = tempfile::tempdir()?;
-        let file = |name: &str, content: &[u8]| -> Result<String> {
-            let path = directory.path().join(name);
-            fs::write(&path, content)?;
-            Ok(path.display().to_string())
-        };
-        if let Some(body) = self.body() {
-            curl = curl.arguments(&["--data-binary", &format!("@{}", file("body", &body)?)]);
-        }
-        if let Some(name) = &self.request.certificate {
-            let identity = stage.client_certificate(name)?;
-            let pem = format!("{}{}", identity.certificate, identity.key);
-            curl = curl.arguments(&["--cert", &file("client.pem", pem.as_bytes())?]);
-        }
-        let response = curl.send().await?;
-        let start_line = format!("HTTP/2 {}", response.status);
-        Ok(Message { start_line, headers: response.headers, body: response.body.into_bytes() })
+    async fn send_http3(&self, stage: &Stage, address: SocketAddr, headers: Vec<String>) -> Result<Message> {
+        let mut command = Command::new(go_tool("haptic-traffic"));
+        command.args(["http3-relay", "--address", &address.to_string(), "--host", self.server_name()]);
+        command.args(["--source", &self.source(stage)]).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().context("start haptic-traffic; `make cluster-tools` builds it")?;
+        let (output, input) = child.stdout.take().zip(child.stdin.take()).context("the client has no pipes")?;
+        let response = self.exchange_http1(tokio::io::join(output, input), &self.http1_bytes(headers)).await?;
+        child.wait().await?;
+        Ok(response)
     }
 }
 

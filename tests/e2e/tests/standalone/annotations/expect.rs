@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use super::{
     case::{ComparedHeaders, text},
     client::{Call, Exchange},
+    matrix::{Bodies, LARGE_BODY_BYTES},
     message::Message,
     mock::{Role, Seen},
     stage::Stage,
@@ -16,7 +17,11 @@ use super::{
 
 /// The checks of one request. A bare status is short for `{status: STATUS}`.
 #[derive(Default)]
-pub(super) struct Expectation(Checks);
+pub(super) struct Expectation {
+    checks: Checks,
+    /// The checks as lower-case JSON.
+    text: String,
+}
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -78,19 +83,30 @@ impl<'de> Deserialize<'de> for Expectation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
         let value = if value.is_object() { value } else { json!({ "status": value }) };
-        serde_json::from_value(value).map(Self).map_err(D::Error::custom)
+        let text = value.to_string().to_lowercase();
+        Ok(Self { checks: serde_json::from_value(value).map_err(D::Error::custom)?, text })
     }
 }
 
 impl Expectation {
     /// Returns whether a checked request may arrive after the response.
     pub(super) fn is_asynchronous(&self) -> bool {
-        self.0.mirror.is_some()
+        self.checks.mirror.is_some()
+    }
+
+    pub(super) fn mentions(&self, word: &str) -> bool {
+        self.text.contains(word)
+    }
+
+    /// Returns whether it expects status 200, and checks a header or the path that a backend got.
+    pub(super) fn checks_an_edit(&self) -> bool {
+        let checks = &self.checks;
+        matches!(checks.status, None | Some(Statuses::All(200))) && (checks.saw.is_some() || !checks.headers.is_empty())
     }
 
     /// Returns the unmet expectations. `previous` is the backend that served the case's previous request.
     pub(super) fn check(&self, stage: &Stage, call: &Call, exchanges: &[Exchange], previous: &str) -> Vec<String> {
-        let (checks, mut problems) = (&self.0, Problems::default());
+        let (checks, mut problems) = (&self.checks, Problems::default());
         let statuses: Vec<_> = exchanges.iter().map(|exchange| exchange.status).collect();
         match checks.status.as_ref().unwrap_or(&Statuses::All(200)) {
             Statuses::All(status) => {
@@ -142,6 +158,27 @@ impl Expectation {
     }
 }
 
+/// Returns the violations of what holds for every request, whatever it expects.
+pub(super) fn violations(stage: &Stage, call: &Call, exchange: &Exchange) -> Vec<String> {
+    let mut problems = Vec::new();
+    for seen in [Role::Backend, Role::Auth, Role::Mirror].into_iter().flat_map(|role| exchange.seen(stage, role)) {
+        let target = seen.request.word(1);
+        if call.path.starts_with('/') && !target.starts_with('/') {
+            problems.push(format!(
+                "{} got the target {}, which is not in origin form",
+                seen.server,
+                shown(Some(target))
+            ));
+        }
+        let sizes = [seen.body_bytes, exchange.response.body.len()];
+        let is_large = call.variant.bodies == Bodies::Large && seen.role == Role::Backend && exchange.status == 200;
+        if is_large && sizes != [LARGE_BODY_BYTES; 2] {
+            problems.push(format!("the request and response bodies arrived with {sizes:?} bytes"));
+        }
+    }
+    problems
+}
+
 /// Returns the differences between the results of one request through nginx and through haptic.
 pub(super) fn differences(
     stage: &Stage,
@@ -164,7 +201,7 @@ fn observations(stage: &Stage, call: &Call, compared: &ComparedHeaders, exchange
     let response = &exchange.response;
     let absolute = |location: String| {
         let is_path = location.starts_with('/') && !location.starts_with("//");
-        if is_path { format!("{}://{}{location}", call.scheme, call.host) } else { location }
+        if is_path { format!("{}://{}{location}", call.variant.scheme, call.host) } else { location }
     };
     let body = (200..300).contains(&exchange.status).then(|| String::from_utf8_lossy(&response.body).into_owned());
     let mut observations = vec![

@@ -5,17 +5,17 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _};
 
 /// A request or a response.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Message {
-    pub(super) start_line: String,
+pub(crate) struct Message {
+    pub(crate) start_line: String,
     /// The headers in their original order, with lower-case names.
-    pub(super) headers: Vec<(String, String)>,
-    pub(super) body: Vec<u8>,
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) body: Vec<u8>,
 }
 
 // === impl Message ===
 
 impl Message {
-    pub(super) async fn read_head(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<Self> {
+    pub(crate) async fn read_head(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<Self> {
         let mut message = Self { start_line: read_line(stream).await?, ..Self::default() };
         while let Some((name, value)) = read_line(stream).await?.split_once(':') {
             message.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
@@ -24,7 +24,7 @@ impl Message {
     }
 
     /// Reads a body that has a length or chunks. Reads nothing if the headers announce neither.
-    pub(super) async fn read_body(&mut self, stream: &mut (impl AsyncBufRead + Unpin)) -> Result<()> {
+    pub(crate) async fn read_body(&mut self, stream: &mut (impl AsyncBufRead + Unpin)) -> Result<()> {
         if self.header("transfer-encoding").is_some() {
             loop {
                 let size = usize::from_str_radix(&read_line(stream).await?, 16).context("read a chunk's size")?;
@@ -40,16 +40,16 @@ impl Message {
     }
 
     /// Returns a part of the start line: the method, target or status.
-    pub(super) fn word(&self, index: usize) -> &str {
+    pub(crate) fn word(&self, index: usize) -> &str {
         self.start_line.split(' ').nth(index).unwrap_or_default()
     }
 
-    pub(super) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.headers.iter().filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
     /// Joins all values of a header, so that a forged duplicate cannot hide behind the expected value.
-    pub(super) fn header(&self, name: &str) -> Option<String> {
+    pub(crate) fn header(&self, name: &str) -> Option<String> {
         let values: Vec<_> = self.values(name).collect();
         (!values.is_empty()).then(|| values.join(", "))
     }

@@ -22,7 +22,7 @@ use super::{dns, message::Message};
 pub(super) const ID_HEADER: &str = "mock-id";
 
 #[derive(Default)]
-pub(super) struct Mocks {
+pub(crate) struct Mocks {
     log: Log,
     listeners: JoinSet<()>,
     unresponsive: Option<(TcpListener, Vec<TcpStream>)>,
@@ -50,7 +50,7 @@ type Log = Arc<Mutex<Vec<Seen>>>;
 // === impl Mocks ===
 
 impl Mocks {
-    pub(super) async fn start(&mut self, name: &str, address: SocketAddr) -> Result<()> {
+    pub(crate) async fn start(&mut self, name: &str, address: SocketAddr) -> Result<()> {
         let listener = TcpListener::bind(address).await.with_context(|| format!("start {name} on {address}"))?;
         let (name, log) = (name.to_owned(), self.log.clone());
         self.listeners.spawn(async move {
@@ -108,14 +108,15 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
         let mut request = Message::read_head(&mut stream).await?;
         request.read_body(&mut stream).await?;
         let body_bytes = std::mem::take(&mut request.body).len();
-        let attempt = record(&log, Seen { server: server.clone(), role, request: request.clone(), body_bytes });
+        log.lock().push(Seen { server: server.clone(), role, request: request.clone(), body_bytes });
         let prefix = match server.as_str() {
             "auth" | "mirror" | "errors" => format!("{server}-mock-"),
             _ => "mock-".to_owned(),
         };
         let header = |name: &str| request.header(&format!("{prefix}{name}"));
+        let times = header("times").map(|times| times.parse()).transpose()?;
         let obeys = header("only").is_none_or(|only| only == server)
-            && attempt <= header("times").map_or(Ok(usize::MAX), |times| times.parse())?;
+            && times.is_none_or(|times| attempts(&log, role, &request) <= times);
         let control = |name: &str| header(name).filter(|_| obeys);
 
         if let Some(milliseconds) = control("delay") {
@@ -149,13 +150,10 @@ async fn serve(stream: TcpStream, server: String, log: Log) -> Result<()> {
     }
 }
 
-/// Records a request, and returns how often mocks of its role have received it.
-fn record(log: &Log, seen: Seen) -> usize {
-    let mut log = log.lock();
-    let id = seen.request.values(ID_HEADER).next();
-    let earlier = log.iter().filter(|it| it.role == seen.role && it.request.values(ID_HEADER).next() == id).count();
-    log.push(seen);
-    earlier + 1
+/// Returns how often the mocks of a role have received a request.
+fn attempts(log: &Log, role: Role, request: &Message) -> usize {
+    let id = request.values(ID_HEADER).next();
+    log.lock().iter().filter(|seen| seen.role == role && seen.request.values(ID_HEADER).next() == id).count()
 }
 
 /// Returns the auth service's status and header lines for the user in the cookie `session` or in a bearer token.

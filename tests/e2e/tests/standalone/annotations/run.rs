@@ -10,14 +10,15 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::{StreamExt as _, stream};
 use haptic_e2e::{HaproxyBuild, Haptic, RunOptions, is_alive};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     case::{Case, OneOrMore, Source, text},
     client::{Call, Client, Exchange, Proxy},
-    expect::{Expectation, differences, is_match},
+    expect::{Expectation, differences, is_match, violations},
     manifests,
+    matrix::{self, Bodies, Variant, Version},
     stage::Stage,
     vocabulary::Key,
 };
@@ -26,6 +27,7 @@ struct Run<'a> {
     stage: Stage,
     haptic: Haptic,
     cases: Vec<Prepared<'a>>,
+    variants: &'a [Variant],
     /// The plan that HAProxy runs.
     plan: Value,
 }
@@ -68,19 +70,33 @@ const POLL: Duration = Duration::from_millis(50);
 const MAX_SHOWN_LINES: usize = 12;
 
 /// Returns one message for each failure.
-pub(super) async fn group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key]) -> Vec<String> {
+pub(super) async fn group(
+    haproxy: &HaproxyBuild,
+    sources: &[Source],
+    keys: &[Key],
+    variants: &[Variant],
+) -> Vec<String> {
     let mut failures = Vec::new();
-    if let Err(error) = try_group(haproxy, sources, keys, &mut failures).await {
+    if let Err(error) = try_group(haproxy, sources, keys, variants, &mut failures).await {
         failures.push(format!("{} and {} other cases: {error:#}", sources[0].label, sources.len() - 1));
     }
     failures
 }
 
-async fn try_group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], failures: &mut Vec<String>) -> Result<()> {
+async fn try_group(
+    haproxy: &HaproxyBuild,
+    sources: &[Source],
+    keys: &[Key],
+    variants: &[Variant],
+    failures: &mut Vec<String>,
+) -> Result<()> {
     let mut stage = Stage::open(haproxy).await?;
     let expanded = sources.iter().map(|source| Ok((source, source.expand(&stage.placeholders)?)));
     let expanded = expanded.collect::<Result<Vec<_>>>()?;
     stage.configure(&expanded[0].1)?;
+    if variants.iter().any(|variant| variant.version == Version::Http3) {
+        stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
+    }
     stage.start_programs(&expanded).await?;
     let reloading: BTreeSet<_> =
         keys.iter().filter(|key| key.reload).flat_map(|key| &key.names).map(String::as_str).collect();
@@ -94,7 +110,7 @@ async fn try_group(haproxy: &HaproxyBuild, sources: &[Source], keys: &[Key], fai
     let first = if haproxy.has_dynamic_backends() { Step::Plain } else { Step::All };
     write_manifests(&stage, &cases, first)?;
     let haptic = Haptic::start(&stage.shop, haproxy, RunOptions::default())?;
-    let mut run = Run { stage, haptic, cases, plan: Value::Null };
+    let mut run = Run { stage, haptic, cases, variants, plan: Value::Null };
     let deployed = run.wait_for(first).await;
     run.keep(haproxy)?;
     deployed?;
@@ -224,28 +240,48 @@ impl Run<'_> {
     }
 
     async fn check_requests(&self, prepared: &Prepared<'_>) -> Result<Vec<String>> {
-        let (mut problems, mut session) = (Vec::new(), Session::default());
-        let (default_host, default_paths) = (prepared.source.host(), ["/".to_owned()]);
-        for (index, request) in prepared.case.requests.iter().enumerate() {
-            ensure!(
-                request.differs.is_none() || (request.expect.is_some() && prepared.case.nginx.is_some()),
-                "request {}: `differs` needs `expect`, and `nginx` in the case",
-                index + 1
-            );
-            let host = request.host.as_deref().unwrap_or(&default_host);
-            for scheme in request.scheme.names() {
-                for path in request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice) {
-                    let call = Call { request, scheme, host, path, namespace: &prepared.source.namespace };
-                    let found = self.check_call(&prepared.case, &call, &mut session).await?;
-                    if !found.is_empty() {
-                        let (number, method) = (index + 1, call.method());
-                        problems.push(format!("request {number} ({scheme} {method} {path}): {}", found.join("; ")));
-                    }
-                }
+        let (mut problems, mut sent) = (Vec::new(), BTreeSet::new());
+        for variants in matrix::runs(prepared.source, &prepared.case, self.variants) {
+            // Another variant would only repeat a failure.
+            if problems.is_empty() {
+                problems = self.check_run(prepared, &variants, &mut sent).await?;
             }
         }
         if let Some(matcher) = &prepared.case.access_log {
-            problems.extend(self.check_access_log(&default_host, matcher).await?);
+            problems.extend(self.check_access_log(&prepared.source.host(), matcher).await?);
+        }
+        Ok(problems)
+    }
+
+    /// Sends each request in its variant. Skips the calls in `sent`, unless a later request may need their results.
+    async fn check_run(
+        &self,
+        prepared: &Prepared<'_>,
+        variants: &[Variant],
+        sent: &mut BTreeSet<(usize, usize, Variant)>,
+    ) -> Result<Vec<String>> {
+        let (case, mut problems, mut session) = (&prepared.case, Vec::new(), Session::default());
+        let (default_host, default_paths) = (prepared.source.host(), ["/".to_owned()]);
+        for (number, (request, wanted)) in (1..).zip(case.requests.iter().zip(variants)) {
+            ensure!(
+                request.differs.is_none() || (request.expect.is_some() && case.nginx.is_some()),
+                "request {number}: `differs` needs `expect`, and `nginx` in the case"
+            );
+            let host = request.host.as_deref().unwrap_or(&default_host);
+            let paths = request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice);
+            for (position, path) in paths.iter().enumerate() {
+                for variant in wanted.apply(request, path) {
+                    let is_new = variant.bodies == wanted.bodies && sent.insert((number, position, variant));
+                    if !is_new && !case.is_sequential() {
+                        continue;
+                    }
+                    let call = Call { request, variant, host, path, namespace: &prepared.source.namespace };
+                    let found = self.check_call(case, &call, &mut session).await?.join("; ");
+                    if !found.is_empty() {
+                        problems.push(format!("request {number} ({variant} {} {path:.200}): {found}", call.method()));
+                    }
+                }
+            }
         }
         Ok(problems)
     }
@@ -283,8 +319,11 @@ impl Run<'_> {
             }
         };
         session.previous_backend = exchanges.last().context("`repeat` is 0")?.served_by();
-        if case.nginx.is_some() {
-            let references = self.send(call, stage.nginx()?, &mut session.nginx_client).await;
+        problems
+            .extend(exchanges.iter().flat_map(|exchange| violations(stage, call, exchange)).collect::<BTreeSet<_>>());
+        if case.nginx.is_some() && call.variant.bodies == Bodies::AsWritten {
+            let reference = Call { variant: Variant { version: Version::Http1, ..call.variant }, ..*call };
+            let references = self.send(&reference, stage.nginx()?, &mut session.nginx_client).await;
             let pairs = references.iter().zip(&exchanges);
             let found: Vec<_> =
                 pairs.flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic)).collect();

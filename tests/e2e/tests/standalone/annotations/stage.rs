@@ -171,10 +171,8 @@ impl Stage {
             self.spawn("nginx", command, &self.nginx()?.https.to_string()).await?;
         }
         if cases.iter().any(|(_, case)| case.oauth2_proxy) {
-            let home = PathBuf::from(env::var_os("HOME").unwrap_or_default());
-            let tools = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").map_or(home.join(".cache/haptic/go/bin"), Into::into);
             self.write_fixture("oauth2-proxy.htpasswd", "")?;
-            let mut command = Command::new(tools.join("oauth2-proxy"));
+            let mut command = Command::new(go_tool("oauth2-proxy"));
             command.env_clear().arg("--config").arg(self.write_fixture("oauth2-proxy.cfg", "")?);
             self.spawn("oauth2-proxy", command, "<oauth2_proxy>").await?;
         }
@@ -225,6 +223,11 @@ impl Stage {
         self.processes.push(child);
         Ok(())
     }
+}
+
+pub(super) fn go_tool(name: &str) -> PathBuf {
+    let home = PathBuf::from(env::var_os("HOME").unwrap_or_default());
+    env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").map_or(home.join(".cache/haptic/go/bin"), PathBuf::from).join(name)
 }
 
 fn fixture(name: &str) -> Result<String> {

@@ -1,0 +1,112 @@
+//! Decides over which protocols, and with which bodies, the requests of a case are sent.
+
+use std::fmt;
+
+use haptic_e2e::{HaproxyBuild, is_long_run};
+
+use super::{
+    case::{Case, Source},
+    client::{Request, Schemes},
+};
+
+/// One run through the requests of a case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Variant {
+    pub(super) version: Version,
+    pub(super) scheme: &'static str,
+    pub(super) bodies: Bodies,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Version {
+    Http1,
+    Http2,
+    Http3,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Bodies {
+    AsWritten,
+    /// The request and the response both have [`LARGE_BODY_BYTES`], which fill HAProxy's buffers.
+    Large,
+}
+
+pub(super) const LARGE_BODY_BYTES: usize = 200_000;
+pub(super) const HTTP3: [Variant; 2] =
+    [variant(Version::Http3, "https", Bodies::AsWritten), variant(Version::Http3, "https", Bodies::Large)];
+/// The first variant sends every request as it is written, and the second one differs from it the most.
+const TCP: [Variant; 6] = [
+    variant(Version::Http1, "http", Bodies::AsWritten),
+    variant(Version::Http2, "https", Bodies::AsWritten),
+    variant(Version::Http1, "http", Bodies::Large),
+    variant(Version::Http2, "https", Bodies::Large),
+    variant(Version::Http2, "http", Bodies::AsWritten),
+    variant(Version::Http1, "https", Bodies::AsWritten),
+];
+/// The headers that only HTTP/1.1 has, or that the other versions derive from the request.
+const HTTP1_HEADERS: [&str; 7] =
+    ["connection", "content-length", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
+
+const fn variant(version: Version, scheme: &'static str, bodies: Bodies) -> Variant {
+    Variant { version, scheme, bodies }
+}
+
+/// Returns the variants over TCP. Older versions of HAProxy get all of them only in a long run.
+pub(super) fn variants(haproxy: &HaproxyBuild) -> &'static [Variant] {
+    if haproxy.has_dynamic_backends() || is_long_run() { &TCP } else { &TCP[..3] }
+}
+
+/// Returns the variant of each request, for each run through a case.
+pub(super) fn runs(source: &Source, case: &Case, variants: &[Variant]) -> Vec<Vec<Variant>> {
+    let count = case.requests.len();
+    // A second run would find the allowance used up, so the requests take turns.
+    if case.once || ["rate-limit", "limit-rp"].iter().any(|key| source.mentions(key)) {
+        let small = variants.iter().filter(|variant| variant.bodies == Bodies::AsWritten);
+        return vec![small.cycle().take(count).copied().collect()];
+    }
+    let waits = ["Mock-Delay", "milliseconds"].iter().any(|word| source.mentions(word));
+    let limits_bodies =
+        ["body-size", "body_size", "bandwidth-limit", "limit-rate"].iter().any(|key| source.mentions(key));
+    let is_wanted = |(index, variant): &(usize, &Variant)| match variant.bodies {
+        Bodies::Large => !limits_bodies,
+        Bodies::AsWritten => *index < 2 || !waits || is_long_run(),
+    };
+    variants.iter().enumerate().filter(is_wanted).map(|(_, variant)| vec![*variant; count]).collect()
+}
+
+// === impl Variant ===
+
+impl Variant {
+    /// Returns the ways to send a request with this path: as close to this variant as the request's meaning allows.
+    pub(super) fn apply(self, request: &Request, path: &str) -> Vec<Self> {
+        let schemes = match request.scheme {
+            Some(Schemes::Http) => vec!["http"],
+            Some(Schemes::Https) => vec!["https"],
+            Some(Schemes::Both) => vec!["http", "https"],
+            None if request.depends_on_scheme() => vec!["http"],
+            None => vec![self.scheme],
+        };
+        let has_header = |names: &[&str]| request.headers.keys().any(|it| names.contains(&&*it.to_ascii_lowercase()));
+        let is_origin_form = path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#');
+        let version = |scheme| match request.http2 {
+            Some(true) => Version::Http2,
+            Some(false) => Version::Http1,
+            None if has_header(&HTTP1_HEADERS) || !is_origin_form => Version::Http1,
+            // HAProxy resets an HTTP/2 stream instead, if it had reused the connection to the backend.
+            None if has_header(&["mock-close"]) && request.expects(&["502"]) => Version::Http1,
+            None if self.version == Version::Http3 && (scheme == "http" || request.controls_tls()) => Version::Http1,
+            // Larger uploads sometimes stall between this client and HAProxy 3.4, also with a configuration that has no rules.
+            None if self.version == Version::Http3 && request.has_body_over(LARGE_BODY_BYTES) => Version::Http1,
+            None => self.version,
+        };
+        let bodies = if request.can_be_large() { self.bodies } else { Bodies::AsWritten };
+        schemes.into_iter().map(|scheme| Self { version: version(scheme), scheme, bodies }).collect()
+    }
+}
+
+impl fmt::Display for Variant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bodies = if self.bodies == Bodies::Large { ", large bodies" } else { "" };
+        write!(f, "{:?} {}{bodies}:", self.version, self.scheme)
+    }
+}
