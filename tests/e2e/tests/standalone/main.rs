@@ -27,6 +27,7 @@ mod order;
 mod passwords;
 mod plugin_commands;
 mod product;
+mod properties;
 mod protocol_v1;
 mod recovery;
 mod reference;
