@@ -11,7 +11,7 @@ defaults:
           frontend silent from haptic
             mode tcp
             no log
-            {{ bind("silent", 9000, address="<net>.70") }}
+            {{ bind("silent", 9070, address="<net>.70") }}
             tcp-request inspect-delay 30s
             tcp-request content reject if WAIT_END
   settings:
@@ -91,7 +91,7 @@ cases:
         kind: EndpointSlice
         metadata: {name: silent, labels: {kubernetes.io/service-name: silent}}
         addressType: IPv4
-        ports: [{name: http, port: 9000}]
+        ports: [{name: http, port: 9070}]
         endpoints: [{addresses: [<net>.70]}]
     requests:
       - {path: [/, /basic], http2: false, expect: {status: 503, milliseconds: [1400, 10000]}}
