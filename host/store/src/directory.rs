@@ -93,11 +93,13 @@ struct FileState {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum ReadPolicy {
+enum ReadPolicy<'a> {
     /// Skip the file if its stamp is unchanged.
     IfStampChanged,
     /// Read the file regardless of its stamp, because a notification named it.
     Always,
+    /// Read a file that changed in place only if it resolves to one of these paths. Any other may be open for writing, and incomplete.
+    IfNewOrLinkedTo(&'a [PathBuf]),
 }
 
 /// The name of a file that keeps its directory from being read for manifests, such as the state directory.
@@ -176,26 +178,46 @@ impl DirectorySource {
     /// Checks only the notified paths for changes.
     pub fn rescan(&mut self, notified: &Notified) -> Scan {
         let Notified::Paths(paths) = notified else { return self.scan() };
-        let mut locations = Vec::new();
+        let (mut locations, mut outside) = (Vec::new(), Vec::new());
         for path in paths {
-            let Some(root) = self.roots.iter().position(|root| path.starts_with(root)) else {
-                // The path is a symlink target. Only a full scan can find the link that points to it.
-                return self.scan();
+            let Some((root, below)) = self.locate(path) else {
+                // The path is beside a file that is a root, or it is the target of a symlink. A replaced symlink or
+                // directory may change any file.
+                if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
+                    return self.scan();
+                }
+                outside.push(path.canonicalize().unwrap_or_else(|_| path.clone()));
+                continue;
             };
-            let below = path.strip_prefix(&self.roots[root]).unwrap_or(Path::new(""));
             // The kubelet updates a mounted ConfigMap or Secret by renaming this symlink.
             if below.ends_with("..data") {
                 return self.scan();
             }
             if !below.iter().any(tree::is_skipped) {
-                locations.push(FileId { root, path: path.as_path().into() });
+                locations.push(self.file_id(root, below));
             }
         }
         let mut touched = BTreeSet::new();
         for location in &locations {
             self.scan_path(location, ReadPolicy::Always, &mut touched);
         }
+        for root in (0..self.roots.len()).filter(|_| !outside.is_empty()) {
+            self.scan_path(&self.file_id(root, Path::new("")), ReadPolicy::IfNewOrLinkedTo(&outside), &mut touched);
+        }
         self.resolve_touched(touched)
+    }
+
+    /// Returns the root that contains a notified path, and the rest of the path. Notified paths are absolute, even if
+    /// the root is not.
+    fn locate<'a>(&self, path: &'a Path) -> Option<(usize, &'a Path)> {
+        let below = |root: &PathBuf| path.strip_prefix(std::path::absolute(root).ok()?).ok();
+        self.roots.iter().enumerate().find_map(|(index, root)| Some((index, below(root)?)))
+    }
+
+    fn file_id(&self, root: usize, below: &Path) -> FileId {
+        // Joining an empty path would append a slash, which the path of a file must not have.
+        let path = if below.as_os_str().is_empty() { self.roots[root].clone() } else { self.roots[root].join(below) };
+        FileId { root, path: path.into() }
     }
 
     /// Starts watching the directories. Scan once afterwards, so that no change is missed.
@@ -220,7 +242,7 @@ impl DirectorySource {
     }
 
     /// Scans a file, or a directory recursively.
-    fn scan_path(&mut self, location: &FileId, policy: ReadPolicy, touched: &mut BTreeSet<RawKey>) {
+    fn scan_path(&mut self, location: &FileId, policy: ReadPolicy<'_>, touched: &mut BTreeSet<RawKey>) {
         let below = |id: &FileId| id.root == location.root && id.path.starts_with(&location.path);
         let is_root = *self.roots[location.root] == *location.path;
         let walk = tree::walk(&self.roots[location.root], &location.path);
@@ -247,8 +269,15 @@ impl DirectorySource {
         for (path, stamp) in walk.files {
             let id = FileId { root: location.root, path: path.into() };
             known.remove(&id);
-            let notified = policy == ReadPolicy::Always && id.path == location.path;
-            if notified || self.files.get(&id).and_then(|file| file.stamp) != Some(stamp) {
+            let previous = self.files.get(&id).and_then(|file| file.stamp);
+            let is_due = match (policy, previous) {
+                (ReadPolicy::Always, _) if id.path == location.path => true,
+                (ReadPolicy::IfNewOrLinkedTo(targets), Some(previous)) if previous.is_same_file(&stamp) => {
+                    previous != stamp && id.path.canonicalize().is_ok_and(|real| targets.contains(&real))
+                }
+                _ => previous != Some(stamp),
+            };
+            if is_due {
                 self.read(&id, touched);
             }
         }

@@ -409,6 +409,32 @@ async fn file_is_read_only_after_the_writer_closes_it() {
 }
 
 #[tokio::test]
+async fn open_file_is_not_read_through_relative_roots_files_or_links() {
+    let up: PathBuf = std::env::current_dir().unwrap().iter().skip(1).map(|_| "..").collect();
+    for roots in [&["real"][..], &["real/a.yaml", "real/b.yaml"], &["links"]] {
+        let mut d = Directory::new();
+        d.write("real/a.yaml", &object("a"));
+        d.write("real/b.yaml", &object("b"));
+        fs::create_dir(d.path("links")).unwrap();
+        for name in ["a.yaml", "b.yaml"] {
+            symlink(d.path("real").join(name), d.path("links").join(name)).unwrap();
+        }
+        let relative = |root: &&str| Path::new(".").join(&up).join(d.path(root).strip_prefix("/").unwrap());
+        d.source = DirectorySource::open(roots.iter().map(relative)).unwrap();
+        d.source.scan();
+        let mut watcher = d.source.watch().unwrap();
+
+        let mut file = fs::File::create(d.path("real/a.yaml")).unwrap();
+        d.write("real/b.yaml", &object("c"));
+        until(&mut d, &mut watcher, &["a", "c"]).await;
+
+        file.write_all(object("d").as_bytes()).unwrap();
+        drop(file);
+        until(&mut d, &mut watcher, &["c", "d"]).await;
+    }
+}
+
+#[tokio::test]
 async fn lost_notifications_trigger_a_full_scan() {
     let mut d = Directory::new();
     d.source.scan();

@@ -144,6 +144,10 @@ impl Walk {
 // === impl FileStamp ===
 
 impl FileStamp {
+    pub(super) fn is_same_file(&self, other: &Self) -> bool {
+        self.inode == other.inode
+    }
+
     fn of(metadata: &Metadata) -> Self {
         Self {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
