@@ -4,6 +4,7 @@
 //! between fields, so `rules` adds them. An unknown field is an error if it looks misspelt or misplaced. Any other
 //! unknown field may belong to a newer Kubernetes version and is a warning.
 
+mod gateway;
 mod rules;
 mod schemas;
 
@@ -35,7 +36,8 @@ pub struct Violation {
     pub hint: String,
 }
 
-/// Validates an object of a built-in kind. For any other kind, validates only `metadata`.
+/// Validates an object of a built-in kind. For any other kind, validates only `metadata`, and for Gateway API also
+/// the names of the fields.
 pub fn validate(object: &Value) -> Vec<Violation> {
     let text = |field: &str| object[field].as_str().unwrap_or_default();
     let (api_version, kind) = (text("apiVersion"), text("kind"));
@@ -45,12 +47,18 @@ pub fn validate(object: &Value) -> Vec<Violation> {
         return validator.violations;
     }
     let mut validator = Validator::new(schemas::of_metadata());
-    if let Some(intended) = schemas::misspelt_kind(api_version, kind) {
+    let is_gateway_api = api_version.starts_with(gateway::GROUP_PREFIX);
+    let intended =
+        if is_gateway_api { gateway::misspelt_kind(kind) } else { schemas::misspelt_kind(api_version, kind) };
+    if let Some(intended) = intended {
         validator.within("kind", |validator| {
             validator.error(&format!("is `{kind}`, which {api_version} does not have"), format!("write `{intended}`"));
         });
     }
     validator.within("metadata", |validator| validator.value(validator.schemas.root(), &object["metadata"], &[]));
+    if is_gateway_api {
+        validator.gateway_object(kind, object);
+    }
     validator.violations
 }
 
@@ -60,6 +68,8 @@ struct Validator {
     /// The types of the enclosing objects, outermost first.
     parents: Vec<Type>,
     violations: Vec<Violation>,
+    /// The releases that may have fields which the schema lacks.
+    newer_release: String,
 }
 
 /// Decodes as Go does, which ignores unused bits in the last character.
@@ -70,7 +80,8 @@ const BASE64: GeneralPurpose =
 
 impl Validator {
     fn new(schemas: &'static Schemas) -> Self {
-        Self { schemas, path: Vec::new(), parents: Vec::new(), violations: Vec::new() }
+        let newer_release = format!("Kubernetes version after {}", schemas::VERSION);
+        Self { schemas, path: Vec::new(), parents: Vec::new(), violations: Vec::new(), newer_release }
     }
 
     /// Validates one value. `allowed` lists the values of an enum; empty means any.
@@ -213,7 +224,7 @@ impl Validator {
         match correction.filter(|_| !self.is_in_status()) {
             Some(correction) => self.report(Severity::Error, format!("{message}: {correction}"), "correct the field"),
             None => {
-                let hint = format!("remove it, unless it belongs to a Kubernetes version after {}", schemas::VERSION);
+                let hint = format!("remove it, unless it belongs to a {}", self.newer_release);
                 self.report(Severity::Warning, message, hint);
             }
         }

@@ -40,6 +40,18 @@ spec:
       volumes: [{name: a, secret: {secretName: a, defaultMode: 0400}}, {name: b, emptyDir: {}}]
 ";
 
+const ROUTE: &str = "apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: a, generation: 1}
+spec:
+  parentRefs: [{name: edge, sectionName: http}]
+  hostnames: [a.example]
+  rules:
+    - backendRefs: [{name: a, port: 80}]
+      filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]
+status: {anything: 1}
+";
+
 const CUSTOM: &str = "apiVersion: example.com/v1\nkind: Service\nmetadata: {name: a, labels: {tier: a}}\nanything: 1\n";
 
 fn violations(text: &str) -> Vec<Violation> {
@@ -53,7 +65,7 @@ fn edited(text: &str, from: &str, to: &str) -> Vec<Violation> {
 
 #[test]
 fn accepts_manifests_that_the_api_server_accepts() {
-    for text in [INGRESS, SLICE, SERVICE, SECRET, DEPLOYMENT, CUSTOM] {
+    for text in [INGRESS, SLICE, SERVICE, SECRET, DEPLOYMENT, ROUTE, CUSTOM] {
         assert_eq!(violations(text), []);
     }
     assert_eq!(edited(SLICE, "endpoints: [", "endpoints: null #"), []);
@@ -83,6 +95,12 @@ fn rejects_wrong_types_values_and_names_at_their_path() {
         (SERVICE, "[IPv4]", "[ipv4]", "spec.ipFamilies[0]", "IPv6"),
         (SERVICE, "name: a", "name: a, namspace: b", "metadata.namspace", "`namespace`"),
         (DEPLOYMENT, "0.5", "[1]", "spec.template.spec.containers[0].resources.limits.cpu", "a number or a string"),
+        (ROUTE, "hostnames", "hostname", "spec.hostname", "did you mean `hostnames`"),
+        (ROUTE, "filters", "filter", "spec.rules[0].filter", "did you mean `filters`"),
+        (ROUTE, "scheme", "schema", "spec.rules[0].filters[0].requestRedirect.schema", "`scheme`"),
+        (ROUTE, "status:", "annotations: {}\nstatus:", "annotations", "belongs in `metadata`"),
+        (ROUTE, "  rules:", "  matches: []\n  rules:", "spec.matches", "belongs in `rules`"),
+        (ROUTE, "HTTPRoute", "HttpRoute", "kind", "does not have"),
         (CUSTOM, "tier: a", "tier: 1", "metadata.labels.tier", "unquoted number"),
     ];
     for (text, from, to, path, expected) in cases {
@@ -98,6 +116,7 @@ fn warns_about_unknown_field_that_may_be_newer() {
     for found in [
         edited(SERVICE, "clusterIP:", "drainPolicy: Slow, clusterIP:"),
         edited(INGRESS, "      http:", "      hosts: []\n      http:"),
+        edited(ROUTE, "  rules:", "  drainPolicy: Slow\n  rules:"),
         edited(INGRESS, "loadBalancer", "loadBalancers"),
     ] {
         assert_eq!(found.iter().map(|violation| violation.severity).collect::<Vec<_>>(), [Severity::Warning]);
