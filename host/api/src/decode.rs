@@ -374,7 +374,7 @@ fn describe_type(kind: &str) -> &str {
 }
 
 /// Returns the known name closest to `name`, if one is close enough to suggest.
-pub(crate) fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let lower = name.to_lowercase();
     known
         .iter()

@@ -3,8 +3,8 @@
 //! This crate defines [`HAProxyTemplateConfig`], [`HAProxyTemplateLibrary`], [`HAProxyPlugin`] and the kinds for
 //! published output. The manifests in `crds/` are generated from [`crds()`].
 //!
-//! It also provides a strict decoder for user-written manifests ([`decode()`]), strict validation of built-in
-//! Kubernetes kinds ([`builtin`]) and a YAML reader that tracks positions ([`yaml`]). It has no Kubernetes client, and
+//! It also provides a strict decoder for user-written manifests ([`decode()`]), strict validation of Kubernetes and
+//! Gateway API kinds ([`builtin`]) and a YAML reader that tracks positions ([`yaml`]). It has no Kubernetes client, and
 //! does not merge libraries or compile templates.
 
 #![deny(missing_docs)]
@@ -37,7 +37,7 @@ pub use config::{
     Templating, UnitFailure, Validator,
 };
 pub use crds::{crds, manifests};
-pub use decode::{FieldError, Kind, ManifestSource, decode};
+pub use decode::{FieldError, Kind, ManifestSource, decode, nearest};
 pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus};
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};

@@ -141,6 +141,7 @@ impl Loaded {
     pub(crate) fn complete_findings(&self, prepared: &Prepared, findings: Vec<Finding>) -> Vec<Finding> {
         let mut findings = prepared.store.locate(self.candidate.sources.all_in_manifests(findings));
         findings.extend(prepared.store.findings());
+        findings.extend(self.candidate.warnings.iter().cloned());
         merged(self.findings.clone(), findings)
     }
 

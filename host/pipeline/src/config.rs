@@ -4,9 +4,14 @@
 
 mod basic;
 mod bundled;
+mod layers;
 mod locate;
 mod merge;
+mod own_keys;
 mod settings;
+mod tokens;
+mod unused;
+mod usage;
 mod write_access;
 
 use std::{
@@ -64,6 +69,8 @@ pub struct Candidate {
     pub pure_plugins: bool,
     pub cluster: ClusterSettings,
     pub sources: TemplateSources,
+    /// Findings about unused and ambiguous names, located in their manifests.
+    pub warnings: Vec<Finding>,
 }
 
 /// Settings that apply only in cluster mode.

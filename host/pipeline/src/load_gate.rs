@@ -130,6 +130,7 @@ impl ValidatedConfig {
             sources: candidate.sources.clone(),
         };
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
+        warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.
         warnings
             .extend(compiled.store.lock().unmatched_resources().filter(|it| it.severity == Severity::Warning).cloned());

@@ -40,6 +40,7 @@ pub(crate) fn assemble(
     quarantined: &Quarantined,
     memo: &mut Memo,
 ) -> Result<Rendered, RenderError> {
+    ports::reject_shared(compiled, &outcome)?;
     ports::exclude_conflicts(&mut outcome);
     let outside = merge::TopLevel::new(&outcome, quarantined);
     let mut earlier = memo.assembled.take();

@@ -142,6 +142,11 @@ fn ports(value: &Value) -> Result<RangeInclusive<u16>, Error> {
 // === impl BindLine ===
 
 impl BindLine {
+    /// Returns whether the socket is confined to a network interface or namespace, where its port may be free.
+    pub(crate) fn is_confined(&self) -> bool {
+        self.text.split(' ').any(|word| matches!(word, "interface" | "namespace"))
+    }
+
     /// Returns the TCP addresses that the agent tests before a reload.
     pub(crate) fn records(&self) -> impl Iterator<Item = BindRecord> {
         let tcp = match &self.socket {

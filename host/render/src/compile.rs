@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     ops::Bound,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -32,9 +32,32 @@ use crate::{
 pub(crate) const FUEL: u64 = 16_000_000;
 /// The maximum depth of nesting. An include counts as 10, and a macro call as about 6.
 const RECURSION_LIMIT: usize = 160;
-/// The built-ins that a key of `extraContext` hides, because configurations older than they are may use these names.
-const HIDEABLE: [&str; 7] =
-    [http::GLOBAL, "emit", "collected", "collected_keys", "certificate_error", "certificate_names", "ca_error"];
+/// The built-ins of the first release. A configuration may be older than any other built-in, and use its name as a key
+/// of `extraContext`.
+const RESERVED: [&str; 22] = [
+    "backend",
+    "bind",
+    "ca_file",
+    "certificate",
+    "crl_file",
+    "crt_list_entry",
+    "crt_list_file",
+    "debug",
+    "dict",
+    "fail",
+    "file",
+    "haproxy",
+    "hook",
+    "map_entry",
+    "map_file",
+    "namespace",
+    "profile",
+    "range",
+    "render_each",
+    "resources",
+    "server",
+    "warn",
+];
 const HAPROXY_SINK: &str = "haproxy";
 const MAP_SINK: &str = "map";
 const TEXT_SINK: &str = "text";
@@ -120,6 +143,17 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     })
 }
 
+/// Returns whether `name` is a function or variable that the first release did not have.
+pub fn is_newer_builtin(name: &str) -> bool {
+    static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let mut env = environment();
+        declare::register(&mut env, &Arc::default(), &serde_json::Value::Null);
+        let documented = functions::FUNCTIONS.iter().map(|(name, _)| *name);
+        env.globals().map(|(name, _)| name).chain(documented).map(str::to_owned).collect()
+    });
+    !RESERVED.contains(&name) && NAMES.iter().any(|known| known == name)
+}
+
 fn environment() -> Environment<'static> {
     let mut env = Environment::new();
     let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build();
@@ -186,10 +220,9 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
 }
 
 fn add_context(env: &mut Environment<'static>, extra: &serde_json::Value, findings: &mut Vec<Finding>) {
-    let taken: Vec<String> = env.globals().map(|(name, _)| name.to_owned()).collect();
     if let serde_json::Value::Object(entries) = extra {
         for (name, value) in entries {
-            if taken.contains(name) && !HIDEABLE.contains(&name.as_str()) {
+            if RESERVED.contains(&name.as_str()) {
                 findings.push(
                     Finding::error(
                         FindingCode::ConfigInvalid,

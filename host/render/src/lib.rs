@@ -52,6 +52,7 @@ use std::{
 use haptic_model::{Finding, MinorVersion, Rendered, ports::TemplateFilters};
 use haptic_store::Snapshot;
 
+pub use compile::is_newer_builtin;
 pub use memo::Memo;
 pub use quarantine::{Quarantined, content_at};
 pub use trace::{Span, Tracer};

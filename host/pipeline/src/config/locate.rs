@@ -8,6 +8,7 @@ use std::{
 
 use haptic_api::yaml::Step;
 use haptic_model::{Finding, SourceLocation};
+use haptic_render::Template;
 use haptic_store::RawObject;
 
 /// The source manifest of each template in a candidate. Line numbers are resolved lazily.
@@ -26,6 +27,11 @@ struct TemplateSource {
 impl TemplateSources {
     pub(super) fn add(&mut self, template: Arc<str>, raw: &Arc<RawObject>, path: Vec<Step>) {
         self.0.insert(template, Arc::new(TemplateSource { raw: raw.clone(), path, first_line: OnceLock::new() }));
+    }
+
+    /// Returns the object that defines a template, and the path of the template's text in it.
+    pub(super) fn origin(&self, template: &Template) -> Option<(&Arc<RawObject>, &[Step])> {
+        self.0.get(&template.name).map(|source| (&source.raw, source.path.as_slice()))
     }
 
     /// Rewrites a finding's template location as a manifest location. The template name moves into the message.

@@ -6,7 +6,7 @@ use haptic_api::{
     Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, OwnedResource,
     TemplateText, UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
 };
-use haptic_model::{Finding, FindingCode};
+use haptic_model::{Finding, FindingCode, Severity};
 use haptic_render::{FileTemplate, MapTemplate, RawText, Template, TemplateSet};
 use haptic_store::RawObject;
 use serde_json::{Map, Value};
@@ -15,6 +15,9 @@ use crate::{
     check::CheckBudget,
     config::{
         Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings, TemplateSources,
+        layers::{Layers, setting_path, value_at},
+        own_keys::OwnKeys,
+        unused::Uses,
         write_access::write_access,
     },
     http::HttpSources,
@@ -64,20 +67,11 @@ fn invalid_settings(raw: &RawObject, spec: &HAProxyTemplateConfigSpec) -> Vec<Fi
     problems.into_iter().flatten().map(finding).collect()
 }
 
-fn located(raw: &RawObject, error: FieldError) -> Finding {
+pub(super) fn located(raw: &RawObject, error: FieldError) -> Finding {
     let position = raw.manifest.as_ref().and_then(|manifest| manifest.position(&error.path));
     let (line, column) = position.map_or((raw.source.line, 0), |at| (at.line, at.column));
     let finding = Finding::error(FindingCode::ConfigInvalid, error.message).about(Some(raw.reference()));
     Finding { hint: error.hint, ..finding.at(raw.source.file.clone(), line, column) }
-}
-
-fn has_path(raw: &RawObject, path: &[Step]) -> bool {
-    let value = raw.value();
-    let found = path.iter().try_fold(&value, |value, step| match step {
-        Step::Field(name) => value.get(name),
-        Step::Item(index) => value.get(index),
-    });
-    found.is_some()
 }
 
 /// An object that contributes templates.
@@ -95,9 +89,11 @@ pub(super) fn candidate(
     let mut merged = Merged::default();
     let mut schemas = Map::new();
     let mut layers = Vec::new();
+    let mut authors = Layers::default();
     for (raw, library) in libraries {
         layers.push(Arc::clone(&raw));
         let spec = library.spec;
+        authors.add_library(&raw, &spec);
         let layer = Layer::of(&raw);
         merged
             .findings
@@ -127,11 +123,14 @@ pub(super) fn candidate(
     merged.files(&layer, spec.maps, spec.files);
     merged.watched.extend(spec.watched_resources);
     merged.owned.extend(spec.owned_resources);
+    authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
+    let warnings = merged.resolve_names(&authors, &mut schemas);
+    merged.locate_port_settings(&authors, raw);
     for error in settings::check(&schemas, &merged.extra_context) {
         // The last layer that has the value is the one to correct.
-        let layer = layers.iter().chain([raw]).rfind(|layer| has_path(layer, &error.path));
+        let layer = layers.iter().chain([raw]).rfind(|layer| value_at(layer, &error.path).is_some());
         merged.findings.push(located(layer.unwrap_or(raw), error));
     }
     let Some(config_template) = merged.config.take() else {
@@ -197,6 +196,7 @@ pub(super) fn candidate(
             leader_election: spec.controller.leader_election,
         },
         sources: merged.sources,
+        warnings,
     })
 }
 
@@ -233,6 +233,39 @@ impl<'a> Layer<'a> {
 // === impl Merged ===
 
 impl Merged {
+    /// Separates the user's keys from newer settings and built-ins. Returns warnings about those and unused names.
+    fn resolve_names(&mut self, layers: &Layers, schemas: &mut Map<String, Value>) -> Vec<Finding> {
+        let plain = self
+            .config
+            .iter()
+            .chain([&self.snippets, &self.certificates, &self.crt_lists].into_iter().flat_map(BTreeMap::values));
+        let maps = self.maps.values().map(|map| &map.template);
+        let templates: Vec<_> = plain.chain(maps).chain(self.files.values().map(|file| &file.template)).collect();
+        let uses = Uses::new(layers, &templates, &self.sources);
+        let unused = [uses.unused_settings(&self.watched), uses.unused_snippets(&self.snippets)].concat();
+
+        let keys = OwnKeys::find(layers, &templates, &self.sources);
+        let plain = [&mut self.snippets, &mut self.certificates, &mut self.crt_lists];
+        let plain = self.config.iter_mut().chain(plain.into_iter().flat_map(BTreeMap::values_mut));
+        let maps = self.maps.values_mut().map(|map| &mut map.template);
+        keys.rewrite(plain.chain(maps).chain(self.files.values_mut().map(|file| &mut file.template)));
+        keys.separate(&mut self.extra_context, schemas);
+        keys.separate_tests(&mut self.tests);
+        let (errors, warnings): (Vec<_>, Vec<_>) =
+            keys.findings.into_iter().partition(|finding| finding.severity == Severity::Error);
+        self.findings.extend(errors);
+        [warnings, unused].concat()
+    }
+
+    /// Lets the renderer's findings about a port point at the user's setting, or else at the configuration.
+    fn locate_port_settings(&mut self, layers: &Layers, config: &Arc<RawObject>) {
+        for name in self.extra_context.keys().filter(|name| name.ends_with("port")) {
+            let path = setting_path(name);
+            let raw = layers.own.last_with(&path).map_or(config, |(raw, _)| raw);
+            self.sources.add(format!("extraContext.{name}").into(), raw, path);
+        }
+    }
+
     fn config(&mut self, layer: &Layer<'_>, text: Option<TemplateText>) {
         if let Some(text) = text {
             let template = layer.template(text.template, "haproxyConfig", &["haproxyConfig"], &mut self.sources);

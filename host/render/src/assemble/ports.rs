@@ -5,10 +5,48 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 use haptic_model::{Finding, FindingCode};
 
 use super::describe;
-use crate::{bind::BindLine, records::UnitOutput, session::Outcome, sink::MARK};
+use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput, session::Outcome, sink::MARK};
 
 /// The bind lines by claim, each with its unit, or `None` for the configuration itself.
 type Holders<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
+
+/// Fails if two frontends of the configuration itself share a socket. One frontend may bind a port several times, for
+/// example once for each thread group.
+pub(super) fn reject_shared(compiled: &Compiled, outcome: &Outcome) -> Result<(), RenderError> {
+    let binds = &outcome.records.binds;
+    // A template may call `bind` without printing the result.
+    let is_open = |bind: &BindLine| !bind.is_confined() && outcome.core.contains(&bind.text);
+    let mut held = Holders::new();
+    for (index, bind) in binds.iter().enumerate() {
+        for claim in bind.socket.claims() {
+            let mut others = held.get(&claim).into_iter().flatten().map(|(other, _)| *other);
+            let is_rival = |other: &&BindLine| {
+                other.frontend != bind.frontend
+                    && bind.socket.overlaps(&other.socket)
+                    && is_open(other)
+                    && is_open(bind)
+            };
+            if let Some(other) = others.find(is_rival) {
+                return Err(RenderError { findings: vec![shared_socket(compiled, &claim, other, bind)] });
+            }
+        }
+        hold(&mut held, &binds[index..=index], None);
+    }
+    Ok(())
+}
+
+/// Describes a shared socket, at a setting that has its port.
+fn shared_socket(compiled: &Compiled, claim: &str, first: &BindLine, second: &BindLine) -> Finding {
+    let port = claim.rsplit(' ').next().unwrap_or_default();
+    let settings = compiled.env.globals().filter(|(name, value)| name.ends_with("port") && value.to_string() == port);
+    let settings: Vec<_> = settings.map(|(name, _)| format!("extraContext.{name}")).collect();
+    let message = format!("the frontends `{}` and `{}` both listen on {claim}", first.frontend, second.frontend);
+    let finding = Finding::error(FindingCode::ConfigInvalid, message);
+    match settings.get(1).or(settings.first()) {
+        Some(setting) => finding.at(setting.as_str(), 0, 0).hint(format!("change {}", settings.join(" or "))),
+        None => finding.hint("give one of them another port or address"),
+    }
+}
 
 /// Excludes every unit that binds a port already used by the configuration itself or by an older object.
 pub(super) fn exclude_conflicts(outcome: &mut Outcome) {

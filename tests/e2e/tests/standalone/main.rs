@@ -21,6 +21,7 @@ mod latency;
 mod library_guide;
 mod manifests;
 mod migrate;
+mod misspellings;
 mod model;
 mod observability;
 mod order;

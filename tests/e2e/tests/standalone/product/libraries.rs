@@ -32,9 +32,14 @@ const LOAD_ORDER: &str = "base ssl ingress tcp routing route-policies route-acce
 
 /// Returns the libraries of a checkout in load order.
 pub(crate) fn libraries(checkout: &Path) -> Result<Vec<Value>> {
+    libraries_in(&checkout.join("charts/libraries"))
+}
+
+/// Returns the libraries in a directory in load order.
+pub(crate) fn libraries_in(directory: &Path) -> Result<Vec<Value>> {
     let parse = |path: &Path| serde_norway::from_str(&read(path)?).with_context(|| format!("parse {}", path.display()));
     let mut libraries = BTreeMap::new();
-    for path in list(&checkout.join("charts/libraries"))? {
+    for path in list(directory)? {
         let library: Value = parse(&path)?;
         let position = LOAD_ORDER.split(' ').position(|name| library["metadata"]["name"] == name);
         libraries.insert(position.with_context(|| format!("add {} to LOAD_ORDER", path.display()))?, library);

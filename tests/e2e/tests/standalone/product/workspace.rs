@@ -50,6 +50,14 @@ impl Workspace {
         haptic(&["render", "--standalone", &self.path(MANIFESTS), "--haproxy", &haproxy(), "--file", file])
     }
 
+    /// Runs an offline command on the manifests, and returns its exit code and standard output.
+    pub(crate) fn run(&self, arguments: &[&str]) -> Result<(Option<i32>, String)> {
+        let mut command = Command::new(binary());
+        command.args(arguments).args(["--standalone", &self.path(MANIFESTS), "--haproxy", &haproxy()]);
+        let output = command.output().context("run haptic")?;
+        Ok((output.status.code(), String::from_utf8(output.stdout)?))
+    }
+
     /// Starts haptic in the background.
     pub(crate) fn spawn(&mut self, arguments: &[&str]) -> Result<()> {
         let log = File::options().create(true).append(true).open(self.path(LOG)).context("open the log")?;

@@ -1,0 +1,115 @@
+//! Splits a template into its tags and their tokens. The engine reports syntax errors, so any text is accepted.
+
+/// The content of a `{{ … }}` or a `{% … %}`.
+pub(super) struct Tag<'a> {
+    /// The first word of a statement, such as `for`. Empty for an expression.
+    pub(super) keyword: &'a str,
+    /// The tokens after the keyword.
+    pub(super) tokens: Vec<Token<'a>>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Token<'a> {
+    pub(super) kind: TokenKind,
+    /// The token's text. A string has no quotes, and its escapes are not resolved.
+    pub(super) text: &'a str,
+    /// The offset in the template after the token's last byte.
+    pub(super) end: usize,
+    /// The number of brackets that are open before the token.
+    pub(super) depth: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TokenKind {
+    Name,
+    String,
+    /// An operator, a bracket or a number.
+    Other,
+}
+
+/// Returns the tags of a template, without those in comments and `raw` blocks.
+pub(super) fn tags(source: &str) -> Vec<Tag<'_>> {
+    let find = |from: usize, text: &str| source[from..].find(text).map(|found| from + found + text.len());
+    let mut tags = Vec::new();
+    let mut offset = 0;
+    while let Some(brace) = find(offset, "{") {
+        offset = match source.as_bytes().get(brace) {
+            Some(b'#') => find(brace + 1, "#}").unwrap_or(source.len()),
+            Some(b'{') => {
+                let (tokens, end) = tokens(source, brace + 1, b"}}");
+                tags.push(Tag { keyword: "", tokens });
+                end
+            }
+            Some(b'%') => {
+                let (mut tokens, end) = tokens(source, brace + 1, b"%}");
+                let keyword = if tokens.is_empty() { "" } else { tokens.remove(0).text };
+                tags.push(Tag { keyword, tokens });
+                if keyword == "raw" { find(end, "endraw").unwrap_or(source.len()) } else { end }
+            }
+            _ => brace,
+        };
+    }
+    tags
+}
+
+/// Returns the tokens from `start` to the delimiter `close`, and the offset after the delimiter.
+fn tokens<'a>(source: &'a str, start: usize, close: &[u8]) -> (Vec<Token<'a>>, usize) {
+    let bytes = source.as_bytes();
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_' || !byte.is_ascii();
+    let is_trim_marker = |offset: usize| matches!(bytes.get(offset), Some(b'-' | b'+'));
+    let (mut tokens, mut depth) = (Vec::new(), 0_usize);
+    let mut offset = start + usize::from(is_trim_marker(start));
+    while let Some(&byte) = bytes.get(offset) {
+        let delimiter = offset + usize::from(is_trim_marker(offset));
+        if depth == 0 && bytes[delimiter..].starts_with(close) {
+            return (tokens, delimiter + close.len());
+        }
+        let (kind, range) = match byte {
+            b'"' | b'\'' => (TokenKind::String, offset + 1..closing_quote(bytes, offset)),
+            _ if is_word(&byte) => {
+                let kind = if byte.is_ascii_digit() { TokenKind::Other } else { TokenKind::Name };
+                (kind, offset..offset + bytes[offset..].iter().take_while(|byte| is_word(byte)).count())
+            }
+            b'=' | b'!' | b'<' | b'>' if bytes.get(offset + 1) == Some(&b'=') => (TokenKind::Other, offset..offset + 2),
+            _ => (TokenKind::Other, offset..offset + 1),
+        };
+        offset = range.end + usize::from(kind == TokenKind::String);
+        if !byte.is_ascii_whitespace() {
+            tokens.push(Token { kind, text: &source[range], end: offset, depth });
+        }
+        match byte {
+            b'(' | b'[' | b'{' => depth += 1,
+            b')' | b']' | b'}' => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+    (tokens, source.len())
+}
+
+fn closing_quote(bytes: &[u8], opening: usize) -> usize {
+    let mut offset = opening + 1;
+    while bytes.get(offset).is_some_and(|byte| *byte != bytes[opening]) {
+        offset += if bytes[offset] == b'\\' { 2 } else { 1 };
+    }
+    offset.min(bytes.len())
+}
+
+// === impl Tag ===
+
+impl<'a> Tag<'a> {
+    /// Returns the text of the token at `index`, or an empty text if it is a string or does not exist.
+    pub(super) fn code(&self, index: usize) -> &'a str {
+        self.tokens.get(index).filter(|token| token.kind != TokenKind::String).map_or("", |token| token.text)
+    }
+
+    /// Returns the token at `index` if it is a string.
+    pub(super) fn string(&self, index: usize) -> Option<&'a str> {
+        self.tokens.get(index).filter(|token| token.kind == TokenKind::String).map(|token| token.text)
+    }
+
+    /// Returns the index of the first token with this code outside of brackets, or else the number of tokens.
+    pub(super) fn position(&self, code: &str) -> usize {
+        let is_match = |index: &usize| self.tokens[*index].depth == 0 && self.code(*index) == code;
+        (0..self.tokens.len()).find(is_match).unwrap_or(self.tokens.len())
+    }
+}

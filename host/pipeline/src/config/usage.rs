@@ -1,0 +1,219 @@
+//! Finds the variables, settings and snippets that a template uses, without rendering it.
+
+use std::collections::BTreeSet;
+
+use super::tokens::{Tag, TokenKind, tags};
+
+/// The variable that holds all settings.
+pub(super) const ALL_SETTINGS: &str = "extraContext";
+
+const KEYWORDS: [&str; 15] =
+    ["and", "as", "else", "false", "if", "import", "in", "is", "item", "loop", "none", "not", "or", "true", "with"];
+
+#[derive(Default)]
+pub(super) struct Usage<'a> {
+    /// The globals that the template reads, and the keys that it reads from `extraContext`.
+    pub(super) settings: BTreeSet<&'a str>,
+    /// Whether the template iterates over `extraContext`, or reads a key that it computes.
+    pub(super) reads_any_setting: bool,
+    pub(super) strings: BTreeSet<&'a str>,
+    pub(super) attributes: BTreeSet<&'a str>,
+    /// The hooks that the template renders by a literal name.
+    pub(super) hooks: BTreeSet<&'a str>,
+    /// Whether the template renders a hook by another expression, which may be any of its strings.
+    pub(super) computes_hook: bool,
+    /// The literal start of each name of a snippet or hook that the template computes. It may be empty.
+    pub(super) computed_names: BTreeSet<&'a str>,
+    /// The name and end offset of each variable, except the parameters of macros and imported names.
+    variables: Vec<(&'a str, usize)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Binding {
+    /// By `set`, `for` or `with`.
+    Local,
+    /// By a parameter or an import, whose name another template may depend on.
+    Interface,
+}
+
+/// The names that each open block binds, outermost first.
+type Scopes<'a> = Vec<Vec<(&'a str, Binding)>>;
+
+// === impl Usage ===
+
+impl<'a> Usage<'a> {
+    pub(super) fn of(source: &'a str) -> Self {
+        let mut usage = Self::default();
+        let mut scopes: Scopes<'a> = vec![Vec::new()];
+        for tag in tags(source) {
+            let bound = usage.add_tag(&tag, &scopes);
+            match tag.keyword {
+                "for" | "if" | "with" | "macro" | "call" => scopes.push(Vec::new()),
+                "endfor" | "endif" | "endwith" | "endmacro" | "endcall" if scopes.len() > 1 => _ = scopes.pop(),
+                _ => {}
+            }
+            if let Some(innermost) = scopes.last_mut() {
+                if matches!(tag.keyword, "else" | "elif") {
+                    innermost.clear();
+                }
+                innermost.extend(bound);
+            }
+        }
+        usage
+    }
+
+    pub(super) fn reads(&self, setting: &str) -> bool {
+        self.reads_any_setting || self.settings.contains(setting)
+    }
+
+    /// Returns `source`, which this usage describes, with `suffix` appended to each variable that is one of `names`.
+    pub(super) fn rename(&self, source: &str, names: &[&str], suffix: &str) -> String {
+        let mut renamed = source.to_owned();
+        for (_, end) in self.variables.iter().rev().filter(|(name, _)| names.contains(name)) {
+            renamed.insert_str(*end, suffix);
+        }
+        renamed
+    }
+
+    /// Records the tokens of a tag, and returns the names that it binds.
+    fn add_tag(&mut self, tag: &Tag<'a>, scopes: &Scopes<'a>) -> Vec<(&'a str, Binding)> {
+        let mut bound = Vec::new();
+        if matches!(tag.keyword, "include" | "import" | "from" | "extends") {
+            self.add_template_name(tag, 0);
+        }
+        for (index, token) in tag.tokens.iter().enumerate() {
+            let name = token.text;
+            match token.kind {
+                TokenKind::String => _ = self.strings.insert(name),
+                TokenKind::Other => {}
+                TokenKind::Name if tag.code(index.wrapping_sub(1)) == "." => _ = self.attributes.insert(name),
+                TokenKind::Name if tag.code(index + 1) == "(" => self.add_call(tag, index),
+                TokenKind::Name => {
+                    let binding = binding(tag, index);
+                    if binding.is_none() && !is_variable(tag, index) {
+                        continue;
+                    }
+                    bound.extend(binding.map(|binding| (name, binding)));
+                    // The condition of a loop sees the loop's variables, but its sequence does not.
+                    let own = bound.iter().filter(|_| tag.keyword == "for" && index > tag.position("if"));
+                    let outer = scopes.iter().flatten().chain(own).rfind(|(known, _)| *known == name);
+                    let outer = outer.map(|(_, binding)| *binding);
+                    if binding != Some(Binding::Interface) && outer != Some(Binding::Interface) {
+                        self.variables.push((name, token.end));
+                    }
+                    if binding.is_none() && outer.is_none() {
+                        self.add_read(tag, index);
+                    }
+                }
+            }
+        }
+        // An assignment to a parameter keeps the parameter's name.
+        let is_interface = |name| scopes.iter().flatten().any(|known| *known == (name, Binding::Interface));
+        bound.retain(|(name, _)| !is_interface(name));
+        bound
+    }
+
+    fn add_call(&mut self, tag: &Tag<'a>, index: usize) {
+        match tag.code(index) {
+            "hook" => {
+                let hook = self.add_template_name(tag, index + 2);
+                self.computes_hook |= hook.is_none();
+                self.hooks.extend(hook);
+            }
+            "render_each" => _ = self.add_template_name(tag, index + 2),
+            _ => {}
+        }
+    }
+
+    /// Returns the name that starts at `index` if it is a literal, and records it otherwise.
+    fn add_template_name(&mut self, tag: &Tag<'a>, index: usize) -> Option<&'a str> {
+        let start = tag.string(index);
+        if start.is_some() && !matches!(tag.code(index + 1), "~" | "+" | "|" | "%" | "." | "if") {
+            return start;
+        }
+        self.computed_names.insert(start.filter(|_| matches!(tag.code(index + 1), "~" | "+")).unwrap_or_default());
+        None
+    }
+
+    fn add_read(&mut self, tag: &Tag<'a>, index: usize) {
+        if tag.code(index) != ALL_SETTINGS {
+            self.settings.insert(tag.code(index));
+            return;
+        }
+        let key = match [1, 2, 3, 5].map(|distance| tag.code(index + distance)) {
+            [".", "get", "(", "," | ")"] | ["|", "dig", "(", "," | ")"] => tag.string(index + 4),
+            [".", _, "(", _] => None,
+            [".", key, ..] => Some(key),
+            ["[", _, "]", _] => tag.string(index + 2),
+            _ => None,
+        };
+        self.reads_any_setting |= key.is_none();
+        self.settings.extend(key);
+    }
+}
+
+/// Returns how the name at `index` is bound, if the tag binds it.
+fn binding(tag: &Tag<'_>, index: usize) -> Option<Binding> {
+    let (before, after, depth) = (tag.code(index.wrapping_sub(1)), tag.code(index + 1), tag.tokens[index].depth);
+    let is_parameter = |opening: usize| {
+        let is_inside = tag.tokens.iter().take(index + 1).skip(opening + 1).all(|token| token.depth > 0);
+        tag.code(opening) == "(" && is_inside && depth == 1 && matches!(before, "(" | ",")
+    };
+    match tag.keyword {
+        "set" if index < tag.position("=").min(tag.position("|")) && after != "." => Some(Binding::Local),
+        "for" if index < tag.position("in") => Some(Binding::Local),
+        "with" if depth == 0 && after == "=" => Some(Binding::Local),
+        "macro" if is_parameter(1) => Some(Binding::Interface),
+        "call" if is_parameter(0) => Some(Binding::Interface),
+        "from" if index > tag.position("import") => Some(Binding::Interface),
+        "import" if before == "as" => Some(Binding::Interface),
+        _ => None,
+    }
+}
+
+/// Returns false for keywords and for the names of filters, tests, blocks and keyword arguments.
+fn is_variable(tag: &Tag<'_>, index: usize) -> bool {
+    let before = [2, 1].map(|distance| tag.code(index.wrapping_sub(distance)));
+    let is_label = index == 0 && matches!(tag.keyword, "filter" | "block" | "endblock");
+    !is_label
+        && !matches!(before, [_, "|" | "is"] | ["is", "not"])
+        && tag.code(index + 1) != "="
+        && !KEYWORDS.contains(&tag.code(index))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_only_reads_of_globals() {
+        for (source, expected) in [
+            ("a {{ b.c | d(e, f=g) }} {# {{ h }} #} {{ 'i }}' is j }} {% raw %}{{ k }}{% endraw %}", "b e g"),
+            ("{%- set a = a ~ b -%}{% set c = 1 %}{{ c }}{% set d.e = 1 %}", "a b d"),
+            ("{% for a in b if a == c %}{{ a }}{% endfor %}{% for d in d %}{% endfor %}", "b c d"),
+            ("{% if a %}{% set b = 1 %}{% endif %}{{ b }}{{ {'c': {'d': e}} }}", "a b e"),
+            ("{% macro m(a, b=c) %}{{ a }}{{ b }}{{ d }}{% endmacro %}{% call(e) m(f) %}{{ e }}{% endcall %}", "c d f"),
+            ("{{ extraContext.a }}{{ extraContext['b'] }}{{ extraContext | dig('c', 'd') }}é{{ \"é\\", "a b c"),
+        ] {
+            let usage = Usage::of(source);
+            assert_eq!(Vec::from_iter(usage.settings).join(" "), expected, "{source}");
+            assert!(!usage.reads_any_setting, "{source}");
+        }
+        for source in ["{{ extraContext[name] }}", "{{ extraContext.items() }}", "{{ extraContext | tojson }}"] {
+            assert!(Usage::of(source).reads("anything"), "{source}");
+        }
+    }
+
+    #[test]
+    fn renames_variables_but_no_interface() {
+        for expected in [
+            "a {{ a!.a | a(a!, a=a!) }} {{ 'a' is a }} {{ a(1) }} {{ a! == 1 }}",
+            "{% set a! = a! + 1 %}{% for a! in a! %}{{ a! }}{% endfor %}",
+            "{% macro m(a=a!) %}{% set a = a %}{{ a }}{% endmacro %}{{ m(a=a!) }}",
+            "{{ a! }}{% from 'macros' import a %}{{ a }}",
+        ] {
+            let source = expected.replace('!', "");
+            assert_eq!(Usage::of(&source).rename(&source, &["a"], "!"), expected);
+        }
+    }
+}
