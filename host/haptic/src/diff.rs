@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
+use haptic_pipeline::redact::without_hashes;
 use haptic_wire::AgentClient;
 
 use crate::{
@@ -83,12 +84,11 @@ impl DiffOptions {
             deletes_crt_list_entries: true,
         };
         let difference = diff(&next.plan, &next.files, &baseline);
-        match self.output {
-            Output::Text => output::print(&text(&difference)),
-            Output::Json => {
-                output::print(&format!("{}\n", serde_json::to_string_pretty(&json(&difference, &next.findings))?));
-            }
-        }
+        let report = match self.output {
+            Output::Text => text(&difference),
+            Output::Json => format!("{}\n", serde_json::to_string_pretty(&json(&difference, &next.findings))?),
+        };
+        output::print(&without_hashes(&report));
         Ok(offline::report(&next.findings))
     }
 

@@ -1,6 +1,7 @@
 //! `haptic render`.
 
 use std::{
+    borrow::Cow,
     fs,
     io::{self, Write as _},
     os::unix::fs::OpenOptionsExt as _,
@@ -14,6 +15,7 @@ use haptic_model::FileKind;
 use haptic_pipeline::{
     config::Candidate,
     declared::{deployed_statuses, printable_objects},
+    redact::{redacted, without_hashes},
 };
 
 use crate::{
@@ -28,7 +30,7 @@ pub(crate) struct RenderOptions {
     manifests: Manifests,
     #[command(flatten)]
     haproxy: HaproxyChoice,
-    /// Write all rendered files to this directory instead of printing haproxy.cfg
+    /// Write all rendered files to this directory instead of printing haproxy.cfg, with passwords unmasked
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Print this rendered file, e.g. maps/path-prefix.map, instead of haproxy.cfg
@@ -94,7 +96,9 @@ impl RenderOptions {
         if file.sensitive {
             anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
         }
-        output::print(&String::from_utf8_lossy(&file.content));
+        let text = String::from_utf8_lossy(&file.content);
+        let text = if file.kind == FileKind::Config { redacted(&text) } else { Cow::Borrowed(&*text) };
+        output::print(&without_hashes(&text));
         Ok(code)
     }
 }

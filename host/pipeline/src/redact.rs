@@ -34,6 +34,18 @@ pub fn redacted(text: &str) -> Cow<'_, str> {
     SECRETS.replace_all(text, format!("${{user}}${{quoted}}${{auth}}${{header}}${{piece}}{MASK}${{groups}}"))
 }
 
+/// Replaces the password hashes in any text, such as a map or a runtime command, with `***`.
+pub fn without_hashes(text: &str) -> Cow<'_, str> {
+    static HASH: LazyLock<Regex> = LazyLock::new(|| {
+        // `$` is plain, escaped for haproxy.cfg, or percent-encoded.
+        let dollar = r"(?:\$|\\+x24|%24)";
+        let crypt = format!("{dollar}(?:1|2[abxy]|5|6|y|apr1){dollar}(?:(?:[A-Za-z0-9./=]|%2F|%3D)+{dollar})+");
+        let pattern = format!(r"(?:{crypt}|\{{S?SHA\}})(?:[A-Za-z0-9./+=]|%2F){{22,}}");
+        Regex::new(&pattern).expect("the pattern is a constant")
+    });
+    HASH.replace_all(text, MASK)
+}
+
 /// Redacts HAProxy's output about a file set, and withholds the lines about its sensitive files.
 pub fn redacted_output(output: &str, files: &FileSet) -> String {
     sensitive::withhold_lines(&redacted(output), sensitive::in_files(files))

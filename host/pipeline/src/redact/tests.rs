@@ -59,6 +59,17 @@ fn redacts_passwords_quoted_in_messages() {
 }
 
 #[test]
+fn masks_hashes_in_any_text() {
+    let tail = "abcdefghijklmnopqrstu./0123456789";
+    for start in ["$2b$04$", "$6$rounds=5000$salt$", "$apr1$salt$", r"\x24y\x24j9T\x24salt\x24", "%245%24s%24", "{SHA}"]
+    {
+        assert_eq!(without_hashes(&format!("ann {start}{tail} rest")), "ann *** rest");
+    }
+    let rewrite = format!("/a/(.*) /b/$1/{tail}");
+    assert_eq!(without_hashes(&rewrite), rewrite);
+}
+
+#[test]
 fn detects_every_kind_of_pem_private_key() {
     for kind in ["", "RSA ", "EC ", "ENCRYPTED ", "OPENSSH "] {
         assert!(has_private_key(&format!("some text\n-----BEGIN {kind}PRIVATE KEY-----\nAAAA\n")));
