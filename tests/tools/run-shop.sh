@@ -57,6 +57,8 @@ announce() {
 The shop is running. In another terminal:
 
   curl http://shop.localhost:$HTTP/
+  curl http://shop.localhost:$HTTP/admin                          # 401
+  curl --user admin:open-sesame http://shop.localhost:$HTTP/admin
   curl http://api.shop.localhost:$HTTP/
   curl --cacert $STATE/shop-tls.crt https://shop.localhost:$HTTPS/
   curl --cacert $STATE/api-tls.crt https://api.shop.localhost:$HTTPS/
@@ -87,8 +89,8 @@ done
 trap finish EXIT INT TERM
 "$HAPTIC" echo 127.0.0.11:9001=web-1 127.0.0.12:9001=web-2 127.0.0.21:9002=api-1 127.0.0.22:9002=api-2 &
 backends=$!
-"$HAPTIC" run --standalone "$SHOP/common" --standalone "$SHOP/standalone" --haproxy "$haproxy" --state "$STATE" \
-  --debug-listen "127.0.0.1:$STATUS" &
+"$HAPTIC" run --standalone "$SHOP/common" --standalone "$SHOP/standalone" --standalone "$SHOP/admin" \
+  --haproxy "$haproxy" --state "$STATE" --debug-listen "127.0.0.1:$STATUS" &
 haptic=$!
 announce &
 code=0

@@ -30,6 +30,9 @@ pub const CONFIG: &str = "common/config.yaml";
 /// The EndpointSlices of both services.
 pub const SLICES: &str = "standalone/endpointslices.yaml";
 
+/// The configuration's reference to the library that the example's `admin` directory needs.
+const ANNOTATIONS: &str = "    - {name: annotations, bundled: true}\n";
+
 /// The name, last address octet and port of each backend. The example's manifests do not use `api-3`, `new-1` and
 /// `new-2`.
 const BACKENDS: [(&str, u8, u16); 7] = [
@@ -50,14 +53,15 @@ impl Shop {
         // Keep the path short: a Unix socket path is limited to 97 characters.
         let directory =
             tempfile::Builder::new().prefix("h").rand_bytes(6).tempdir_in("/tmp").context("create a directory")?;
-        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop");
         for part in ["common", "standalone"] {
-            copy(&example.join(part), &directory.path().join("m").join(part))?;
+            copy(&example().join(part), &directory.path().join("m").join(part))?;
         }
         let plugin_cache = Some(binary().with_file_name("e2e-plugin-cache"));
         let mut shop = Self { directory, network, backends: Vec::new(), written: AtomicU64::new(0), plugin_cache };
         let address = shop.network.address(1);
         shop.edit(CONFIG, "bind_address: 127.0.0.1", &format!("bind_address: {address}"))?;
+        // Most tests need no annotations, and load their configuration faster without that library.
+        shop.edit(CONFIG, ANNOTATIONS, "")?;
         shop.edit(SLICES, "127.0.0.", &shop.network.prefix())?;
         for (name, host) in [
             ("shop-tls", "shop.localhost"),
@@ -70,6 +74,14 @@ impl Shop {
             let address = shop.network.address(last);
             shop.backends.push(Echo::start(name, SocketAddr::new(address.into(), port)).await?);
         }
+        Ok(shop)
+    }
+
+    /// Opens the shop as `make run` serves it, with `/admin` behind a password.
+    pub async fn open_with_admin() -> Result<Self> {
+        let shop = Self::open().await?;
+        shop.edit(CONFIG, "  plugins:\n", &format!("{ANNOTATIONS}  plugins:\n"))?;
+        copy(&example().join("admin"), &shop.manifests().join("common/admin"))?;
         Ok(shop)
     }
 
@@ -296,6 +308,10 @@ pub fn service(name: &str, endpoint: SocketAddr, app_protocol: Option<&str>) -> 
         "ports": [{ "name": "http", "port": endpoint.port() }], "endpoints": [{ "addresses": [endpoint.ip()] }],
     });
     format!("{service}\n---\n{slice}\n")
+}
+
+fn example() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop")
 }
 
 /// Copies a directory, following symlinks so that a test can edit the files. Skips the files that `make run` generated.

@@ -1,11 +1,60 @@
-//! Checks the example's manifests without a cluster.
+//! Checks the example without a cluster.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    ffi::OsStr,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::binary;
+use haptic_e2e::{HaproxyBuild, Haptic, Shop, binary, builds, on_haproxy};
 use serde::Deserialize as _;
 use serde_json::Value;
+
+use crate::product::workspace::files;
+
+/// The credentials of the example's `/admin`.
+pub(crate) const ADMIN: &str = "admin:open-sesame";
+
+async fn admin_needs_the_password(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open_with_admin().await?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    for admin in [Shop::curl, Shop::curl_tls].map(|curl| {
+        let shop = &shop;
+        move || curl(shop, "shop.localhost", "/admin")
+    }) {
+        assert_eq!(admin().send().await?.status, 401);
+        assert_eq!(admin().arguments(&["--user", "admin:wrong"]).send().await?.status, 401);
+        assert!(admin().arguments(&["--user", ADMIN]).send().await?.served_by().is_some());
+    }
+    assert_eq!(haptic.lines_with(0, &["WARN"]), [""; 0]);
+    Ok(())
+}
+
+on_haproxy!(admin_needs_the_password: admin_needs_the_password_on_3_0 = "3.0", admin_needs_the_password_on_3_4 = "3.4");
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn render_and_diff_print_no_password_hash() -> Result<()> {
+    let (before, shop) = (Shop::open().await?, Shop::open_with_admin().await?);
+    let secret = shop.read("common/admin/ingress.yaml")?;
+    let hash = secret.trim_end().rsplit('$').next().context("the example has no hash")?;
+    let haptic = |command: &str, arguments: &[&OsStr]| -> Result<String> {
+        let mut haptic = Command::new(binary());
+        haptic.args([command, "--standalone"]).arg(shop.manifests()).args(arguments);
+        let output = haptic.arg("--haproxy").arg(builds(&["3.4"]).remove(0).path).output()?;
+        ensure!(output.status.success(), "haptic {command}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
+    };
+    let printed = haptic("render", &[])?;
+    assert!(printed.contains("frontend http") && !printed.contains(hash), "{printed}");
+    let printed = haptic("diff", &["--from".as_ref(), before.manifests().as_ref()])?;
+    assert!(printed.starts_with("reload") && !printed.contains(hash), "{printed}");
+    haptic("render", &["--out".as_ref(), shop.state().as_ref()])?;
+    let holds_hash = |file: &PathBuf| fs::read_to_string(shop.state().join(file)).is_ok_and(|text| text.contains(hash));
+    assert!(files(&shop.state())?.iter().any(holds_hash), "--out writes the files that HAProxy loads");
+    Ok(())
+}
 
 fn documents(text: &str) -> Result<Vec<Value>> {
     let read = |document| Value::deserialize(document).context("read a manifest");
