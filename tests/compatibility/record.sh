@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Records the fixtures in this directory from the first release. See README.md.
-# usage: tests/compatibility/record.sh CHECKOUT BINARY [names|state|plugin]...
+# Records the fixtures of a release in the directory RELEASE. See README.md.
+# usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|state|plugin]...
 set -euo pipefail
-usage="usage: tests/compatibility/record.sh CHECKOUT BINARY [names|state|plugin]..."
-checkout=$(realpath "${1:?$usage}")
-binary=$(realpath "${2:?$usage}")
-shift 2
-cd "$(dirname "$0")"
+usage="usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|state|plugin]..."
+release=${1:?$usage}
+checkout=$(realpath "${2:?$usage}")
+binary=$(realpath "${3:?$usage}")
+shift 3
+cd "$(dirname "$0")/$release"
 haproxy=${HAPTIC_HAPROXY_DIR:-$HOME/.cache/haptic/haproxy/bin}/haproxy-3.4
 # The path is short because the state directory holds Unix sockets.
 scratch=$(mktemp -d /tmp/hXXXXXX)
@@ -20,6 +21,10 @@ routes() {
 }
 
 record_names() {
+  local metrics=docs/reference/metrics.md probes=host/controller/src/admin
+  if [ "$release" = 64ddbf7 ]; then
+    metrics=host/controller/docs/observability.md probes=host/controller/src/cluster/probes
+  fi
   # No command of the release lists these three kinds of names, so they come from its sources and its manual.
   (cd "$checkout" && awk '
     /^pub enum .*(ConditionType|Reason|FindingCode) / { name = $3 }
@@ -34,21 +39,25 @@ record_names() {
       print $2, $3
       for (i = split($4, labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
     }
-  ' "$checkout/host/controller/docs/observability.md" | sort >names/metrics.txt
+  ' "$checkout/$metrics" | sort >names/metrics.txt
 
-  local probes=host/controller/src/cluster/probes
   {
     routes agent-api host/agent/src/http.rs
     routes agent-probes host/agent/src/serve/probe.rs
-    routes controller-probes $probes/server.rs | grep 'z$'
-    routes controller-debug $probes/server.rs $probes/page.rs | grep -v 'z$'
-    routes controller-metrics $probes/server.rs | grep /metrics
+    routes controller-probes "$probes/server.rs" | grep 'z$'
+    routes controller-debug "$probes/server.rs" "$probes/page.rs" | grep -v 'z$'
+    routes controller-metrics "$probes/server.rs" | grep /metrics
     routes controller-webhook host/controller/src/cluster/webhook/handler.rs
   } | sort >names/routes.txt
 
   # The tests write the other lists, and check that the release has the routes and annotations.
-  HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary "${CARGO:-cargo}" test --workspace --test standalone -- \
-    compatibility::names::recorded::
+  HAPTIC_RECORD_RELEASE=$release HAPTIC_RECORD_FROM=$checkout HAPTIC_BIN=$binary \
+    "${CARGO:-cargo}" test --workspace --test standalone -- compatibility::names::recorded::
+}
+
+record_libraries() {
+  rm -rf libraries
+  cp -r "$checkout/charts/libraries" libraries
 }
 
 record_state() {
@@ -77,6 +86,13 @@ record_state() {
   rm -rf state
   mkdir state
   cp -r "$scratch"/state/{agent,haproxy,status} state
+  # A record has the manifest's absolute path, and is named after its digest. The tests put their own path there.
+  local record
+  record=$scratch/state/last-good-manifests/$(printf %s "$scratch/manifests/shop.yaml" | sha256sum | cut -d' ' -f1)
+  if [ "$release" != 64ddbf7 ]; then
+    mkdir -p last-good-manifests
+    sed "1s|$scratch||" "$record" >last-good-manifests/shop.yaml.txt
+  fi
 }
 
 record_plugin() {
@@ -88,10 +104,11 @@ record_plugin() {
 }
 
 export LC_ALL=C
-(($#)) || set -- names state plugin
+(($#)) || set -- names libraries state plugin
 for part in "$@"; do
   case $part in
     names) record_names ;;
+    libraries) record_libraries ;;
     state) record_state ;;
     plugin) record_plugin ;;
     *) echo "$usage" >&2 && exit 2 ;;

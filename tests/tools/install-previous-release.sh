@@ -10,7 +10,7 @@
 # only haptic's own crates. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=64ddbf795dab13732c9440e931bcca5f17196f15
+COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
 ROOT=${1:?usage: install-previous-release.sh ROOT}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
@@ -31,8 +31,6 @@ work=$(mktemp -d "$ROOT/.build-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$work"
 cd "$work"
-# Its allocator settings would rebuild jemalloc, and the upgrade test does not depend on them.
-rm -r .cargo
 
 # The current profiles make the dependencies identical to those that are already compiled. Both versions of a haptic crate
 # have the same name and version, so a different debug level keeps cargo from taking one for the other.

@@ -1,4 +1,4 @@
-//! Checks that every public name of the first release still exists. New names are allowed.
+//! Checks that every public name of each release still exists. New names are allowed.
 
 mod recorded;
 
@@ -11,19 +11,21 @@ use haptic_api::{
 use haptic_e2e::artifacts::documented;
 use haptic_model::FindingCode;
 
-use super::fixture;
+use super::{RELEASES, fixture};
 use crate::product::{listeners::all_metrics, read};
 
-/// Returns the lines of a file in `tests/compatibility/names`.
-fn released(file: &str) -> Result<Vec<String>> {
-    let lines: Vec<_> = read(&fixture("names").join(file))?.lines().map(str::to_owned).collect();
+/// Returns the lines of a file in a release's `names`.
+pub(super) fn released(release: &str, file: &str) -> Result<Vec<String>> {
+    let lines: Vec<_> = read(&fixture(release, "names").join(file))?.lines().map(str::to_owned).collect();
     ensure!(!lines.is_empty(), "{file} is empty");
     Ok(lines)
 }
 
 fn assert_kept(file: &str, current: &BTreeSet<String>) -> Result<()> {
-    let missing: Vec<_> = released(file)?.into_iter().filter(|name| !current.contains(name)).collect();
-    assert!(missing.is_empty(), "restore these public names, which users of the first release rely on: {missing:#?}");
+    for release in RELEASES {
+        let missing: Vec<_> = released(release, file)?.into_iter().filter(|name| !current.contains(name)).collect();
+        assert!(missing.is_empty(), "restore these public names, which users of {release} rely on: {missing:#?}");
+    }
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use haptic_e2e::binary;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use super::fixture;
+use super::{FIRST_RELEASE, fixture};
 use crate::product::{
     haproxy,
     templates::{config_without_libraries, manifest},
@@ -16,7 +16,7 @@ use crate::product::{
 
 /// Returns a configuration in which the plugin validates the file `general/note`, which has this template.
 fn with_note(template: &str) -> Result<Workspace> {
-    let path = fs::canonicalize(fixture("plugin.wasm")).context("find plugin.wasm")?;
+    let path = fs::canonicalize(fixture(FIRST_RELEASE, "plugin.wasm")).context("find plugin.wasm")?;
     let digest = hex::encode(Sha256::digest(fs::read(&path)?));
     let plugin = json!({ "module": { "file": { "path": path } }, "sha256": digest, "limits": { "timeout": "5s" } });
     let spec = json!({

@@ -1,4 +1,4 @@
-//! Starts today's binary on a state directory that the first release wrote.
+//! Starts today's binary on a state directory that a release wrote.
 
 use std::{
     fs,
@@ -8,13 +8,17 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Echo, Load, Target, eventually, get, within};
+use haptic_e2e::{Curl, Echo, Load, Network, Target, eventually, get, within};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
-use super::fixture;
-use crate::product::{
-    haptic, read, root,
-    workspace::{MANIFESTS, Workspace, files},
+use super::{FIRST_RELEASE, SECOND_RELEASE, fixture};
+use crate::{
+    example::ADMIN,
+    product::{
+        haptic, read, root,
+        workspace::{MANIFESTS, Workspace, files},
+    },
 };
 
 const HOST: &str = "shop.localhost";
@@ -28,8 +32,49 @@ async fn served_by(path: &str) -> Option<String> {
     get(address(1, 8080), HOST, path).await.ok()?.served_by().map(str::to_owned)
 }
 
+/// The directory of the manifests in the recorded `last-good-manifests`.
+const RECORDED_MANIFESTS: &str = "/manifests/";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stored_configuration_is_served_until_a_change_replaces_it() -> Result<()> {
+async fn state_of_the_first_release_is_served_until_a_change_replaces_it() -> Result<()> {
+    serve_until_replaced(FIRST_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_of_the_second_release_is_served_until_a_change_replaces_it() -> Result<()> {
+    serve_until_replaced(SECOND_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_good_manifests_of_the_second_release_replace_a_broken_file() -> Result<()> {
+    let network = Network::claim()?;
+    let mut workspace = Workspace::new()?;
+    let (manifests, records) = (workspace.path(MANIFESTS), workspace.path("state/last-good-manifests"));
+    let recorded = read(&fixture(SECOND_RELEASE, "last-good-manifests/shop.yaml.txt"))?;
+    let name = hex::encode(Sha256::digest(format!("{manifests}/shop.yaml")));
+    fs::create_dir_all(&records)?;
+    fs::write(Path::new(&records).join(name), recorded.replacen(RECORDED_MANIFESTS, &format!("{manifests}/"), 1))?;
+    workspace.write_manifest("shop.yaml", "broken: [")?;
+    let config = read(&fixture(SECOND_RELEASE, "manifests/config.yaml"))?;
+    workspace.write_manifest("config.yaml", &config.replace("127.63.0.1", &network.address(1).to_string()))?;
+    workspace.spawn(&["run", "--standalone", &manifests, "--state", &workspace.path("state")])?;
+    let address = (network.address(1), 8080).into();
+    assert_eq!(eventually("a response", async || get(address, HOST, "/admin").await.ok()).await.status, 401);
+    Ok(())
+}
+
+/// Checks the password of `/admin`, which only the second release has.
+async fn check_password(release: &str) -> Result<()> {
+    if release != FIRST_RELEASE {
+        let admin = Curl::new(address(1, 8080), &format!("http://{HOST}/admin"));
+        assert_eq!(admin.send().await?.status, 401);
+        assert_eq!(admin.arguments(&["--user", ADMIN]).send().await?.served_by(), Some("web"));
+    }
+    Ok(())
+}
+
+async fn serve_until_replaced(release: &str) -> Result<()> {
+    let fixture = |name| fixture(release, name);
     let claim = async || TcpListener::bind(address(254, 7007)).ok();
     let _claim = within(Duration::from_mins(3), "another run of this test to finish", claim).await;
     let mut backends = Vec::new();
@@ -55,6 +100,7 @@ async fn stored_configuration_is_served_until_a_change_replaces_it() -> Result<(
     let closed = get(address(1, 8080), HOST, "/closed").await?;
     assert_eq!((closed.status, closed.body.as_str()), (503, "the shop is closed\n"));
     assert_eq!(get(address(1, 8080), "other.localhost", "/").await?.status, 404);
+    check_password(release).await?;
     let resumed =
         eventually("the running plan", async || agent_state().filter(|it| it["running_plan"].is_string())).await;
     assert_eq!(resumed["running_plan"], record["applied"]["plan"]);
@@ -73,6 +119,7 @@ async fn stored_configuration_is_served_until_a_change_replaces_it() -> Result<(
         .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
     workspace.write_manifest("config.yaml", &read(&fixture("manifests/config.yaml"))?)?;
     eventually("traffic on the new endpoint", async || served_by("/api").await.filter(|name| name == "new-api")).await;
+    check_password(release).await?;
     load.wait_for_requests(100).await;
     load.finish().await.assert_clean();
     let changed = agent_state().context("the agent does not respond")?;

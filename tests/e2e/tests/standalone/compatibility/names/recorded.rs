@@ -1,5 +1,5 @@
-//! The checks that also run against the first release. `record.sh` runs them with that release's binary and with
-//! `HAPTIC_RECORD_FROM` set to its checkout, which makes them write the lists of names.
+//! The checks that also run against a release. `record.sh` runs them with that release's binary, its checkout in
+//! `HAPTIC_RECORD_FROM` and its name in `HAPTIC_RECORD_RELEASE`, which makes them write the lists of names.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::{assert_kept, released};
 use crate::{
-    compatibility::fixture,
+    compatibility::{RELEASES, fixture},
     product::{
         between, help, libraries,
         listeners::Listeners,
@@ -19,6 +19,7 @@ use crate::{
 };
 
 const RECORD_FROM: &str = "HAPTIC_RECORD_FROM";
+const RECORD_RELEASE: &str = "HAPTIC_RECORD_RELEASE";
 /// Labels whose values are not part of the interface: the release, bucket bounds and the names of internal components.
 const UNSTABLE_LABELS: [&str; 3] = ["version", "le", "component"];
 
@@ -28,11 +29,16 @@ fn checkout() -> PathBuf {
 }
 
 fn check(file: &str, current: BTreeSet<String>) -> Result<()> {
-    if env::var_os(RECORD_FROM).is_some() {
-        let text: String = current.iter().map(|name| format!("{name}\n")).collect();
-        fs::write(fixture("names").join(file), text).with_context(|| format!("write {file}"))?;
-    }
-    assert_kept(file, &current)
+    let Ok(release) = env::var(RECORD_RELEASE) else { return assert_kept(file, &current) };
+    let text: String = current.iter().map(|name| format!("{name}\n")).collect();
+    fs::write(fixture(&release, "names").join(file), text).with_context(|| format!("write {file}"))
+}
+
+/// Returns the lines that the binary under test must support: those of the recorded release, or else of all.
+fn expected(file: &str) -> Result<BTreeSet<String>> {
+    let releases = env::var(RECORD_RELEASE).map_or_else(|_| RELEASES.map(str::to_owned).into(), |one| vec![one]);
+    let lists: Result<Vec<_>> = releases.iter().map(|release| released(release, file)).collect();
+    Ok(lists?.into_iter().flatten().collect())
 }
 
 /// Returns the path of each field, and `PATH=VALUE` for each value of an enumeration.
@@ -105,15 +111,25 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
     for library in libraries::libraries(&checkout())? {
         let (name, spec) = (text(&library["metadata"]["name"]), &library["spec"]);
         names.insert(format!("{name} revision {}", text(&spec["revision"])));
-        for (kind, field) in
-            [("snippet", "templateSnippets"), ("resource", "watchedResources"), ("setting", "extraContext")]
-        {
+        for (kind, field) in [
+            ("snippet", "templateSnippets"),
+            ("resource", "watchedResources"),
+            ("setting", "extraContext"),
+            ("file", "files"),
+        ] {
             let keys = spec[field].as_object().into_iter().flat_map(Map::keys);
             names.extend(keys.map(|key| format!("{name} {kind} {key}")));
         }
         for (setting, value) in spec["extraContext"].as_object().into_iter().flatten() {
             let keys = value.as_object().into_iter().flat_map(Map::keys);
             names.extend(keys.map(|key| format!("{name} setting {setting}.{key}")));
+        }
+        for vocabulary in spec["extraContext"]["annotation_vocabularies"].as_object().into_iter().flat_map(Map::values)
+        {
+            for prefix in strings(&vocabulary["prefixes"]) {
+                let keys = vocabulary["keys"].as_object().into_iter().flat_map(Map::keys);
+                names.extend(keys.map(|key| format!("annotation {prefix}{key}")));
+            }
         }
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
@@ -129,7 +145,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
 #[test]
 fn annotations_keep_their_effect() -> Result<()> {
     let plain = libraries::render(&checkout(), json!({}), &[])?;
-    for line in released("annotations.txt")? {
+    for line in expected("annotations.txt")? {
         let (annotation, effect) = line.split_once(" => ").with_context(|| format!("`{line}` has no effect"))?;
         let annotation = annotation.split_once(": ").with_context(|| format!("`{line}` has no value"))?;
         let output = libraries::render(&checkout(), json!({}), &[annotation])?;
@@ -157,7 +173,7 @@ async fn metric_label_values_are_kept() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn http_routes_are_kept() -> Result<()> {
     let listeners = Listeners::start().await?;
-    for line in released("routes.txt")? {
+    for line in expected("routes.txt")? {
         let [listener, method, path] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("invalid route: {line}") };
         // Without this check, a listener that responds to every path would pass.
         assert_eq!(listeners.get(listener, "/no-such-route").await?.status, 404, "{listener}");
