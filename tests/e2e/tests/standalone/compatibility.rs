@@ -1,6 +1,7 @@
 //! Compatibility with each release, from the fixtures in `tests/compatibility`.
 
 mod names;
+mod overrides;
 mod plugin;
 mod settings;
 mod state;

@@ -1,0 +1,237 @@
+//! Runs the current libraries with released text: each template as an override, and each library as an exported copy.
+//!
+//! The configuration must load and serve an open Ingress. A protected Ingress must be enforced, or closed with a
+//! finding. One haptic process runs all cases of a test, and text that has not changed since its release is skipped.
+
+use std::{collections::BTreeMap, fs, time::Duration};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, get, ingress, within};
+use serde_json::{Value, json};
+
+use super::{FIRST_RELEASE, SECOND_RELEASE, fixture};
+use crate::{
+    example::ADMIN,
+    product::{libraries::libraries_in, read, root, templates::manifest},
+};
+
+/// The libraries that the chart does not install by default, by the start of their names.
+const OPTIONAL: [&str; 4] = ["tcp", "ingress-nginx", "haproxy", "gateway"];
+const HOST: &str = "shop.localhost";
+/// The client address that the address list allows.
+const ALLOWED: &str = "127.0.0.9";
+/// The name of each protected Ingress, which is also its path, and its annotation.
+const PROTECTED: [(&str, (&str, &str)); 2] = [
+    ("with-password", ("haptic.rs/basic-auth-secret", "admin-users")),
+    ("with-addresses", ("haptic.rs/allow-list", ALLOWED)),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LibrarySet {
+    Default,
+    Full,
+}
+
+/// A part of a release.
+#[derive(Clone)]
+enum Released {
+    /// A value of the configuration's `spec`, with its path.
+    Template(Vec<String>, Value),
+    Library(Value),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Protection {
+    Enforced,
+    Closed,
+}
+
+struct Bench {
+    haptic: Haptic,
+    shop: Shop,
+    libraries: Vec<Value>,
+    case: usize,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_release_works_with_the_default_libraries() -> Result<()> {
+    check_release(FIRST_RELEASE, LibrarySet::Default).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_release_works_with_all_libraries() -> Result<()> {
+    check_release(FIRST_RELEASE, LibrarySet::Full).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_release_works_with_the_default_libraries() -> Result<()> {
+    check_release(SECOND_RELEASE, LibrarySet::Default).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_release_works_with_all_libraries() -> Result<()> {
+    check_release(SECOND_RELEASE, LibrarySet::Full).await
+}
+
+async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
+    let is_loaded =
+        |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
+    let mut current = libraries_in(&root().join("charts/libraries"))?;
+    let mut released = libraries_in(&fixture(release, "libraries"))?;
+    current.retain(is_loaded);
+    released.retain(is_loaded);
+    let mut pending = batches(&released, &current);
+    let mut bench = Bench::start(current).await?;
+    ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
+    let mut failures = Vec::new();
+    while let Some(batch) = pending.pop() {
+        let outcome = bench.check(&batch).await;
+        // One part that closes the routes would hide another that opens them.
+        if batch.len() > 1 && !matches!(outcome, Ok(Protection::Enforced)) {
+            pending.extend(batch.iter().map(|part| vec![part.clone()]));
+        } else if let Err(error) = outcome {
+            failures.push(format!("{}: {error:#}", batch[0].label()));
+        }
+    }
+    // `haptic library export` writes all libraries.
+    if let Err(error) = bench.check(&released.into_iter().map(Released::Library).collect::<Vec<_>>()).await {
+        failures.push(format!("all libraries: {error:#}"));
+    }
+    assert!(failures.is_empty(), "these parts of {release} no longer work:\n{}", failures.join("\n"));
+    Ok(())
+}
+
+/// Groups what has changed since the release. A batch has one library, or one template from each of several libraries.
+fn batches(released: &[Value], current: &[Value]) -> Vec<Vec<Released>> {
+    let effective: BTreeMap<_, _> = current.iter().flat_map(templates).collect();
+    let mut batches: Vec<Vec<Released>> = Vec::new();
+    for library in released {
+        let changed = templates(library).into_iter().filter(|(path, value)| effective.get(path) != Some(value));
+        for (index, (path, value)) in changed.enumerate() {
+            batches.resize_with(batches.len().max(index + 1), Vec::new);
+            batches[index].push(Released::Template(path, value.clone()));
+        }
+    }
+    let changed = released.iter().filter(|library| !current.contains(library));
+    batches.extend(changed.map(|library| vec![Released::Library(library.clone())]));
+    batches
+}
+
+/// Returns the templates of a library, each with its path in a `spec`.
+fn templates(library: &Value) -> Vec<(Vec<String>, &Value)> {
+    let spec = &library["spec"];
+    let mut found = Vec::from_iter(spec.get("haproxyConfig").map(|main| (vec!["haproxyConfig".to_owned()], main)));
+    for field in ["templateSnippets", "maps", "files", "sslCertificates", "crtLists"] {
+        let entries = spec[field].as_object().into_iter().flatten();
+        found.extend(entries.map(|(name, value)| (vec![field.to_owned(), name.clone()], value)));
+    }
+    found
+}
+
+fn name(library: &Value) -> &str {
+    library["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+// === impl Released ===
+
+impl Released {
+    fn label(&self) -> String {
+        match self {
+            Self::Template(path, _) => path.join(" "),
+            Self::Library(library) => format!("library {}", name(library)),
+        }
+    }
+}
+
+// === impl Bench ===
+
+impl Bench {
+    async fn start(libraries: Vec<Value>) -> Result<Self> {
+        let shop = Shop::open().await?;
+        fs::remove_dir_all(shop.manifests().join("common/libraries"))?;
+        // With `ingress-nginx`, an Ingress that has TLS redirects HTTP requests.
+        for (host, secret) in [(HOST, "shop-tls"), ("api.shop.localhost", "api-tls")] {
+            let tls = format!("  tls:\n    - hosts: [{host}]\n      secretName: {secret}\n");
+            shop.edit("common/ingresses.yaml", &tls, "")?;
+        }
+        let plugin = manifest("HAProxyPlugin", "nginx", json!({ "module": { "builtin": { "name": "nginx" } } }));
+        shop.write("common/plugins.yaml", &plugin)?;
+        let admin = read(&root().join("tests/examples/shop/admin/ingress.yaml"))?;
+        let mut objects = vec![admin.split_once("\n---\n").context("the example has no Secret")?.1.to_owned()];
+        for (name, annotation) in PROTECTED {
+            objects.push(ingress(name, HOST, &format!("/{name}"), &[annotation], "web"));
+        }
+        shop.apply("protected", &objects)?;
+        write_config(&shop, &libraries, &[], 0)?;
+        let haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
+        Ok(Self { haptic, shop, libraries, case: 0 })
+    }
+
+    async fn check(&mut self, parts: &[Released]) -> Result<Protection> {
+        let logged = self.haptic.lines().len();
+        if !parts.is_empty() {
+            self.case += 1;
+            write_config(&self.shop, &self.libraries, parts, self.case)?;
+        }
+        let open = within(Duration::from_mins(1), "the configuration to be deployed or rejected", async || {
+            let rejection = self.haptic.lines_with(logged, &["was rejected"]).pop();
+            if let Some(line) = rejection { Some(Err(line)) } else { self.open_page().await.map(Ok) }
+        });
+        let open = open.await.0.map_err(anyhow::Error::msg)?;
+        ensure!(open.served_by().is_some(), "the open Ingress responds with {}", open.status);
+        let mut protection = Protection::Enforced;
+        for (name, _) in PROTECTED {
+            let path = format!("/{name}/page");
+            let anonymous = self.shop.curl(HOST, &path);
+            let anonymous = eventually("a response", async || self.send(&anonymous).await).await;
+            ensure!(anonymous.served_by().is_none(), "the Ingress `{name}` is served unprotected");
+            let permitted = self.shop.curl(HOST, &path).source(ALLOWED).arguments(&["--user", ADMIN]);
+            let permitted = eventually("a response", async || self.send(&permitted).await).await;
+            if permitted.served_by().is_none() {
+                protection = Protection::Closed;
+                let is_reported = async || self.haptic.status_text("objects").contains(name).then_some(());
+                if tokio::time::timeout(Duration::from_secs(10), eventually("a finding", is_reported)).await.is_err() {
+                    bail!("the Ingress `{name}` responds with {}, but has no finding", permitted.status);
+                }
+            }
+        }
+        Ok(protection)
+    }
+
+    /// Requests the open Ingress without starting a process, because this is repeated during each load.
+    async fn open_page(&self) -> Option<HttpResponse> {
+        get(self.shop.http(), HOST, "/").await.ok().filter(|response| self.is_current(response))
+    }
+
+    fn is_current(&self, response: &HttpResponse) -> bool {
+        response.header("x-case") == Some(&self.case.to_string())
+    }
+
+    /// Returns the response, if it comes from the configuration of the current case.
+    async fn send(&self, request: &Curl) -> Option<HttpResponse> {
+        request.send().await.ok().filter(|response| self.is_current(response))
+    }
+}
+
+/// Writes the configuration and the copies of libraries into one file, so that they change together.
+fn write_config(shop: &Shop, libraries: &[Value], parts: &[Released], case: usize) -> Result<()> {
+    let has_nginx = libraries.iter().any(|library| name(library) == "ingress-nginx");
+    let mut spec = json!({
+        "plugins": if has_nginx { json!([{ "name": "nginx" }]) } else { json!([]) },
+        "deployment": { "minDeploymentInterval": "0s" },
+        "extraContext": { "bind_address": shop.address(1) },
+        "templateSnippets": { "frontend/00-case": { "template": format!("http-after-response set-header X-Case {case}") } },
+    });
+    let mut copies = Vec::new();
+    for part in parts {
+        match part {
+            Released::Template(path, value) => *path.iter().fold(&mut spec, |at, field| &mut at[field]) = value.clone(),
+            Released::Library(library) => copies.push(library),
+        }
+    }
+    let is_copied = |library: &Value| copies.iter().any(|copy| name(copy) == name(library));
+    spec["libraryRefs"] = libraries.iter().map(|it| json!({ "name": name(it), "bundled": !is_copied(it) })).collect();
+    let mut documents: Vec<_> = copies.iter().map(ToString::to_string).collect();
+    documents.push(manifest("HAProxyTemplateConfig", "shop", spec));
+    shop.write(CONFIG, &documents.join("\n---\n"))
+}
