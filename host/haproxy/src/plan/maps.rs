@@ -33,6 +33,10 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
     };
     match steps {
         Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => steps.push(path, script),
+        Some(steps) if !*ordered && steps.guards_are_separable() => {
+            script.maps.upserts.push(whole);
+            steps.into_guards().push(path, script);
+        }
         _ => replace(path, whole, (old, next), script),
     }
 }
@@ -56,7 +60,7 @@ pub(super) fn replace(path: &FilePath, op: Op, (old, next): (&FileRecord, &FileR
     script.maps.upserts.push(op);
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Steps<'a> {
     adds: Vec<&'a MapEntry>,
     sets: Vec<&'a MapEntry>,
@@ -179,6 +183,19 @@ impl<'a> Steps<'a> {
         let key = |entry: &&MapEntry| is_safe_token(&entry.key) && !entry.key.starts_with('#');
         self.all().all(|entry| key(&entry))
             && self.adds.iter().chain(&self.sets).all(|entry| is_safe_token(&entry.value))
+    }
+
+    /// Returns whether commands can set all guards before the map is replaced, and the replacement then removes none.
+    fn guards_are_separable(&self) -> bool {
+        self.guarded.iter().all(|key| self.sets.iter().any(|entry| entry.guard && &*entry.key == *key))
+            && !self.dels.iter().any(|entry| entry.guard)
+            && self.clone().into_guards().are_safe()
+    }
+
+    fn into_guards(mut self) -> Self {
+        self.adds.retain(|entry| entry.guard);
+        self.sets.retain(|entry| entry.guard);
+        Self { dels: Vec::new(), ..self }
     }
 
     /// Returns whether the new entries are appended in their order, although guards go first and longer ones earlier.

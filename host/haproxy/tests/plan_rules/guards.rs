@@ -70,6 +70,14 @@ fn entry_loses_its_guard_only_after_other_entries_are_deleted() {
 }
 
 #[test]
+fn guards_precede_a_replacement_that_only_another_entry_needs() {
+    let (old, next) = (maps(&[("/a;b", "b1")], &[]), maps(&[("/c", "deny")], &[("/", "b1")]));
+    let expected =
+        ["map_add maps/exact.map /c deny", "barrier", "map_replace maps/exact.map", "map_add maps/path.map / b1"];
+    runtime(&on_3_0(&old, &next), &expected);
+}
+
+#[test]
 fn no_step_opens_a_path_that_both_plans_keep_closed() {
     const KEYS: [&str; 5] = ["/", "/a", "/a/b", "/a/b/c", "/d"];
     type State = BTreeMap<(String, String), String>;
