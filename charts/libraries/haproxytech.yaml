@@ -19,6 +19,7 @@ spec:
         finish: haproxytech-options
         defaults:
           path-type: begin
+          trim-path-slash: true
           https-redirect: tls
           https-redirect-code: 302
           limit-status: 403

@@ -18,6 +18,7 @@ spec:
           {% set text, type = path | dig("path") or "/", path.pathType %}
           {% set kind = "default" if type == "Default" else "regex" if options.get("use-regex") else options.get("path-type", "prefix")
               if type == "ImplementationSpecific" else type | lower %}
+          {% set text = (text.removesuffix("/") or "/") if kind == "begin" and options.get("trim-path-slash") else text %}
           {% set match.pattern, match.prefix, match.length = none, text | regex_search("^[A-Za-z0-9/_~-]*"), text | length %}
           {% if kind == "regex" %}
             {% set out = namespace(value=none) %}

@@ -58,6 +58,16 @@ cases:
       - {path: /auth, user: "alice:secret"}
       - {path: /hsts, scheme: https, expect: {headers: {Strict-Transport-Security: max-age=600; preload}}}
   # Paths
+  - name: trailing-slash-is-ignored
+    annotations: {allow-list: <net>.7}
+    path_type: ImplementationSpecific
+    paths: [/admin/]
+    ingresses:
+      - {paths: [/], service: other}
+    requests:
+      - {path: [/admin/, /admin, /admin.php], expect: 403}
+      - {path: [/admin/, /admin, /admin.php], source: 7, expect: {backend: app}}
+      - {path: /admi, expect: {backend: other}}
   - name: path-rewrite
     ingresses:
       - {paths: [/fixed], annotations: {path-rewrite: /}}
