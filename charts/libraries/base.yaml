@@ -261,6 +261,28 @@ spec:
           {% endfor %}
           {{- text.rules }}
         {% endmacro %}
+    # An override of the main template may be older than these sections, which other libraries refer to.
+    sections/99-older-main-template:
+      template: |
+        {% set own = ["haproxy.cfg", "sections/99-older-main-template"] %}
+        {% if "haproxy.cfg" in find_templates("(?m)^defaults haptic$") and find_templates("(?m)^\\s*defaults\\s+haptic-tcp\\s") == own[1:] %}
+        defaults haptic-tcp
+          mode tcp
+          option redispatch
+          retries 3
+          timeout connect {{ connect_timeout }}
+          timeout client {{ tunnel_timeout }}
+          timeout server {{ tunnel_timeout }}
+
+        {# A section without `from` takes the last defaults. #}
+        defaults haptic-http from haptic
+        {% endif %}
+        {% if not dns_servers and "haproxy.cfg" in find_templates("if dns_servers %.\\s+resolvers haptic\\s")
+            and not find_templates("(?m)^\\s*resolvers\\s+haptic\\s") | reject("in", own) | list %}
+        resolvers haptic
+          parse-resolv-conf
+          accepted_payload_size 8192
+        {% endif %}
     # HAProxy marks `normalize-uri` as experimental.
     global/10-normalize-path:
       template: |

@@ -7,11 +7,6 @@ spec:
   revision: "1"
   templateSnippets:
     annotation-parts/route-policies: {template: route-policies}
-    global/90-route-checks:
-      template: |
-        {% if "@general/route-checks.lua" not in find_templates("checks") %}
-        lua-load-per-thread general/route-checks-substitute.lua
-        {% endif %}
     # The stick counters 0 to 2 stay free for the configuration's own rules.
     global/91-route-policies:
       template: |
@@ -206,22 +201,6 @@ spec:
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
   files:
-    route-checks-substitute.lua:
-      template: |
-        -- Replaces route-checks.lua beside an exported copy of the library `routing` that is older than that script.
-        package.loaded["haptic.checks"] = {
-          tenant = function() end, budget = function() end, editing = function(edit) return edit end,
-          add_header = function(txn, message, name, value) txn.http[message .. "_add_header"](txn.http, name, value) end,
-          match = function(_, pattern, subject)
-            local function run(suffix)
-              local limit = math.min(100000, (1 << 26) // (subject:len() + 1))
-              local _, regex = Regex.new(("(*LIMIT_MATCH=%d)\\A(?:(?s:.*?)\\K(?:%s)%s)"):format(limit, pattern, suffix), true)
-              return regex:match(subject)
-            end
-            local matched, groups = run("")
-            return matched and groups or assert(run("|"), "a route's regular expression backtracks too much") and nil
-          end,
-        }
     route-request.lua:
       template: |
         -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.

@@ -111,7 +111,7 @@ spec:
       template: |
         -- Matches regex paths, and decides whether one of them wins over the plain path that the map lookups found.
         local Request = require("haptic.request")
-        local checks, readings = package.loaded["haptic.checks"], package.loaded["haptic.readings"] or {}
+        local checks, readings = require("haptic.checks"), require("haptic.readings")
         local patterns = Map.new("maps/path-regex.map", Map._beg)
         local targets = Map.new("maps/path-regex-targets.map", Map._str)
         local decoded_hosts = Map.new("maps/decoded-hosts.map", Map._str)
@@ -197,7 +197,7 @@ spec:
           local owner = plain and namespace_of(plain) or ""
           local lines, namespaces = find_lines(host, path:lower(), taken, owner)
           for _, namespace in ipairs(namespaces) do
-            local budget = checks and checks.budget(namespace)
+            local budget = checks.budget(namespace)
             for _, candidate in ipairs(find_candidates(host, lines, namespace)) do
               local parsed = candidate.parsed
               local target = targets:lookup(host .. "~" .. parsed.key)

@@ -4,6 +4,7 @@
 
 mod basic;
 mod bundled;
+mod copies;
 mod layers;
 mod locate;
 mod merge;
@@ -188,7 +189,7 @@ impl ConfigObjects {
         if !findings.is_empty() {
             return Err(findings);
         }
-        let candidate = merge::candidate(raw, config, libraries, plugins)?;
+        let candidate = merge::candidate(raw, config, copies::completed(libraries), plugins)?;
         Ok(Candidate { attached: self.attached.clone(), ..candidate })
     }
 

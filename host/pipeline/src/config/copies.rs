@@ -1,0 +1,91 @@
+//! Completes older copies of the libraries that others build on.
+//!
+//! A current library includes snippets and reads settings of `base`, `ingress` and `routing` that a user's copy may lack.
+
+use std::sync::Arc;
+
+use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec};
+use haptic_store::RawObject;
+
+use super::bundled::BundledLibrary;
+
+type Library = (Arc<RawObject>, HAProxyTemplateLibrary);
+
+/// A bundled library that others build on.
+struct Foundation {
+    name: &'static str,
+    /// A snippet that every release of the library has.
+    signature: &'static str,
+    /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
+    hooks: &'static [&'static str],
+}
+
+const FOUNDATIONS: [Foundation; 3] = [
+    Foundation {
+        name: "base",
+        signature: "frontend/10-forwarded",
+        hooks: &["frontend/00-client", "frontend/51-routed"],
+    },
+    Foundation {
+        name: "ingress",
+        signature: "units/50-ingress",
+        hooks: &[
+            "backends/40-ingress-closed",
+            "routed/10-closed-paths",
+            "units/45-ingress-override",
+            "units/46-ingress-host-owners",
+        ],
+    },
+    Foundation { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"] },
+];
+/// The snippet that adds the sections which the first release's main template lacks.
+const SECTIONS: &str = "sections/99-older-main-template";
+
+/// Puts the parts that the copies lack before `libraries`. Copies that are used without any current library need none.
+pub(super) fn completed(libraries: Vec<Library>) -> Vec<Library> {
+    let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
+    let mut all: Vec<_> = FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs)).collect();
+    if !all.is_empty() && !libraries.iter().any(is_current) {
+        all.clear();
+    }
+    all.extend(libraries);
+    all
+}
+
+/// Returns true for an unchanged bundled library that builds on others. The chart prefixes its name.
+fn is_current((raw, library): &Library) -> bool {
+    let is_named = |bundled: &&BundledLibrary| bundled.name != "metrics" && raw.name.ends_with(bundled.name);
+    let mut bundled = super::bundled::BUNDLED_LIBRARIES.iter().filter(is_named).map(decoded);
+    bundled.any(|bundled| bundled.spec.template_snippets == library.spec.template_snippets)
+}
+
+fn decoded(library: &BundledLibrary) -> HAProxyTemplateLibrary {
+    library.object().decode().expect("a bundled library is valid")
+}
+
+impl Foundation {
+    fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec]) -> Option<Library> {
+        let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
+        if !has_snippet(self.signature) || self.hooks.iter().all(|hook| has_snippet(hook)) {
+            return None;
+        }
+        let bundled = BundledLibrary::find(self.name)?;
+        let mut library = decoded(bundled);
+        let HAProxyTemplateLibrarySpec {
+            mut template_snippets, mut files, extra_context, extra_context_schema, ..
+        } = library.spec;
+        let is_needed = |name: &str| !name.contains('/') || name == SECTIONS || self.hooks.contains(&name);
+        template_snippets.retain(|name, _| is_needed(name) && !has_snippet(name));
+        files.retain(|name, _| !loaded.iter().any(|spec| spec.files.contains_key(name)));
+        // A value for a setting of the copy stays as valid as it was.
+        let is_new = |name: &String| !loaded.iter().any(|spec| spec.extra_context.contains_key(name));
+        library.spec = HAProxyTemplateLibrarySpec {
+            template_snippets,
+            files,
+            extra_context: extra_context.into_iter().filter(|(name, _)| is_new(name)).collect(),
+            extra_context_schema: extra_context_schema.into_iter().filter(|(name, _)| is_new(name)).collect(),
+            ..HAProxyTemplateLibrarySpec::default()
+        };
+        Some((Arc::clone(bundled.object()), library))
+    }
+}
