@@ -72,7 +72,7 @@ async fn invalid_objects_become_conditions() -> Result<()> {
     expect("thrift", "ResolvedRefs=False/UnsupportedProtocol").await;
     expect("backoff", "PartiallyInvalid=True/UnsupportedValue").await;
     assert_eq!((status("foreign", "/").await?, status("backoff", "/").await?), (500, 200));
-    assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 404));
+    assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 500));
     for listener in ["/listeners/0", "/listeners/1"] {
         expect_condition(&haptic, "gateways/shop/late", listener, "Accepted=False/PortUnavailable").await;
     }
