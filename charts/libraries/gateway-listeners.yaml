@@ -619,3 +619,23 @@ spec:
           {{ status(item, {"conditions": out.conditions, "listeners": out.listeners}) }}
           {{ status(item, {"conditions": [programmed] if serves else [], "listeners": out.deployed}, when="deployed") }}
         {% endif %}
+    # Joins the key `ca.crl` of `refs` in `out.crl`. An unusable list clears `out.pem`, so that no revoked certificate is accepted.
+    _gateway-revocations:
+      template: |
+        {% from "gateway-permissions" import is_granted %}
+
+        {% macro read_revocations(out, refs, own) %}
+          {% for ref in refs if not ref.group and ref.kind in ["ConfigMap", "Secret"]
+              and is_granted("Gateway", own, ref.kind, ref.namespace or own, ref.name) %}
+            {% set object = (resources.secrets if ref.kind == "Secret" else resources.configmaps).get_single(ref.namespace or own, ref.name) %}
+            {% set data = object | dig("data", "ca.crl") or "" %}
+            {% set pem = (object | dig("stringData", "ca.crl") or data | b64decode(invalid="?")) if ref.kind == "Secret" else data %}
+            {% if "-----END X509 CRL-----" in pem %}
+              {% set out.crl = out.crl ~ pem | trim ~ "\n" %}
+            {% elif pem %}
+              {% set out.pem = "" %}
+              {% set out.problem = ["InvalidCACertificateRef", ref.kind ~ " " ~ (ref.namespace or own) ~ "/" ~ ref.name
+                  ~ " is not usable: ca.crl is not a PEM revocation list; fix or remove the key"] %}
+            {% endif %}
+          {% endfor %}
+        {% endmacro %}

@@ -478,26 +478,6 @@ spec:
             {% endif %}
           {% endfor %}
         {% endmacro %}
-    # Joins the key `ca.crl` of `refs` in `out.crl`. An unusable list clears `out.pem`, so that no revoked certificate is accepted.
-    _gateway-revocations:
-      template: |
-        {% from "gateway-permissions" import is_granted %}
-
-        {% macro read_revocations(out, refs, own) %}
-          {% for ref in refs if not ref.group and ref.kind in ["ConfigMap", "Secret"]
-              and is_granted("Gateway", own, ref.kind, ref.namespace or own, ref.name) %}
-            {% set object = (resources.secrets if ref.kind == "Secret" else resources.configmaps).get_single(ref.namespace or own, ref.name) %}
-            {% set data = object | dig("data", "ca.crl") or "" %}
-            {% set pem = (object | dig("stringData", "ca.crl") or data | b64decode(invalid="?")) if ref.kind == "Secret" else data %}
-            {% if "-----END X509 CRL-----" in pem %}
-              {% set out.crl = out.crl ~ pem | trim ~ "\n" %}
-            {% elif pem %}
-              {% set out.pem = "" %}
-              {% set out.problem = ["InvalidCACertificateRef", ref.kind ~ " " ~ (ref.namespace or own) ~ "/" ~ ref.name
-                  ~ " is not usable: ca.crl is not a PEM revocation list; fix or remove the key"] %}
-            {% endif %}
-          {% endfor %}
-        {% endmacro %}
   validationTests:
     gateway-routes-need-a-grant-for-other-namespaces:
       # Pinned, so that the operator's settings cannot fail the library's own tests.

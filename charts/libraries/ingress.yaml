@@ -97,7 +97,7 @@ spec:
     _denied-destinations:
       template: |
         {# Linux connects to the local host for an unspecified address. #}
-        http-request deny deny_status 503 if { dst 0.0.0.0/8 ::/128 }
+        http-request deny deny_status 503 if { dst 0.0.0.0/32 ::/128 }
         {% if untrusted_tenants %}
         http-request deny deny_status 503 if { dst 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 172.16.0.0/12 192.168.0.0/16 ::1 fc00::/7 } || { dst_is_local }
         {% endif %}

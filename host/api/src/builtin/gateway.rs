@@ -39,7 +39,7 @@ pub(super) fn misspelt_kind(name: &str) -> Option<&'static str> {
 impl Validator {
     pub(super) fn gateway_object(&mut self, kind: &str, object: &Value) {
         if let Some(schema) = KINDS.get(kind) {
-            self.newer_release = RELEASE.to_owned();
+            RELEASE.clone_into(&mut self.newer_release);
             self.field_names(Type { name: "", schema }, object);
         }
     }

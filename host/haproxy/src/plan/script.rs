@@ -219,9 +219,10 @@ impl Script {
         let has_other_settings = |name: &Arc<str>| input.old.backends.contains_key(name) && !input.same_settings(name);
         let maps = &self.maps;
         // A deny entry must stay until the configuration that replaces it is loaded.
-        (self.core_changed && !(maps.deletes.is_empty() && maps.guard_deletes.is_empty()))
-            // The rules that enforce a guard may come with the reload.
-            || (self.core_changed && !maps.set_guards.is_empty())
+        let removes_entries = !maps.deletes.is_empty() || !maps.guard_deletes.is_empty();
+        // The rules that enforce a guard may come with the reload.
+        let sets_guards = !maps.set_guards.is_empty();
+        (self.core_changed && (removes_entries || sets_guards))
             || maps.guard_backends().any(has_other_settings)
             || maps.has_unreachable_guard
             || maps.unorderable().is_some()

@@ -99,7 +99,7 @@ mod tests {
     fn finds_every_form_of_tcp_address() {
         let config = "  bind :1,[::]:2 v6only\n\tbind\t*:3-5#:99\nbind ipv6@::1:6\nbind 'tcp4@localhost:7'\n\
                       bind stream+ipv4@:8\nbind mptcp@:9\nstats socket 127.0.0.1:10 level admin\npeer a 10.0.0.1:11\n";
-        assert_eq!(ports(config), Vec::from_iter(1..=11));
+        assert_eq!(ports(config), (1..=11).collect::<Vec<_>>());
     }
 
     #[test]

@@ -80,7 +80,7 @@ pub(crate) async fn exchange(
             }
             RST_STREAM => bail!("the stream was reset with code {}", number(&payload)),
             GOAWAY => {
-                ensure!(number(&payload[4..8]) == 0, "the connection failed with code {}", number(&payload[4..8]))
+                ensure!(number(&payload[4..8]) == 0, "the connection failed with code {}", number(&payload[4..8]));
             }
             _ => {}
         }

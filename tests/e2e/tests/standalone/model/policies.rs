@@ -62,12 +62,13 @@ pub(crate) fn users() -> Value {
 
 impl HttpRoute {
     pub(crate) fn random(random: &mut Rng) -> Self {
-        Self(
-            GATEWAY_PATHS[1..]
-                .iter()
-                .filter_map(|path| random.bool().then(|| (*path, random.u16(301..=302))))
-                .collect(),
-        )
+        let mut redirects = Vec::new();
+        for path in &GATEWAY_PATHS[1..] {
+            if random.bool() {
+                redirects.push((*path, random.u16(301..=302)));
+            }
+        }
+        Self(redirects)
     }
 
     /// Returns the status for one of [`GATEWAY_PATHS`], unless its requests go to the Service.
