@@ -114,7 +114,7 @@ haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
 	tests/tools/install-haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
 
 .PHONY: registry-tools
-registry-tools: ## Install an OCI registry and cosign for the tests
+registry-tools: ## Build an OCI registry and cosign for the tests
 	tests/tools/install-registry-tools.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: oauth2-proxy
