@@ -62,10 +62,10 @@ pub(crate) fn users() -> Value {
 
 impl HttpRoute {
     pub(crate) fn random(random: &mut Rng) -> Self {
-        let mut redirects = Vec::new();
+        let mut redirects = BTreeMap::new();
         for path in &GATEWAY_PATHS[1..] {
             if random.bool() {
-                redirects.push((*path, random.u16(301..=302)));
+                redirects.insert(*path, random.u16(301..=302));
             }
         }
         Self(redirects)
