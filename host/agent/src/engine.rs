@@ -19,6 +19,10 @@ use std::{
     time::Duration,
 };
 
+use haptic_agent_api::{
+    API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
+    FEATURE_FILE_PATCH, FEATURE_GUARDS, HaproxyState, Inventory, Serving, WorkerIdentity,
+};
 use haptic_haproxy::{
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
@@ -26,10 +30,6 @@ use haptic_haproxy::{
 };
 use haptic_model::{GuardChanges, PlanId};
 use haptic_util::{AtomicFile, Backoff, ErrorChain};
-use haptic_wire::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
-    FEATURE_FILE_PATCH, FEATURE_GUARDS, HaproxyState, Inventory, Serving, WorkerIdentity,
-};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,

@@ -10,8 +10,8 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
+use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES};
 use haptic_model::PlanId;
-use haptic_wire::{ApplyBody, ErrorBody, MAX_BODY_BYTES};
 use serde::Deserialize;
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 //!
 //! [`Agent`] serves `/v1/state`, `/v1/apply` and `/v1/plan`, and [`AgentTask`] processes the requests one at a time.
 //! Both `haptic agent` and `haptic run --standalone` use this crate. Rendering, diffing, Kubernetes access and Wasm
-//! belong to the controller, which communicates with the agent only through the messages in `haptic-wire`.
+//! belong to the controller, which communicates with the agent only through the messages in `haptic-agent-api`.
 //!
 //! ```text
 //! apply: fence → stage, verify → journal → rename, config last → operations or reload → commit
@@ -38,9 +38,9 @@ use std::{
     time::Duration,
 };
 
+use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, Conflict, Serving};
 use haptic_haproxy::{process::StartError, version::HaproxyBinary};
 use haptic_model::PlanId;
-use haptic_wire::{AgentState, ApplyBody, ApplyResult, Conflict, Serving};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 

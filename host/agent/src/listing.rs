@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, ops::Bound};
 
-use haptic_model::{CONFIG_PATH, FilePath};
-use haptic_wire::{
+use haptic_agent_api::{
     ApplyManifest, FileDelta, MAX_FILES, MAX_SET_BYTES,
     limits::{LimitError, check_sizes},
 };
+use haptic_model::{CONFIG_PATH, FilePath};
 
 use crate::record::KnownSet;
 
@@ -88,8 +88,8 @@ impl Listing {
 
 #[cfg(test)]
 mod tests {
+    use haptic_agent_api::ManifestFile;
     use haptic_model::{Digest, FileKind};
-    use haptic_wire::ManifestFile;
 
     use super::*;
 

@@ -5,9 +5,9 @@ mod traffic;
 
 use std::sync::{Arc, atomic::AtomicU64};
 
+use haptic_agent_api::{ApplyManifest, ApplyResult, ConflictReason, MAX_BODY_BYTES, MAX_FILES, MAX_OPS};
 use haptic_haproxy::runtime::RuntimeError;
 use haptic_model::{Mode, Op};
-use haptic_wire::{ApplyManifest, ApplyResult, ConflictReason, MAX_BODY_BYTES, MAX_FILES, MAX_OPS};
 use parking_lot::{MutexGuard, RwLock};
 use prometheus_client::{
     encoding::{EncodeLabelSet, text},

@@ -11,8 +11,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use haptic_agent_api::{Token, WorkerIdentity};
 use haptic_model::{Digest, FilePath, Framer, PlanId};
-use haptic_wire::{Token, WorkerIdentity};
 use serde::{Deserialize, Serialize};
 
 use crate::{AgentError, tree::replace};

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use haptic_agent_api::ApplyManifest;
 use haptic_haproxy::sensitive::{withhold, withhold_lines};
 use haptic_model::FilePath;
-use haptic_wire::ApplyManifest;
 use parking_lot::RwLock;
 
 /// The sensitive paths of the latest apply. Clones share them.

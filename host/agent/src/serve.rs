@@ -19,8 +19,8 @@ use std::{
 };
 
 use axum::Router;
+use haptic_agent_api::IDLE_LIMIT;
 use haptic_util::{ConnectionLimit, Listener, accept_until};
-use haptic_wire::IDLE_LIMIT;
 use hyper::server::conn::http1;
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
@@ -40,7 +40,7 @@ use tracing::{debug, warn};
 use crate::{Agent, serve::log_limiter::LogRateLimiter};
 
 pub use certificates::{RefreshOutcome, ServerCertificates, TlsFiles};
-pub use haptic_wire::tls::TlsFilesError;
+pub use haptic_agent_api::tls::TlsFilesError;
 pub use probe::Readiness;
 pub(crate) use probe::healthz;
 

@@ -12,8 +12,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use haptic_agent_api::{ApplyManifest, ManifestFile};
 use haptic_model::{CONFIG_PATH, Digest, FileKind, FilePath};
-use haptic_wire::{ApplyManifest, ManifestFile};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::{

@@ -56,7 +56,7 @@ use haptic_pipeline::{
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
 };
-use haptic_plugins::PluginHost;
+use haptic_plugin_host::PluginHost;
 use haptic_stages::{
     telemetry::{commentator::History, metrics::Metrics, traces::Traces},
     wiring::Observers,

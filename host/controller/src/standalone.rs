@@ -18,7 +18,6 @@ pub use epoch::EpochError;
 pub use feed::FeedError;
 use haptic_haproxy::check::Checker;
 use haptic_model::{Finding, MinorVersion};
-use haptic_modules::{Limits, Modules};
 use haptic_pipeline::{
     check::Checkers,
     clock::WallClock,
@@ -27,7 +26,8 @@ use haptic_pipeline::{
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
     quarantine::Quarantine,
 };
-use haptic_plugins::PluginHost;
+use haptic_plugin_fetch::{Limits, Modules};
+use haptic_plugin_host::PluginHost;
 use haptic_stages::{
     agent::{AgentError, Connect, StateQuery, client},
     bus::{BusTotals, EventBus},

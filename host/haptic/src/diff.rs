@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf, process::ExitCo
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
+use haptic_agent_api::AgentClient;
 use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
 use haptic_pipeline::redact::without_hashes;
-use haptic_wire::AgentClient;
 
 use crate::{
     exit,

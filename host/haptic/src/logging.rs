@@ -33,6 +33,15 @@ const DEFAULT: &str = "info";
 /// consequences, so this target is off unless the filter names it.
 const KUBE_CLIENT_TARGET: &str = "kube_client";
 
+/// Names that released filters may use, and the crates that each selects.
+const TARGET_GROUPS: &[(&str, &[&str])] = &[
+    ("haptic_controller", &["haptic_controller", "haptic_stages", "haptic_pipeline"]),
+    ("haptic_conformance", &["haptic_plugin_testing", "haptic_protocol_v1"]),
+    ("haptic_modules", &["haptic_plugin_fetch"]),
+    ("haptic_plugins", &["haptic_plugin_host"]),
+    ("haptic_wire", &["haptic_agent_api"]),
+];
+
 /// The queues for standard output and error, once [`never_block`] has been called.
 static CONSOLE: OnceLock<Console> = OnceLock::new();
 
@@ -105,20 +114,19 @@ pub(crate) fn start_with_default(format: LogFormat, default: &str) {
     }
 }
 
-/// Expands `haptic_controller`, and turns off the Kubernetes client's logs unless the requested filter names it.
+/// Expands groups, and turns off the Kubernetes client's logs unless the requested filter names it.
 fn directives(requested: &str) -> String {
-    let expanded: Vec<String> = requested.split(',').flat_map(expand_controller).collect();
+    let expanded: Vec<String> = requested.split(',').flat_map(expand_group).collect();
     let requested = expanded.join(",");
     if requested.contains(KUBE_CLIENT_TARGET) { requested } else { format!("{requested},{KUBE_CLIENT_TARGET}=off") }
 }
 
-/// Makes a directive for `haptic_controller` cover all three crates of the controller.
-fn expand_controller(directive: &str) -> Vec<String> {
-    match directive.strip_prefix("haptic_controller") {
-        Some(level) if level.is_empty() || level.starts_with('=') => {
-            ["controller", "stages", "pipeline"].map(|name| format!("haptic_{name}{level}")).into()
-        }
-        _ => vec![directive.to_owned()],
+/// Repeats a directive for one of the [`TARGET_GROUPS`] for each crate of the group.
+fn expand_group(directive: &str) -> Vec<String> {
+    let (name, rest) = directive.split_at(directive.find([':', '=', '[']).unwrap_or(directive.len()));
+    match TARGET_GROUPS.iter().find(|(group, _)| *group == name) {
+        Some((_, crates)) => crates.iter().map(|member| format!("{member}{rest}")).collect(),
+        None => vec![directive.to_owned()],
     }
 }
 
@@ -135,6 +143,7 @@ mod tests {
                 "haptic_controller=debug",
                 "haptic_controller=debug,haptic_stages=debug,haptic_pipeline=debug,kube_client=off",
             ),
+            ("haptic_plugins::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
             ("info,kube_client=debug", "info,kube_client=debug"),
         ] {
             assert_eq!(directives(requested), filter);

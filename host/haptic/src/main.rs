@@ -113,7 +113,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Command::CompilePlugin => {
-            haptic_plugins::compile_for_parent()
+            haptic_plugin_host::compile_for_parent()
                 .context("communicating with the parent process about a plugin compilation")?;
             Ok(ExitCode::SUCCESS)
         }

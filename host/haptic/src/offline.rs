@@ -17,7 +17,6 @@ use haptic_haproxy::{
     version::{HaproxyBinary, Search},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, ports::Now};
-use haptic_modules::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_pipeline::{
     check::{Cancellation, CheckBudget, Checkers, ConfigCheck},
     config::{self, Candidate, ConfigObjects},
@@ -26,7 +25,8 @@ use haptic_pipeline::{
     plugin_loader::PluginLoader,
     quarantine::Exclusions,
 };
-use haptic_plugins::PluginSet;
+use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
+use haptic_plugin_host::PluginSet;
 use haptic_render::{Memo, Renderer};
 use haptic_store::{DirectorySource, RawChange, Store, WatchedResource};
 

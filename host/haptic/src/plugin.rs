@@ -17,7 +17,7 @@ use std::{env, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
-use haptic_plugins::{CompileLimits, Compiler, CompilerProcess, HostError, PluginHost};
+use haptic_plugin_host::{CompileLimits, Compiler, CompilerProcess, HostError, PluginHost};
 
 use crate::{exit, output};
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use haptic_model::ObjectRef;
-use haptic_plugins::PluginSet;
+use haptic_plugin_host::PluginSet;
 use haptic_render::Memo;
 use haptic_store::{Object, Snapshot, Store};
 use parking_lot::{Mutex, RwLock};

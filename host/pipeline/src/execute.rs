@@ -302,7 +302,7 @@ fn sorted(mut findings: Vec<Finding>) -> Vec<Finding> {
 
 /// Fails a render that no agent would accept.
 fn check_limits(rendered: Rendered) -> Result<Rendered, PipelineError> {
-    match haptic_wire::limits::check(&rendered.files) {
+    match haptic_agent_api::limits::check(&rendered.files) {
         Ok(()) => Ok(rendered),
         Err(error) => {
             let message = format!("the output cannot be deployed: {error}");

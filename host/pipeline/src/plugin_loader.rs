@@ -9,10 +9,10 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 use bytes::Bytes;
 use haptic_api as api;
 use haptic_model::{Digest, Finding, FindingCode, ports::FailurePolicy};
-use haptic_modules::{
+use haptic_plugin_fetch::{
     Cache, CacheError, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
-use haptic_plugins::{
+use haptic_plugin_host::{
     InvalidPluginSet, Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, Purity, ValidatorScope,
 };
 pub use state::{PluginCondition, PluginError, PluginState, Verification};
@@ -58,7 +58,7 @@ pub enum FetcherSetupError {
 /// Creates the module fetcher, with its cache in `state_dir`.
 pub fn create_fetcher(state_dir: &Path) -> Result<Arc<Modules>, FetcherSetupError> {
     let cache = Cache::open(&state_dir.join("module-cache"))?;
-    let transport = Transport::new(haptic_modules::Limits::default())?;
+    let transport = Transport::new(haptic_plugin_fetch::Limits::default())?;
     Ok(Modules::new(Fetcher::new(transport, Some(cache)), FetchBackoff::default()))
 }
 

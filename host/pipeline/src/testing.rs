@@ -11,8 +11,8 @@ use haptic_model::{
     CONFIG_PATH, Digest, File, FileKind, FilePath, FileRecord, FileSet, MinorVersion, PLAN_SCHEMA_VERSION, Plan,
     Rendered, SectionKind, SectionRecord, SourceLocation, SourceMap,
 };
-use haptic_modules::{FetchBackoff, Fetcher, Limits, Modules, Transport};
-use haptic_plugins::{PluginHost, PluginSet};
+use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
+use haptic_plugin_host::{PluginHost, PluginSet};
 use haptic_render::{Memo, Renderer};
 use haptic_store::{RawObject, Store};
 use parking_lot::Mutex;

@@ -16,14 +16,15 @@ use minijinja::{
 };
 
 use crate::{
-    RawText, Template, TemplateSet, UnitFailure, WriteAccess, declare, failure,
+    RawText, Template, TemplateSet, UnitFailure, WriteAccess,
+    builtins::joins,
+    declare, failure,
     failure::Cause,
     filters, functions,
     http::{self, Http},
     resources::{Haproxy, Resources},
     sensitive::Declared,
     sink,
-    vocabulary::joins,
 };
 
 /// The fuel limit for each unit, and for the templates outside of units. It bounds both time and memory: one fuel is

@@ -14,11 +14,11 @@ use regex::Regex;
 use sha2::Sha256;
 
 use crate::{
-    RawText,
+    RawText, builtins,
     failure::Cause,
     filter_cache::Key,
     session::{safe, try_with, with},
-    sink, vocabulary,
+    sink,
 };
 
 /// The maximum length of a pattern in bytes. Matching itself takes linear time.
@@ -126,7 +126,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("fromjson", fromjson);
     env.add_filter("glob_match", glob_match);
     let patterns = Patterns::default();
-    vocabulary::register(env, &patterns);
+    builtins::register(env, &patterns);
     let cache = Arc::clone(&patterns);
     env.add_filter("regex_match", move |text: &str, pattern: &str| -> Result<bool, Error> {
         Ok(compile(&cache, pattern)?.is_match(text))

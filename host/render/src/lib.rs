@@ -13,6 +13,7 @@ mod align;
 mod assemble;
 mod bind;
 mod blocks;
+mod builtins;
 mod certificates;
 mod compile;
 mod declare;
@@ -41,7 +42,6 @@ mod trace;
 mod unit;
 mod url_path;
 mod values;
-mod vocabulary;
 mod write_access;
 
 use std::{
@@ -148,7 +148,7 @@ pub fn functions() -> &'static [(&'static str, &'static str)] {
 /// Returns the name and a one-line description of each haptic filter. Excludes MiniJinja's and the plugins' filters.
 pub fn filters() -> &'static [(&'static str, &'static str)] {
     static SORTED: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
-        let mut all = [filters::FILTERS, vocabulary::FILTERS].concat();
+        let mut all = [filters::FILTERS, builtins::FILTERS].concat();
         all.sort_unstable();
         all
     });

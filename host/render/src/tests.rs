@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod builtins;
 mod declare;
 mod fallback;
 mod fixture;
@@ -14,5 +15,4 @@ mod sinks;
 mod tls;
 mod trace;
 mod values;
-mod vocabulary;
 mod warm;

@@ -5,8 +5,8 @@ pub mod client;
 use std::{future::Future, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
+use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, Conflict, Serving};
 use haptic_model::Plan;
-use haptic_wire::{AgentState, ApplyManifest, ApplyResult, Conflict, Serving};
 use thiserror::Error;
 
 use crate::pod::Endpoint;

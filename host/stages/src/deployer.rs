@@ -20,7 +20,7 @@ use std::{
     sync::Arc,
 };
 
-use haptic_wire::Token;
+use haptic_agent_api::Token;
 use thiserror::Error;
 use tokio::{sync::mpsc, task::JoinSet};
 

@@ -2,8 +2,8 @@
 
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
+use haptic_agent_api::Timing;
 use haptic_model::{BindRecord, MinorVersion, Mode, PlanId, Reason, Verdict};
-use haptic_wire::Timing;
 use serde::Serialize;
 use tokio::time::Instant;
 

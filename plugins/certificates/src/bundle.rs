@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, Position};
-use parts::Findings;
 
 use crate::{
     Config,

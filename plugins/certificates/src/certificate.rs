@@ -1,7 +1,7 @@
 //! Checks that apply to a single certificate.
 
+use common::Findings;
 use haptic_plugin_sdk::{File, Position};
-use parts::Findings;
 use sha2::{Digest as _, Sha256};
 use x509_parser::{certificate::X509Certificate, parse_x509_certificate, x509::X509Version};
 

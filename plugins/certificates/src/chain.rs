@@ -1,7 +1,7 @@
 //! Chain validation: the server certificate comes first, and each certificate is followed by its issuer.
 
+use common::Findings;
 use haptic_plugin_sdk::Position;
-use parts::Findings;
 
 use crate::{
     Config,

@@ -13,8 +13,8 @@ mod pem;
 mod server;
 mod signature;
 
+use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
-use parts::Findings;
 use serde::Deserialize;
 
 /// The size limit for a file, about ten times the size of the largest CA bundles.

@@ -5,8 +5,8 @@ use base64::{
     DecodeError, Engine as _, alphabet,
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
+use common::Findings;
 use haptic_plugin_sdk::{File, Position};
-use parts::Findings;
 
 /// Decodes like OpenSSL: padding is required, and unused trailing bits may be set.
 const BASE64: GeneralPurpose = GeneralPurpose::new(

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, File, Position};
-use parts::Findings;
 
 use crate::{
     Config,

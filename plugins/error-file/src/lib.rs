@@ -3,8 +3,8 @@
 
 mod response;
 
+use common::{DEFAULT_BUFFER_BYTES, Findings};
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
-use parts::{DEFAULT_BUFFER_BYTES, Findings};
 use serde::Deserialize;
 
 /// The size limit for a file if the buffer size is unknown.
@@ -37,7 +37,7 @@ impl AuxiliaryFileValidator for ErrorFile {
     fn validate(&self, request: &AuxiliaryFile) -> Result<Report, PluginError> {
         let file = &request.file;
         let mut findings = Findings::default();
-        let buffer = self.config.buffer_bytes.or_else(|| parts::buffer_bytes(&request.data_files));
+        let buffer = self.config.buffer_bytes.or_else(|| common::buffer_bytes(&request.data_files));
         let size = file.size();
         if size > buffer.unwrap_or(MAX_FILE_BYTES) {
             let message = match buffer {

@@ -1,7 +1,7 @@
 //! Parses an HTTP response and reports errors with their positions.
 
+use common::{Findings, cut, cut_bytes};
 use haptic_plugin_sdk::{File, Position};
-use parts::{Findings, cut, cut_bytes};
 
 /// A status or header line, without its line ending.
 struct Line<'a> {

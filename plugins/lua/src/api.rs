@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use common::Findings;
 use haptic_plugin_sdk::File;
-use parts::Findings;
 
 use crate::{
     Config,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use common::Findings;
 use haptic_plugin_sdk::File;
-use parts::Findings;
 
 use crate::{
     Config, api,

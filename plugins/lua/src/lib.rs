@@ -15,8 +15,8 @@ mod token;
 
 use std::{collections::BTreeSet, path::Path};
 
+use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, File, PluginError, Report};
-use parts::Findings;
 use serde::Deserialize;
 
 use crate::parser::Analysis;

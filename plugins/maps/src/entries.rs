@@ -2,8 +2,8 @@
 
 use std::cell::OnceCell;
 
+use common::{DEFAULT_BUFFER_BYTES, Findings};
 use haptic_plugin_sdk::{File, Position};
-use parts::{DEFAULT_BUFFER_BYTES, Findings};
 
 use crate::config::{Kind, Match, Use};
 
@@ -195,7 +195,7 @@ impl Line<'_> {
 
     /// Reports a line that exceeds the buffer of HAProxy's `fgets`, which returns the remainder as the next line.
     fn check_length(&self, limit: &LineLimit<'_>, findings: &mut Findings) {
-        let known = limit.configured.or_else(|| *limit.rendered.get_or_init(|| parts::buffer_bytes(limit.data_files)));
+        let known = limit.configured.or_else(|| *limit.rendered.get_or_init(|| common::buffer_bytes(limit.data_files)));
         let max_bytes = usize::try_from(known.unwrap_or(DEFAULT_BUFFER_BYTES) - 1).unwrap_or(usize::MAX);
         let bytes = self.text.len();
         if bytes <= max_bytes {

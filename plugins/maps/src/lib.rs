@@ -14,8 +14,8 @@ mod shadows;
 mod usage;
 mod values;
 
+use common::Findings;
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, File, PluginError, Position, Report};
-use parts::Findings;
 
 use crate::{
     config::{Config, Kind, Match, Severity, Use},

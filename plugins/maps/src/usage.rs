@@ -1,8 +1,8 @@
 //! Infers how a file is used from `haproxy.cfg`, if that is one of the data files.
 
+use common::Words;
 use haptic_plugin_sdk::File;
 use memchr::memmem::Finder;
-use parts::Words;
 
 use crate::config::{Kind, Match, Use, Value};
 

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use common::cut;
 use haptic_plugin_sdk::{Arguments, FilterError};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use parts::cut;
 use serde_json::Value;
 
 use crate::Network;

@@ -90,5 +90,5 @@ impl Serialize for Rule {
 
 /// Shortens a word of the snippet and puts it on one line, for use in a message.
 pub(crate) fn printable(word: &str) -> String {
-    parts::cut(word).replace(char::is_control, " ")
+    common::cut(word).replace(char::is_control, " ")
 }

@@ -1,7 +1,7 @@
 //! The filter implementations. Recursion is safe because the JSON parser limits values to a depth of 128.
 
+use common::cut;
 use haptic_plugin_sdk::{Arguments, FilterError};
-use parts::cut;
 use serde_json::Value;
 
 use crate::Pick;

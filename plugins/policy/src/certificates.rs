@@ -1,8 +1,8 @@
 //! Checks crt-lists (`bind … ssl crt-list FILE`). Options in brackets override the `bind` line's options for one
 //! certificate.
 
+use common::{Findings, is_blank};
 use haptic_plugin_sdk::{File, Lines, Position};
-use parts::{Findings, is_blank};
 
 use crate::tls::TlsVersion;
 

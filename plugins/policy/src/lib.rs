@@ -7,8 +7,8 @@ mod rules;
 mod section;
 mod tls;
 
+use common::{Findings, First, Words, first};
 use haptic_plugin_sdk::{Lines, PluginError, RenderedOutput, RenderedOutputValidator, Report};
-use parts::{Findings, First, Words, first};
 
 use crate::{
     rules::{Config, Rules},

@@ -1,7 +1,7 @@
 //! Forbidden and required directives.
 
+use common::{Findings, Words};
 use haptic_plugin_sdk::File;
-use parts::{Findings, Words};
 use serde::Deserialize;
 
 use crate::{section::Section, tls::TlsVersion};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use common::{Findings, Words};
 use haptic_plugin_sdk::{File, Position};
-use parts::{Findings, Words};
 use serde::Deserialize;
 
 use crate::{certificates, section::Section};

@@ -1,7 +1,7 @@
 //! Parses versions and ranges from template values.
 
+use common::cut;
 use haptic_plugin_sdk::FilterError;
-use parts::cut;
 use serde_json::Value;
 use versions::{Version, VersionReq};
 

@@ -1,6 +1,6 @@
 //! Parses the `spoe-agent` section.
 
-use parts::DEFAULT_BUFFER_BYTES;
+use common::DEFAULT_BUFFER_BYTES;
 
 use crate::{
     model::{Agent, Name, has_variable},

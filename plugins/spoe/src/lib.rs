@@ -12,8 +12,8 @@ mod parse;
 mod references;
 mod usage;
 
+use common::{Findings, Part};
 use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, PluginError, Report};
-use parts::{Findings, Part};
 use serde::Deserialize;
 
 use crate::usage::Usage;
@@ -91,7 +91,7 @@ impl AuxiliaryFileValidator for Spoe {
 
     fn validate(&self, request: &AuxiliaryFile) -> Result<Report, PluginError> {
         let mut rules = self.config.rules().map_err(PluginError::new)?;
-        rules.buffer_bytes = rules.buffer_bytes.or_else(|| parts::buffer_bytes(&request.data_files));
+        rules.buffer_bytes = rules.buffer_bytes.or_else(|| common::buffer_bytes(&request.data_files));
         rules.usage = Usage::find(&request.data_files, request.file.path());
         let mut report = Findings::default();
         let scopes = parse::scopes(&request.file, &rules, &mut report);

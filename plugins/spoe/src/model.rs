@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use common::Words;
 use haptic_plugin_sdk::{File, Position};
-use parts::Words;
 
 /// A position in the file being checked.
 #[derive(Clone, Copy, Debug)]

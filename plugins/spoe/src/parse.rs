@@ -1,7 +1,7 @@
 //! Parses lines into scopes, and reports errors within single lines.
 
+use common::{Findings, Part, Words};
 use haptic_plugin_sdk::{File, Lines};
-use parts::{Findings, Part, Words};
 
 use crate::{
     Rules, agent, message,

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use common::{Findings, Part};
 use haptic_plugin_sdk::File;
-use parts::{Findings, Part};
 
 use crate::{
     Rules, expression,

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use common::{Findings, First, Words, first};
 use haptic_plugin_sdk::{File, Lines};
-use parts::{Findings, First, Words, first};
 
 use crate::{
     Rules,

@@ -12,7 +12,7 @@ use std::{fs, path::PathBuf, sync::Arc};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_model::{File, FileKind, FilePath, FileSet};
-use haptic_plugins::{LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, ValidatorScope};
+use haptic_plugin_host::{LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, ValidatorScope};
 
 use crate::Subject;
 

@@ -6,13 +6,13 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 16] = [
+const HOST_CRATES: [(&str, &[&str], &str); 17] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
-        "haptic-wire",
+        "haptic-agent-api",
         &["haptic-model"],
-        "the wire messages are a contract between versions and must not depend on the controller or the agent",
+        "the messages are a contract between versions and must not depend on the controller or the agent",
     ),
     (
         "haptic-store",
@@ -25,18 +25,23 @@ const HOST_CRATES: [(&str, &[&str], &str); 16] = [
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
     (
-        "haptic-plugins",
+        "haptic-plugin-host",
         &["haptic-model"],
         "the Wasm host handles files and reports and must not depend on how they are used",
     ),
     (
-        "haptic-modules",
+        "haptic-plugin-fetch",
         &["haptic-model"],
         "fetching and verifying modules is independent of the Wasm host and of the objects that reference them",
     ),
     (
-        "haptic-conformance",
-        &["haptic-api", "haptic-model", "haptic-plugins"],
+        "haptic-protocol-v1",
+        &["haptic-model", "haptic-plugin-host"],
+        "protocol v1 serves a plugin to other programs and must not depend on the controller",
+    ),
+    (
+        "haptic-plugin-testing",
+        &["haptic-api", "haptic-model", "haptic-plugin-host", "haptic-protocol-v1"],
         "plugin tests use the same host and limits as the controller, without depending on the controller",
     ),
     (
@@ -51,7 +56,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 16] = [
     ),
     (
         "haptic-agent",
-        &["haptic-model", "haptic-haproxy", "haptic-wire"],
+        &["haptic-model", "haptic-haproxy", "haptic-agent-api"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
@@ -60,11 +65,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 16] = [
         &[
             "haptic-api",
             "haptic-model",
-            "haptic-wire",
+            "haptic-agent-api",
             "haptic-store",
             "haptic-render",
-            "haptic-plugins",
-            "haptic-modules",
+            "haptic-plugin-host",
+            "haptic-plugin-fetch",
             "haptic-haproxy",
         ],
         "the pipeline also runs offline, so it has no event bus and no Kubernetes client",
@@ -74,11 +79,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 16] = [
         &[
             "haptic-api",
             "haptic-model",
-            "haptic-wire",
+            "haptic-agent-api",
             "haptic-store",
             "haptic-render",
-            "haptic-plugins",
-            "haptic-modules",
+            "haptic-plugin-host",
+            "haptic-plugin-fetch",
             "haptic-haproxy",
             "haptic-pipeline",
         ],
@@ -91,27 +96,28 @@ const HOST_CRATES: [(&str, &[&str], &str); 16] = [
             "haptic-stages",
             "haptic-api",
             "haptic-model",
-            "haptic-wire",
+            "haptic-agent-api",
             "haptic-store",
             "haptic-render",
-            "haptic-plugins",
-            "haptic-modules",
+            "haptic-plugin-host",
+            "haptic-plugin-fetch",
             "haptic-haproxy",
             "haptic-kubernetes",
         ],
-        "the controller and the agent share only the wire protocol, so that their versions can differ",
+        "the controller and the agent share only the agent API, so that their versions can differ",
     ),
     (
         "haptic",
         &[
             "haptic-api",
             "haptic-model",
-            "haptic-wire",
+            "haptic-agent-api",
             "haptic-store",
             "haptic-render",
-            "haptic-plugins",
-            "haptic-modules",
-            "haptic-conformance",
+            "haptic-plugin-host",
+            "haptic-plugin-fetch",
+            "haptic-plugin-testing",
+            "haptic-protocol-v1",
             "haptic-haproxy",
             "haptic-kubernetes",
             "haptic-agent",
@@ -164,7 +170,7 @@ fn host_crates_use_only_allowed_dependencies() -> Result<()> {
 #[test]
 fn agent_does_not_link_template_engine_wasm_runtime_or_kubernetes_client() -> Result<()> {
     let tree = cargo_tree("haptic-agent")?;
-    assert!(tree.iter().any(|name| name == "haptic-wire"), "this is not the agent's dependency tree: {tree:?}");
+    assert!(tree.iter().any(|name| name == "haptic-agent-api"), "this is not the agent's dependency tree: {tree:?}");
     let violations: Vec<_> = NOT_IN_AGENT
         .iter()
         .filter(|(name, _)| tree.iter().any(|found| found == name))

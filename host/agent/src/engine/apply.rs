@@ -6,10 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use haptic_agent_api::{API_VERSION, ApplyBody, ApplyManifest, ApplyMode, ApplyResult, ConflictReason, Timing, Token};
 use haptic_haproxy::runtime::RuntimeError;
 use haptic_model::{Mode, Op, PlanId, Reason, ReasonCode};
 use haptic_util::ErrorChain;
-use haptic_wire::{API_VERSION, ApplyBody, ApplyManifest, ApplyMode, ApplyResult, ConflictReason, Timing, Token};
 use tokio::time::Instant;
 use tracing::{info, warn};
 

@@ -1,7 +1,7 @@
 //! Finds the listening addresses that HAProxy cannot bind.
 
+use haptic_agent_api::BindAddress;
 use haptic_haproxy::process::{failed_binds, test_bind};
-use haptic_wire::BindAddress;
 
 use crate::engine::AgentTask;
 

@@ -1,7 +1,7 @@
 //! Preconditions that an apply must meet before anything is written.
 
+use haptic_agent_api::{ApplyManifest, ApplyMode, Conflict, ConflictReason, MAX_OPS, limits};
 use haptic_model::FilePath;
-use haptic_wire::{ApplyManifest, ApplyMode, Conflict, ConflictReason, MAX_OPS, limits};
 
 use crate::{ApplyRejection, engine::AgentTask, record::Step};
 

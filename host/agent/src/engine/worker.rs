@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use haptic_agent_api::{Inventory, LiveBackend, LiveServer, WorkerAudit, WorkerIdentity};
 use haptic_haproxy::{
     inspect::{Backend, InspectError},
     process::{Exit, ProcessIdentity, Running},
@@ -9,7 +10,6 @@ use haptic_haproxy::{
 };
 use haptic_model::{CONFIG_PATH, FilePath, Op};
 use haptic_util::ErrorChain;
-use haptic_wire::{Inventory, LiveBackend, LiveServer, WorkerAudit, WorkerIdentity};
 use tokio::time::Instant;
 use tracing::warn;
 

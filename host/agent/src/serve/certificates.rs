@@ -8,8 +8,8 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use haptic_agent_api::tls::{CertificateReloader, Expiry, NotAfter, PeerName, Reload, TlsFilesError};
 use haptic_util::ErrorChain;
-use haptic_wire::tls::{CertificateReloader, Expiry, NotAfter, PeerName, Reload, TlsFilesError};
 use notify::{
     Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _,
     event::{AccessKind, AccessMode},

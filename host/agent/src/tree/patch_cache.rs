@@ -3,8 +3,8 @@
 
 use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt as _, path::Path};
 
+use haptic_agent_api::FilePatch;
 use haptic_model::{Checkpoints, Digest, FilePath};
-use haptic_wire::FilePatch;
 
 /// Smaller files are cheap to read and hash.
 const MIN_FILE_BYTES: usize = 64 << 10;

@@ -12,11 +12,11 @@ use std::{
 
 use bytes::Bytes;
 use haptic_agent::{Agent, AgentConfig, AgentError, FaultHook, ServeError};
-use haptic_haproxy::{process::Launch, runtime::RuntimeClient, version::HaproxyBinary};
-use haptic_model::{Digest, FileKind, FilePath, Op, PlanId};
-use haptic_wire::{
+use haptic_agent_api::{
     API_VERSION, AgentClient, AgentState, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ManifestFile, Token,
 };
+use haptic_haproxy::{process::Launch, runtime::RuntimeClient, version::HaproxyBinary};
+use haptic_model::{Digest, FileKind, FilePath, Op, PlanId};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpSocket, TcpStream},

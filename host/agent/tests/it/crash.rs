@@ -4,9 +4,9 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
+use haptic_agent_api::ApplyMode;
 use haptic_haproxy::process::ProcessIdentity;
 use haptic_model::{FileKind, Op};
-use haptic_wire::ApplyMode;
 use rustix::process::Signal;
 
 use crate::common::{Pod, Set, backend, echo, path, until};

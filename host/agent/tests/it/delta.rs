@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
+use haptic_agent_api::{ApplyError, ApplyManifest, ApplyMode, ConflictReason, FileDelta};
 use haptic_model::{FileKind, Mode, Op};
-use haptic_wire::{ApplyError, ApplyManifest, ApplyMode, ConflictReason, FileDelta};
 
 use crate::common::{Pod, Set, certificate, path};
 

@@ -1,7 +1,7 @@
 //! Drift detection: the worker audit reports every change made through the runtime socket, with no false positives.
 
+use haptic_agent_api::{LiveServer, WorkerAudit};
 use haptic_model::{CrtListEntry, FileKind, Mode, Op, ServerState};
-use haptic_wire::{LiveServer, WorkerAudit};
 
 use crate::common::{Pod, Set, VERSIONS, backend, certificate, echo, path};
 

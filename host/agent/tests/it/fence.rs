@@ -1,10 +1,10 @@
 //! Requests that the fence rejects, and the guarantee that they write nothing.
 
 use bytes::Bytes;
-use haptic_model::{Digest, FileKind, Mode, Op, PlanId};
-use haptic_wire::{
+use haptic_agent_api::{
     ApplyError, ApplyManifest, ApplyMode, Conflict, ConflictReason, FEATURE_FILE_PATCH, FilePatch, WorkerIdentity,
 };
+use haptic_model::{Digest, FileKind, Mode, Op, PlanId};
 
 use crate::common::{Pod, Set, backend, echo, path};
 

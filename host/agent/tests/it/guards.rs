@@ -3,8 +3,8 @@
 use std::{fmt::Write as _, sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
+use haptic_agent_api::{ApplyMode, ApplyResult};
 use haptic_model::{FileKind, GuardChanges, MapKeys, Mode, Op};
-use haptic_wire::{ApplyMode, ApplyResult};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpStream,

@@ -5,9 +5,9 @@ use std::{
     time::Duration,
 };
 
+use haptic_agent_api::ApplyMode;
 use haptic_haproxy::process::Running;
 use haptic_model::{FileKind, Mode};
-use haptic_wire::ApplyMode;
 use rustix::process::Signal;
 
 use crate::common::{Pod, Set, backend, echo, path, until};

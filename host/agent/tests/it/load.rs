@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use haptic_agent_api::{ApplyMode, BindAddress};
 use haptic_haproxy::process::test_bind;
 use haptic_model::{FileKind, Mode, Op, ServerState};
-use haptic_wire::{ApplyMode, BindAddress};
 use rustix::process::Signal;
 
 use crate::common::{Pod, Set, VERSIONS, backend, echo, path, until};

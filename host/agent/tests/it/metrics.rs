@@ -1,7 +1,7 @@
 //! The agent's metrics and their OpenMetrics encoding.
 
+use haptic_agent_api::ApplyMode;
 use haptic_model::{FileKind, Op};
-use haptic_wire::ApplyMode;
 
 use crate::common::{Pod, Set, backend, echo};
 

@@ -1,8 +1,8 @@
 //! Runtime operations take effect without replacing the worker.
 
+use haptic_agent_api::{ApplyMode, WorkerIdentity};
 use haptic_haproxy::plan::MAX_PENDING_SERVERS;
 use haptic_model::{CrtListEntry, FileKind, Keyword, Mode, Op, ReasonCode, ServerState};
-use haptic_wire::{ApplyMode, WorkerIdentity};
 use tokio::{
     io::AsyncWriteExt as _,
     net::{TcpListener, TcpStream},

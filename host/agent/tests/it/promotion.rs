@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use haptic_agent_api::ApplyMode;
 use haptic_model::{FileKind, Mode, Op};
-use haptic_wire::ApplyMode;
 use rustix::process::Signal;
 
 use crate::common::{Pod, Set, backend, echo, path, until};

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_wire::{AgentClient, ClientTimeouts};
+use haptic_agent_api::{AgentClient, ClientTimeouts};
 use rustls::version::TLS13;
 use tokio::task::JoinSet;
 

@@ -4,7 +4,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use haptic_agent::{Agent, AgentConfig, AgentError, ServerCertificates, TlsFiles};
-use haptic_wire::{
+use haptic_agent_api::{
     AgentClient,
     tls::{ClientIdentity, Credentials},
 };

@@ -6,7 +6,7 @@ use std::{error::Error as _, io, net::SocketAddr, sync::Arc};
 use haptic_agent::{
     Agent, AgentConfig, MAX_CONNECTIONS, RefreshOutcome, ServeError, ServerCertificates, TlsFilesError,
 };
-use haptic_wire::{
+use haptic_agent_api::{
     AgentClient, ClientError, HandshakeError,
     tls::{CredentialsError, NotAfter},
 };
@@ -246,7 +246,7 @@ async fn a_client_survives_the_restart_of_its_agent() {
 fn agent_does_not_start_with_an_invalid_certificate() {
     let ca = test_ca();
     let directory = tempfile::tempdir().unwrap();
-    let controller = "haptic-controller".parse::<haptic_wire::tls::PeerName>().unwrap();
+    let controller = "haptic-controller".parse::<haptic_agent_api::tls::PeerName>().unwrap();
     let mut number = 0;
     let mut rejection = |pair: &Issued, client_ca: &str| {
         number += 1;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{ConditionStatus, HAProxyPluginStatus, PluginConditionType, condition};
 use haptic_pipeline::{clock::Timestamp, plugin_loader::PluginState};
-use haptic_plugins::{LoadedPlugin, PluginSet};
+use haptic_plugin_host::{LoadedPlugin, PluginSet};
 use serde::Serialize;
 
 /// A builder for plugin statuses that tracks the last transition time of each condition.

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use haptic_agent_api::tls::{AGENT_NAME, CONTROLLER_NAME, Credentials};
 use haptic_controller::{
     cluster::{
         CertificateIssuer, CertificateMetrics, CertificateNames, CertificateSettings, Keys, Lifetimes,
@@ -14,7 +15,6 @@ use haptic_controller::{
 };
 use haptic_kubernetes::{Api, Jitter};
 use haptic_pipeline::clock::WallClock;
-use haptic_wire::tls::{AGENT_NAME, CONTROLLER_NAME, Credentials};
 use http::Method;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use serde_json::{Value, json};

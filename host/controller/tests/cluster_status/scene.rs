@@ -21,7 +21,7 @@ use haptic_pipeline::{
     plugin_loader::PluginState,
     quarantine::Exclusions,
 };
-use haptic_plugins::PluginSet;
+use haptic_plugin_host::PluginSet;
 use haptic_render::{Memo, Renderer};
 use haptic_stages::{
     bus::EventBus,

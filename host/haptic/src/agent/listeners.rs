@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, io, net::SocketAddr, path::PathBuf};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_agent::{Agent, ServerCertificates, TlsFiles};
-use haptic_wire::tls::{CONTROLLER_NAME, PeerName};
+use haptic_agent_api::tls::{CONTROLLER_NAME, PeerName};
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use haptic_wire::AgentClient;
+use haptic_agent_api::AgentClient;
 
 use crate::{exit, output};
 

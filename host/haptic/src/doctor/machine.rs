@@ -5,7 +5,7 @@ use haptic_haproxy::{
     version::{DYNAMIC_BACKENDS, HaproxyBinary},
 };
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, FileSet};
-use haptic_plugins::PluginSettings;
+use haptic_plugin_host::PluginSettings;
 
 use crate::{
     builtin,

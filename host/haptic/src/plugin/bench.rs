@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_conformance::{BenchOptions as Settings, Project, bench};
+use haptic_plugin_testing::{BenchOptions as Settings, Project, bench};
 
 use crate::{
     output,

@@ -15,7 +15,7 @@ use std::{
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_api::PluginModule;
-use haptic_conformance::manifest::{Language, MANIFEST, Manifest};
+use haptic_plugin_testing::manifest::{Language, MANIFEST, Manifest};
 use haptic_util::AtomicFile;
 
 use crate::{

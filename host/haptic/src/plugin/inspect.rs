@@ -4,7 +4,7 @@ use std::{fmt::Write as _, fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_plugins::Inspection;
+use haptic_plugin_host::Inspection;
 
 use crate::{
     exit, output,

@@ -3,7 +3,7 @@
 use std::{env, fs, io, path::PathBuf, process::Stdio, time::Duration};
 
 use anyhow::{Context as _, bail, ensure};
-use haptic_modules::{Credentials, DockerConfig, ImageReference};
+use haptic_plugin_fetch::{Credentials, DockerConfig, ImageReference};
 use serde::Deserialize;
 use tokio::{io::AsyncWriteExt as _, process::Command};
 

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
-use haptic_conformance::manifest::check_name;
+use haptic_plugin_testing::manifest::check_name;
 
 use crate::{
     output,

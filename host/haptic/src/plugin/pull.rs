@@ -5,7 +5,7 @@ use std::{path::PathBuf, process::ExitCode};
 use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_api::{FileModule, OciModule, PluginModule};
-use haptic_conformance::manifest::check_name;
+use haptic_plugin_testing::manifest::check_name;
 use haptic_util::AtomicFile;
 
 use crate::{

@@ -10,9 +10,9 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_api::{OciModule, PluginModule};
-use haptic_conformance::manifest::{MANIFEST, Manifest, check_name};
-use haptic_modules::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Pushed, Transport, push};
-use haptic_plugins::Inspection;
+use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Pushed, Transport, push};
+use haptic_plugin_host::Inspection;
+use haptic_plugin_testing::manifest::{MANIFEST, Manifest, check_name};
 
 use crate::{
     output,

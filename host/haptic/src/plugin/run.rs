@@ -6,12 +6,12 @@ mod validator;
 use std::{path::PathBuf, process::ExitCode};
 
 use clap::Args;
-use haptic_conformance::manifest::ManifestLimits;
 use haptic_model::{
     Finding, FindingCode, Severity,
     ports::{FailurePolicy, Now, PluginFailure, PluginFailureKind},
 };
-use haptic_plugins::{PluginSettings, Purity};
+use haptic_plugin_host::{PluginSettings, Purity};
+use haptic_plugin_testing::manifest::ManifestLimits;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Shows all of the plugin's own log messages, but not its failures, which are printed as findings.
-const LOG_FILTER: &str = "warn,haptic_plugins::call=debug,haptic_plugins::plugin=off";
+const LOG_FILTER: &str = "warn,haptic_plugin_host::call=debug,haptic_plugin_host::plugin=off";
 
 const EXAMPLES: &str = "Examples:
   haptic plugin run error-file general/503.http

@@ -12,12 +12,10 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
-use haptic_conformance::{
-    manifest::{Manifest, ManifestLimits},
-    serve::{Clock, Service, Socket, Timeouts, serve},
-};
 use haptic_model::ports::{Contract, FailurePolicy, Now};
-use haptic_plugins::{LoadedPlugin, PluginHost, PluginSettings, Purity};
+use haptic_plugin_host::{LoadedPlugin, PluginHost, PluginSettings, Purity};
+use haptic_plugin_testing::manifest::{Manifest, ManifestLimits};
+use haptic_protocol_v1::serve::{Clock, Service, Socket, Timeouts, serve};
 use serde_json::{Map, Value};
 
 use crate::{

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule};
-use haptic_conformance::manifest::{Language, Manifest, ManifestLimits};
 use haptic_model::ports::Contract;
-use haptic_plugins::Inspection;
+use haptic_plugin_host::Inspection;
+use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits};
 
 /// A component and the source from which the controller loads it.
 pub(crate) struct Snippet<'a> {

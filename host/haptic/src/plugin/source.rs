@@ -8,9 +8,9 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
-use haptic_conformance::manifest::{MANIFEST, Manifest};
 use haptic_model::Digest;
-use haptic_modules::{FetchError, Fetcher, ImageReference, Limits, PublicKey, Reason, Stage, Transport};
+use haptic_plugin_fetch::{FetchError, Fetcher, ImageReference, Limits, PublicKey, Reason, Stage, Transport};
+use haptic_plugin_testing::manifest::{MANIFEST, Manifest};
 use thiserror::Error;
 
 use crate::{builtin, plugin::login};

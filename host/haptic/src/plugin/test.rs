@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
-use haptic_conformance::{Options, Project, Report, Thoroughness, junit, run, text};
+use haptic_plugin_testing::{Options, Project, Report, Thoroughness, junit, run, text};
 
 use crate::{exit, output, plugin::cache_dir};
 

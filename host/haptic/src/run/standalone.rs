@@ -19,7 +19,7 @@ use haptic_controller::{
 };
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_pipeline::clock::WallClock;
-use haptic_plugins::PluginHost;
+use haptic_plugin_host::PluginHost;
 use haptic_stages::telemetry::{commentator::History, traces::Traces};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

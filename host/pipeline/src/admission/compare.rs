@@ -2,12 +2,12 @@
 
 use std::{cell::RefCell, sync::Arc};
 
+use haptic_agent_api::limits::{self, LimitError};
 use haptic_model::{
     CONFIG_PATH, Digest, FileSet, Finding, FindingCode, Framer, PlanId, Rendered, Severity, ports::PluginReport,
 };
 use haptic_render::{Quarantined, Renderer};
 use haptic_store::RawChange;
-use haptic_wire::limits::{self, LimitError};
 
 use crate::{
     admission::{

@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use haptic_api::{ConfigMapModule, OciModule, PluginReason};
 use haptic_model::Digest;
-use haptic_modules::{DockerConfig, ModuleRequest, Source};
+use haptic_plugin_fetch::{DockerConfig, ModuleRequest, Source};
 use haptic_store::RawObject;
 use serde_json::Value;
 

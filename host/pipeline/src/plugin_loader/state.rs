@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use haptic_api::{ConditionStatus, PluginConditionType, PluginReason};
 use haptic_model::ports::PluginFailureKind;
-use haptic_modules::{FetchError, ModuleRequest, Reason};
-use haptic_plugins::{InvalidPluginSet, LoadErrorReason};
+use haptic_plugin_fetch::{FetchError, ModuleRequest, Reason};
+use haptic_plugin_host::{InvalidPluginSet, LoadErrorReason};
 use serde_json::Value;
 
 use crate::config::NamedPlugin;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::ValidationTest;
 use haptic_model::{MinorVersion, ports::Now};
-use haptic_plugins::PluginSet;
+use haptic_plugin_host::PluginSet;
 use haptic_render::Renderer;
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use haptic_agent_api::{AgentClient, AgentState, ApplyError, ApplyManifest, Serving, tls::ClientIdentity};
 use haptic_model::{Plan, PlanId};
-use haptic_wire::{AgentClient, AgentState, ApplyError, ApplyManifest, Serving, tls::ClientIdentity};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::OnceCell;

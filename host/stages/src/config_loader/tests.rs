@@ -7,7 +7,7 @@ use haptic_pipeline::{
     load_gate::ConfigValidator,
     testing::{passing_gate, raw},
 };
-use haptic_plugins::PluginSet;
+use haptic_plugin_host::PluginSet;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

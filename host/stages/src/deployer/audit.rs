@@ -1,7 +1,7 @@
 //! Drift detection for the running worker: compares an agent's audit of its worker with the expected plan.
 
+use haptic_agent_api::{LiveBackend, LiveServer, WorkerAudit};
 use haptic_model::{BackendRecord, Entries, FileKind, Plan, ServerAddress, ServerRecord, ServerState};
-use haptic_wire::{LiveBackend, LiveServer, WorkerAudit};
 
 /// Returns one sentence for each difference.
 pub(super) fn differences(audit: &WorkerAudit, plan: &Plan) -> Vec<String> {

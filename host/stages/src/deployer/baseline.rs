@@ -5,12 +5,12 @@ use std::{
     sync::Arc,
 };
 
-use haptic_haproxy::plan::{Baseline, Inventory};
-use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
-use haptic_wire::{
+use haptic_agent_api::{
     API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, Serving,
     WorkerIdentity,
 };
+use haptic_haproxy::plan::{Baseline, Inventory};
+use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
 use imbl::ordmap::DiffItem;
 
 /// The version recorded while HAProxy does not respond to its agent.
@@ -146,7 +146,7 @@ impl PodBaseline {
             pending_deletes: &self.pending_deletes,
             reload_pending: self.reload_pending,
             pending: self.applied_document.as_deref(),
-            deletes_crt_list_entries: self.features.iter().any(|it| it == haptic_wire::FEATURE_CRT_LIST_DEL_ENTRY),
+            deletes_crt_list_entries: self.features.iter().any(|it| it == haptic_agent_api::FEATURE_CRT_LIST_DEL_ENTRY),
         }
     }
 
@@ -228,7 +228,7 @@ fn deleted_name(op: &Op) -> Option<String> {
     }
 }
 
-fn inventory(loaded: &haptic_wire::Inventory) -> Inventory {
+fn inventory(loaded: &haptic_agent_api::Inventory) -> Inventory {
     Inventory {
         maps: loaded.maps.iter().cloned().collect(),
         patterns: loaded.patterns.iter().cloned().collect(),

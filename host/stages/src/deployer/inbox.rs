@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
+use haptic_agent_api::Token;
 use haptic_model::{MinorVersion, PlanId};
-use haptic_wire::Token;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -4,8 +4,8 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
+use haptic_agent_api::FilePatch;
 use haptic_model::{Digest, File};
-use haptic_wire::FilePatch;
 use parking_lot::Mutex;
 
 /// Contents are first compared in chunks of this size, which is many times faster than byte by byte.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use haptic_agent_api::{ApplyResult, BindAddress, Conflict, ConflictReason, Timing};
 use haptic_haproxy::plan::{diff, guard_changes};
 use haptic_model::{BindRecord, Mode, Op, Plan, PlanId, Reason, ReasonCode, Verdict};
 use haptic_pipeline::{
@@ -9,7 +10,6 @@ use haptic_pipeline::{
     redact::{redacted_output, withheld},
 };
 use haptic_util::Backoff;
-use haptic_wire::{ApplyResult, BindAddress, Conflict, ConflictReason, Timing};
 use tokio::{
     sync::mpsc,
     time::{Instant, timeout},

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use haptic_agent_api::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, FilePatch, ManifestFile, Token};
 use haptic_haproxy::plan::{Diff, guard_changes};
 use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Op, Plan, PlanId, Verdict};
-use haptic_wire::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, FilePatch, ManifestFile, Token};
 use imbl::ordmap::DiffItem;
 
 use crate::{

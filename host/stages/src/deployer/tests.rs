@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, WorkerAudit};
 use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
 use haptic_pipeline::config::Pacing;
-use haptic_wire::{ApplyMode, FEATURE_GUARDS, WorkerAudit};
 use tokio::{task::JoinHandle, time::Instant};
 
 use crate::{

@@ -7,11 +7,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use haptic_model::{MinorVersion, Mode, Plan, PlanId};
-use haptic_wire::{
+use haptic_agent_api::{
     API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, Conflict, ConflictReason, FEATURE_FILE_DELTA,
     FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
 };
+use haptic_model::{MinorVersion, Mode, Plan, PlanId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 

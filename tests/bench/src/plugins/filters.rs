@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Result, anyhow, ensure};
 use haptic_model::ports::{FilterCall, TemplateFilters};
-use haptic_plugins::{PluginHost, PluginSet, PluginUse};
+use haptic_plugin_host::{PluginHost, PluginSet, PluginUse};
 use haptic_render::{FileTemplate, Inputs, Memo, Quarantined, RawText, Renderer, Template, TemplateSet};
 use haptic_store::Store;
 use serde_json::json;

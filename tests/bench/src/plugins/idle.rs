@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_plugins::{CompileLimits, Compiler, CompilerProcess, PluginHost, PluginSettings};
+use haptic_plugin_host::{CompileLimits, Compiler, CompilerProcess, PluginHost, PluginSettings};
 
 use crate::{
     Subject,

@@ -3,7 +3,7 @@
 use std::{fs, time::Instant};
 
 use anyhow::{Result, ensure};
-use haptic_plugins::{PluginHost, PluginSettings};
+use haptic_plugin_host::{PluginHost, PluginSettings};
 
 use crate::{
     Subject,

@@ -7,7 +7,7 @@ use haptic_model::{
     File, FileKind, FilePath, FileSet,
     ports::{Now, OutputValidators as _},
 };
-use haptic_plugins::{PluginHost, PluginSet, PluginUse, ValidatorScope};
+use haptic_plugin_host::{PluginHost, PluginSet, PluginUse, ValidatorScope};
 use serde_json::{Value, json};
 
 use crate::{

@@ -6,11 +6,11 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use haptic_agent_api::AgentClient;
 use haptic_e2e::{
     CONFIG, HaproxyBuild, Haptic, Load, SLICES, Shop, eventually, get, ingress, is_alive, on_haproxy,
     tls::{self, Sni},
 };
-use haptic_wire::AgentClient;
 use rustix::process::{Pid, Signal, kill_process};
 
 async fn shop_with_fast_drift_checks() -> Result<Shop> {

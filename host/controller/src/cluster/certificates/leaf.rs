@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use haptic_wire::tls::{AGENT_NAME, CONTROLLER_NAME};
+use haptic_agent_api::tls::{AGENT_NAME, CONTROLLER_NAME};
 use rcgen::KeyPair;
 
 use crate::cluster::certificates::{

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use haptic_agent_api::tls::{ClientIdentity, Credentials, CredentialsError, CredentialsPart, NotAfter};
 use haptic_model::{Digest, Finding, FindingCode, ObjectRef};
 use haptic_pipeline::clock::WallClock;
 use haptic_store::RawObject;
-use haptic_wire::tls::{ClientIdentity, Credentials, CredentialsError, CredentialsPart, NotAfter};
 use serde_json::Value;
 
 /// How long before expiry to warn about a certificate, in seconds.

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use haptic_agent_api::API_VERSION;
 use haptic_haproxy::version::OLDEST;
 use haptic_kubernetes::Update;
 use haptic_model::MinorVersion;
@@ -14,7 +15,6 @@ use haptic_stages::{
     pod::{Endpoint, Pod},
 };
 use haptic_store::{RawChange, RawObject};
-use haptic_wire::API_VERSION;
 use thiserror::Error;
 use tokio::{
     sync::{mpsc, watch},

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, net::SocketAddr, time::Duration};
 
+use haptic_agent_api::{API_VERSION, HaproxyState};
 use haptic_kubernetes::{Effect, Jitter};
 use haptic_model::MinorVersion;
 use haptic_pipeline::testing::raw;
@@ -12,7 +13,6 @@ use haptic_stages::{
     testing::{FakeAgent, ResponseMode, next, render},
 };
 use haptic_store::{RawChange, RawKey, RawObject};
-use haptic_wire::{API_VERSION, HaproxyState};
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
@@ -159,7 +159,7 @@ fn unknown(name: &str) -> (String, Option<MinorVersion>) {
 }
 
 fn haproxy(minor: MinorVersion) -> HaproxyState {
-    let worker = haptic_wire::WorkerIdentity { pid: 1, start_ticks: 1 };
+    let worker = haptic_agent_api::WorkerIdentity { pid: 1, start_ticks: 1 };
     HaproxyState { version: format!("{minor}.1"), minor, worker }
 }
 

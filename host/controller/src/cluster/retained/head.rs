@@ -5,9 +5,9 @@ use std::{
     time::Duration,
 };
 
+use haptic_agent_api::BindAddress;
 use haptic_kubernetes::{Api, ApiError, Objects};
 use haptic_model::{Digest, MinorVersion, PlanId};
-use haptic_wire::BindAddress;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::{Deserialize, Serialize};
 

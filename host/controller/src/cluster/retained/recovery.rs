@@ -7,6 +7,7 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
+use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile, Token};
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId};
 use haptic_pipeline::{
@@ -18,7 +19,6 @@ use haptic_stages::{
     pod::Endpoint,
 };
 use haptic_util::Backoff;
-use haptic_wire::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile, Token};
 use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
 use thiserror::Error;
 use tokio::{

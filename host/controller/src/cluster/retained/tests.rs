@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use haptic_agent_api::AgentState;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet};
 use haptic_pipeline::execute::{Phase, PipelineError};
 use haptic_stages::{
@@ -10,7 +11,6 @@ use haptic_stages::{
     pod::PodOutcome,
     testing::{FakeAgent, pod, pod_report, rejected_verdict, render, trigger},
 };
-use haptic_wire::AgentState;
 use serde_json::json;
 use tokio::sync::watch;
 

@@ -5,10 +5,10 @@
 
 use std::{convert::Infallible, time::Duration};
 
+use haptic_agent_api::BindAddress;
 use haptic_kubernetes::{Api, ApiError, Backoff, BackoffState, FENCING_EPOCH, Jitter};
 use haptic_model::{Digest, PlanId};
 use haptic_pipeline::clock::sleep_until_due;
-use haptic_wire::BindAddress;
 use tokio::{
     sync::watch,
     task::spawn_blocking,

@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use haptic_agent_api::tls::{CertificateReloader, Expiry, Reload};
 use haptic_pipeline::clock::WallClock;
 use haptic_util::ErrorChain;
-use haptic_wire::tls::{CertificateReloader, Expiry, Reload};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;

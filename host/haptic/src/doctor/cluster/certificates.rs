@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use haptic_agent_api::tls::Credentials;
 use haptic_kubernetes::{ApiError, Objects};
-use haptic_wire::tls::Credentials;
 use serde_json::Value;
 
 use super::{Installation, flag, items, text};

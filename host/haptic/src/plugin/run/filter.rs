@@ -8,7 +8,7 @@ use haptic_model::{
     Finding, FindingCode,
     ports::{FilterCall, FilterError, FilterSession as _},
 };
-use haptic_plugins::LoadedPlugin;
+use haptic_plugin_host::LoadedPlugin;
 use serde_json::Value;
 
 use crate::plugin::run::{Outcome, failure_finding};

@@ -9,12 +9,12 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
-use haptic_conformance::v1::Subject;
 use haptic_model::{
     CONFIG_PATH, File, FileKind, FilePath, Finding, FindingCode,
     ports::{Contract, Diagnostic, Now},
 };
-use haptic_plugins::LoadedPlugin;
+use haptic_plugin_host::LoadedPlugin;
+use haptic_protocol_v1::Subject;
 
 use crate::plugin::{
     run::{Outcome, failure_finding},

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use haptic_modules::{ModuleRequest, Source};
+use haptic_plugin_fetch::{ModuleRequest, Source};
 use tokio_util::sync::CancellationToken;
 
 use super::*;

@@ -5,12 +5,12 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use haptic_agent_api::Timing;
 use haptic_model::{Finding, FindingCode, MinorVersion, Mode, Verdict};
 use haptic_pipeline::{
     clock::WallClock,
     execute::{Phase, PipelineError},
 };
-use haptic_wire::Timing;
 use prometheus_client::{encoding::text, registry::Registry};
 use serde_json::Value;
 use tokio::{

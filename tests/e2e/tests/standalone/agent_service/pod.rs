@@ -14,15 +14,15 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use haptic_agent_api::{
+    API_VERSION, AgentClient, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ManifestFile, Token,
+    tls::{ClientIdentity, Credentials},
+};
 use haptic_e2e::{
     Authority, HaproxyBuild, HttpResponse, Network, Scrape, SecretVolume, Subject, binary, builds, eventually, get,
     stop_processes_of, within,
 };
 use haptic_model::{Digest, FileKind, FilePath, PlanId};
-use haptic_wire::{
-    API_VERSION, AgentClient, ApplyManifest, ApplyMode, ApplyResult, BindAddress, ManifestFile, Token,
-    tls::{ClientIdentity, Credentials},
-};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Longer than any shutdown takes, including the drain.

@@ -3,12 +3,12 @@
 use std::{process::Command, sync::Arc};
 
 use anyhow::{Result, ensure};
-use haptic_e2e::{Authority, Echo, Subject, binary, eventually, get};
-use haptic_model::{MinorVersion, Mode};
-use haptic_wire::{
+use haptic_agent_api::{
     AgentClient, ApplyError, ClientError, ConflictReason, HandshakeError,
     tls::{ClientIdentity, Credentials},
 };
+use haptic_e2e::{Authority, Echo, Subject, binary, eventually, get};
+use haptic_model::{MinorVersion, Mode};
 
 use super::pod::{Pod, controller};
 

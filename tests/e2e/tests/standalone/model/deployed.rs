@@ -10,8 +10,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use haptic_agent_api::{AgentClient, ApplyResult, WorkerIdentity};
 use haptic_e2e::{Haptic, Shop, eventually};
-use haptic_wire::{AgentClient, ApplyResult, WorkerIdentity};
 
 use super::{
     Run,

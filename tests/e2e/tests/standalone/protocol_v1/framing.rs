@@ -1,7 +1,7 @@
 //! Malformed frames and requests get an error and do not affect other clients.
 
 use anyhow::{Context, Result, ensure};
-use haptic_conformance::v1::{Client, MAX_FRAME_BYTES, Response, Verdict, frame};
+use haptic_protocol_v1::{Client, MAX_FRAME_BYTES, Response, Verdict, frame};
 use serde_json::{Value, json};
 
 use super::server::{LIMITS, Server, first_path, general_errors, plugin, request};
@@ -198,7 +198,7 @@ async fn responds_to_pipelined_requests_in_order() -> Result<()> {
     let (mut reader, mut writer) = stream.into_split();
     let writing =
         tokio::spawn(async move { tokio::io::AsyncWriteExt::write_all(&mut writer, &bytes).await.map(|()| writer) });
-    let mut frames = haptic_conformance::v1::Frames::default();
+    let mut frames = haptic_protocol_v1::Frames::default();
     for number in 0..300 {
         let body = loop {
             if let Some(body) = frames.next_body()? {

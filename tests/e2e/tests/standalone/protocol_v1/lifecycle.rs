@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, os::unix::net::UnixListener};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_conformance::v1::{ClientError, frame};
+use haptic_protocol_v1::{ClientError, frame};
 use rustix::process::Signal;
 use serde_json::json;
 

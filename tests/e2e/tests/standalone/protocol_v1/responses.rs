@@ -10,13 +10,13 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use haptic_conformance::v1::{Request, RequestFile, RequestFileKind, Response, VERSION};
 use haptic_e2e::within;
 use haptic_model::{
     File, FileKind, FilePath, FileSet,
     ports::{Contract, Now},
 };
-use haptic_plugins::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings, ValidatorRequest};
+use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginHost, PluginSettings, ValidatorRequest};
+use haptic_protocol_v1::{Request, RequestFile, RequestFileKind, Response, VERSION};
 use serde_json::{Value, json};
 
 use super::server::{LIMITS, Server, cache, first_path, guest, plugin, request, run_to_failure};

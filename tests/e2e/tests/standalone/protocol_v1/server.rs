@@ -11,8 +11,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use haptic_conformance::v1::{Client, Request, RequestFile, RequestFileKind, Response, VERSION};
 use haptic_e2e::{binary, eventually, within};
+use haptic_protocol_v1::{Client, Request, RequestFile, RequestFileKind, Response, VERSION};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -69,7 +69,7 @@ fn command(module: &Path, socket: &Path, arguments: &[&str]) -> Command {
         command.arg("--project");
     }
     command.arg(module).arg("--socket").arg(socket).arg("--cache").arg(cache());
-    command.args(["--log-format", "json"]).args(arguments).env("HAPTIC_LOG", "info,haptic_conformance=debug");
+    command.args(["--log-format", "json"]).args(arguments).env("HAPTIC_LOG", "info,haptic_protocol_v1=debug");
     command.stdin(Stdio::null());
     command
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_conformance::v1::{ClientError, frame};
+use haptic_protocol_v1::{ClientError, frame};
 use serde_json::json;
 use tokio::time::{interval, timeout};
 

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 use anyhow::{Context, Result, ensure};
-use haptic_conformance::v1::HEADER_BYTES;
+use haptic_protocol_v1::HEADER_BYTES;
 use serde_json::Value;
 
 use super::server::{LIMITS, Server, plugin};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
-use haptic_plugins::{PluginHost, PluginSettings};
+use haptic_plugin_host::{PluginHost, PluginSettings};
 use serde::Deserialize;
 
 use super::{assert_listed, code, expect_page, sentence, table};

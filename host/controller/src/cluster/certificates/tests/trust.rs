@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use haptic_wire::tls::{AGENT_NAME, CONTROLLER_NAME, Credentials};
+use haptic_agent_api::tls::{AGENT_NAME, CONTROLLER_NAME, Credentials};
 use rustls::{ClientConnection, ServerConnection, time_provider::TimeProvider};
 use rustls_pki_types::{ServerName, UnixTime};
 use serde_json::Value;

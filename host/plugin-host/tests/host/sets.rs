@@ -1,0 +1,93 @@
+//! Tests which files each plugin receives, and the order of the reports.
+
+use std::sync::Arc;
+
+use haptic_model::ports::{OutputValidators as _, TemplateFilters as _};
+use haptic_plugin_host::{InvalidPluginSet, LoadedPlugin, PluginSet, PluginUse, ValidatorScope};
+use serde_json::json;
+
+use crate::built::{NOW, files, guest, host, plugin, settings};
+
+fn named(name: &str, config: serde_json::Value) -> Arc<LoadedPlugin> {
+    host().load(name, &guest("fault"), None, &settings(config)).unwrap()
+}
+
+fn scope(files: &[&str], data_files: &[&str]) -> ValidatorScope {
+    let owned = |globs: &[&str]| globs.iter().map(|glob| (*glob).to_owned()).collect();
+    ValidatorScope { files: owned(files), data_files: owned(data_files) }
+}
+
+fn validated_files(set: &PluginSet) -> Vec<(String, String)> {
+    let files = files([
+        ("general/a.http", ""),
+        ("general/b.http", ""),
+        ("general/sub/c.http", ""),
+        ("haproxy.cfg", "global\n"),
+        ("maps/d.map", ""),
+    ]);
+    let reports = set.validate_auxiliary(&files, NOW);
+    assert!(reports.iter().all(|report| report.failure.is_none()), "{reports:?}");
+    reports.into_iter().map(|report| (report.plugin.to_string(), report.path)).collect()
+}
+
+#[test]
+fn orders_reports_by_plugin_then_scope_then_path() {
+    let set = PluginSet::new(vec![
+        PluginUse {
+            plugin: named("z", json!({ "filters": [] })),
+            validators: vec![scope(&["maps/*"], &[]), scope(&["general/*.http"], &[])],
+        },
+        PluginUse { plugin: named("a", json!({ "filters": [] })), validators: vec![scope(&["general/**"], &[])] },
+    ])
+    .unwrap();
+    let expected = [
+        ("z", "maps/d.map"),
+        ("z", "general/a.http"),
+        ("z", "general/b.http"),
+        ("a", "general/a.http"),
+        ("a", "general/b.http"),
+        ("a", "general/sub/c.http"),
+    ];
+    let expected = expected.map(|(plugin, path)| (plugin.to_owned(), path.to_owned()));
+    assert_eq!(validated_files(&set), expected);
+    assert_eq!(validated_files(&set), expected, "an identical request is validated again");
+    assert_eq!(set.counters()["z"].calls, 6);
+}
+
+#[test]
+fn data_glob_takes_precedence_and_haproxy_cfg_is_never_auxiliary() {
+    let used = vec![scope(&["**"], &["general/**"])];
+    let set = PluginSet::new(vec![PluginUse { plugin: named("a", json!({})), validators: used }]).unwrap();
+    assert_eq!(validated_files(&set), [("a".to_owned(), "maps/d.map".to_owned())]);
+}
+
+#[test]
+fn plugin_without_a_scope_provides_only_filters() {
+    let set = PluginSet::new(vec![PluginUse { plugin: named("a", json!({})), validators: Vec::new() }]).unwrap();
+    assert_eq!(validated_files(&set), []);
+    assert!(set.validate_output(&files([("haproxy.cfg", "")]), NOW).is_empty());
+    assert_eq!(set.declared()[0].name, "echo");
+}
+
+#[test]
+fn rejects_invalid_sets() {
+    let fault = named("a", json!({}));
+    let use_of = |plugin: &Arc<LoadedPlugin>, validators: &[ValidatorScope]| PluginUse {
+        plugin: Arc::clone(plugin),
+        validators: validators.to_vec(),
+    };
+    let set_error = |uses| PluginSet::new(uses).err().unwrap();
+    assert!(matches!(set_error(vec![use_of(&fault, &[scope(&["["], &[])])]), InvalidPluginSet::Glob { .. }));
+    assert!(matches!(
+        set_error(vec![use_of(&fault, &[]), use_of(&fault, &[])]),
+        InvalidPluginSet::DuplicatePlugin { .. }
+    ));
+    let other = named("b", json!({}));
+    assert!(matches!(
+        set_error(vec![use_of(&fault, &[]), use_of(&other, &[])]),
+        InvalidPluginSet::DuplicateFilter { .. }
+    ));
+    let network = host().load("network", &plugin("network"), None, &settings(json!({}))).unwrap();
+    let error = set_error(vec![use_of(&network, &[scope(&["**"], &[])])]);
+    assert!(matches!(error, InvalidPluginSet::NoValidator { .. }), "{error}");
+}

@@ -1,0 +1,258 @@
+//! Plugin benchmarks: compile, load, start and call times.
+
+mod table;
+
+use std::{
+    fs, io,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use haptic_model::ports::{Contract, FilterSession, TemplateFilters as _};
+use haptic_plugin_host::{HostError, InvalidPluginSet, Limits, LoadError, PluginHost, PluginSet, PluginUse, RUNTIME};
+use serde::Serialize;
+use thiserror::Error;
+
+use crate::{
+    Project,
+    case::JsonCall,
+    probe::{Base, Probe},
+    report::micros,
+    sample::{self, FilterSample, Sample},
+};
+
+/// Sizes of the inputs generated from the cases.
+const SIZES: [(&str, usize); 4] = [("1 KiB", 1 << 10), ("100 KiB", 100 << 10), ("1 MiB", 1 << 20), ("5 MiB", 5 << 20)];
+
+/// Replaces the plugin's own timeout, so that a slow call is measured instead of being cancelled.
+const BENCH_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Time budget for the repeated measurements of one row.
+const TIME_PER_ROW: Duration = Duration::from_millis(400);
+
+const MIN_RUNS: usize = 5;
+const MAX_RUNS: usize = 500;
+
+/// Kept low because a large module takes seconds to compile.
+const COMPILE_RUNS: usize = 3;
+
+/// Options for [`bench()`].
+#[derive(Clone, Debug)]
+pub struct BenchOptions {
+    /// A file to validate instead of the inputs generated from the cases.
+    pub input: Option<PathBuf>,
+    /// An empty directory, used as the compilation cache when measuring load times.
+    pub scratch: PathBuf,
+}
+
+/// Benchmark results for one plugin.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Costs {
+    pub plugin: String,
+    /// The haptic version.
+    pub haptic: &'static str,
+    pub runtime: &'static str,
+    /// Size of the component.
+    pub module_bytes: u64,
+    /// The plugin's timeout per call. A measured call may exceed it.
+    #[serde(rename = "timeoutMicros", serialize_with = "micros")]
+    pub timeout: Duration,
+    pub rows: Vec<Cost>,
+}
+
+/// One row of the benchmark table.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Cost {
+    /// The measured operation, e.g. `check a file, 1 MiB`.
+    pub what: String,
+    pub runs: usize,
+    #[serde(rename = "medianMicros", serialize_with = "micros")]
+    pub median: Duration,
+    #[serde(rename = "p99Micros", serialize_with = "micros")]
+    pub p99: Duration,
+    /// Peak memory of the instance, or `None` if it was not measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_bytes: Option<u64>,
+    /// The result of a call: its verdict or its failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended: Option<String>,
+}
+
+/// An error that prevents the benchmark from running.
+#[derive(Debug, Error)]
+pub enum BenchError {
+    #[error("reading {path}")]
+    Read { path: PathBuf, source: io::Error },
+    #[error("starting the plugin host")]
+    Host(#[from] HostError),
+    #[error("{0}")]
+    Load(Arc<LoadError>),
+    #[error("building the plugin set")]
+    Set(#[from] InvalidPluginSet),
+    #[error("the compiled module was not cached in {0}; use a directory that only you can write to")]
+    NotCached(PathBuf),
+    #[error("--input requires a validator, but the plugin exports none")]
+    NoValidator,
+}
+
+/// Benchmarks a plugin. Blocks for seconds to minutes. Results from a debug build of the host are not meaningful.
+pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchError> {
+    let read = |path: &PathBuf| fs::read(path).map_err(|source| BenchError::Read { path: path.clone(), source });
+    let bytes = read(&project.module)?;
+    let input = options.input.as_ref().map(read).transpose()?;
+    let module_bytes = bytes.len() as u64;
+    let probe = Probe::new(project, bytes, None)?;
+    let base = probe.base().map_err(BenchError::Load)?;
+    let mut rows = vec![compile(&probe, &base, options)?, load(&probe, &base, options)?];
+    for contract in base.plugin.contracts() {
+        let name = match contract {
+            Contract::AuxiliaryFile => "start, auxiliary file",
+            Contract::RenderedOutput => "start, rendered output",
+            Contract::TemplateFilter => "start, filters",
+        };
+        rows.push(repeated(name, || base.plugin.try_start(contract).unwrap_or_default()));
+    }
+    let samples = sample::samples(&probe, &base);
+    if input.is_some() && samples.is_empty() {
+        return Err(BenchError::NoValidator);
+    }
+    for sample in sample::largest_of_each(&samples) {
+        let name = match sample.contract() {
+            Contract::RenderedOutput => "check haproxy.cfg",
+            _ => "check a file",
+        };
+        match &input {
+            Some(content) => rows.push(call(&format!("{name}, {} B", content.len()), sample, content.clone())),
+            None => rows.extend(SIZES.iter().map(|(size, length)| {
+                let content = crate::checks::filled(sample.subject.content(), *length);
+                call(&format!("{name}, {size}"), sample, content)
+            })),
+        }
+    }
+    for sample in &sample::filter_samples(&probe, &base) {
+        rows.extend(filter(sample)?);
+    }
+    Ok(Costs {
+        plugin: project.name.clone(),
+        haptic: env!("CARGO_PKG_VERSION"),
+        runtime: RUNTIME,
+        module_bytes,
+        timeout: project.limits.timeout,
+        rows,
+    })
+}
+
+// === impl Costs ===
+
+impl Costs {
+    /// Formats the results as a table for a terminal.
+    pub fn text(&self) -> String {
+        table::text(self)
+    }
+}
+
+// === impl Cost ===
+
+impl Cost {
+    fn of(description: impl Into<String>, mut times: Vec<Duration>) -> Self {
+        times.sort_unstable();
+        let at = |percent: usize| {
+            times.get((times.len().saturating_sub(1) * percent).div_ceil(100)).copied().unwrap_or_default()
+        };
+        Self {
+            what: description.into(),
+            runs: times.len(),
+            median: at(50),
+            p99: at(99),
+            memory_bytes: None,
+            ended: None,
+        }
+    }
+}
+
+/// Measures compilation, with a new host for each run. The last run fills the cache for [`load`].
+fn compile(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Cost, BenchError> {
+    let mut times = Vec::new();
+    for run in 1..=COMPILE_RUNS {
+        let cache = (run == COMPILE_RUNS).then(|| options.scratch.clone());
+        let host = PluginHost::new(cache)?;
+        times
+            .push(probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time());
+    }
+    Ok(Cost::of("compile", times))
+}
+
+/// Measures a complete load from the compilation cache, with a new host for each run.
+fn load(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Cost, BenchError> {
+    let mut times = Vec::new();
+    for _ in 0..COMPILE_RUNS * MIN_RUNS {
+        let host = PluginHost::new(Some(options.scratch.clone()))?;
+        let plugin = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?;
+        if !plugin.from_cache() {
+            return Err(BenchError::NotCached(options.scratch.clone()));
+        }
+        times.push(plugin.load_time());
+    }
+    Ok(Cost::of("load from the cache", times))
+}
+
+fn call(description: &str, sample: &Sample, content: Vec<u8>) -> Cost {
+    let subject = sample.subject.with_content(content);
+    let limits = Limits { timeout: BENCH_TIMEOUT, ..sample.plugin.limits() };
+    let mut last = None;
+    let mut memory = 0;
+    let mut cost = repeated(description, || {
+        let result = sample.plugin.probe(&subject.validator_request(sample.now), limits);
+        let elapsed = result.report.elapsed;
+        memory = memory.max(result.memory_bytes);
+        last = Some(match (&result.report.failure, &result.raw) {
+            (Some(failure), _) => failure.kind.to_string(),
+            (None, Some(raw)) => raw.verdict.as_str().to_owned(),
+            (None, None) => "no report".to_owned(),
+        });
+        elapsed
+    });
+    cost.memory_bytes = Some(memory);
+    cost.ended = last;
+    cost
+}
+
+/// Measures a filter call twice: executed by the instance, and served from the result cache.
+fn filter(sample: &FilterSample) -> Result<[Cost; 2], BenchError> {
+    let call = sample.call.json();
+    let name = format!("{} ({})", sample.call.filter, sample.name);
+    let mut direct = sample.plugin.direct_filters().expect("a filter sample belongs to a plugin that exports filters");
+    let mut new = measured_filter(&format!("filter {name}, uncached"), &mut direct, &call);
+    new.memory_bytes = Some(direct.memory_bytes());
+    let used = PluginUse { plugin: Arc::clone(&sample.plugin), validators: Vec::new() };
+    let set = PluginSet::new(vec![used])?;
+    let cached = measured_filter(&format!("filter {name}, cached"), &mut *set.session(), &call);
+    Ok([new, cached])
+}
+
+fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &JsonCall) -> Cost {
+    // The first call also creates the instance, so it is not measured.
+    let ended = match session.call(call.borrowed()) {
+        Ok(_) => "answered".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let mut cost = repeated(description, || {
+        let started = Instant::now();
+        let _ = session.call(call.borrowed());
+        started.elapsed()
+    });
+    cost.ended = Some(ended);
+    cost
+}
+
+fn repeated(description: &str, mut once: impl FnMut() -> Duration) -> Cost {
+    let started = Instant::now();
+    let mut times = Vec::new();
+    while times.len() < MIN_RUNS || (times.len() < MAX_RUNS && started.elapsed() < TIME_PER_ROW) {
+        times.push(once());
+    }
+    Cost::of(description, times)
+}

@@ -1,0 +1,277 @@
+//! Test cases written by the plugin author, in the format that the SDK's native tests also use.
+//!
+//! Each directory under `cases/` holds a `case.json` (with its rendered files under `files/`), a protocol v1
+//! `transcript.json`, or both. Defaults match the native tests: the config is `{}` and `now` is 0.
+
+mod expected;
+mod run;
+mod transcript;
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use bytes::Bytes;
+use haptic_model::{
+    CONFIG_PATH, File, FileKind, FilePath, FileSet, InvalidFilePath,
+    ports::{Contract, Now},
+};
+use haptic_protocol_v1::Subject;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use thiserror::Error;
+
+use crate::case::expected::Expected;
+
+pub(crate) use run::{Expectations, JsonCall};
+pub(crate) use transcript::Transcript;
+
+/// One test case of a plugin.
+#[derive(Clone, Debug)]
+pub struct Case {
+    /// The directory name. A transcript that shares its directory with a `case.json` gets the suffix ` (transcript)`.
+    pub name: String,
+    path: PathBuf,
+    kind: CaseKind,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum CaseKind {
+    Document { document: Box<Document>, files: BTreeMap<FilePath, Bytes> },
+    Transcript(Transcript),
+}
+
+/// A `case.json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Document {
+    description: String,
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub(crate) config: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+    #[serde(default)]
+    pub(crate) now: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) calls: Vec<Call>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expect: Option<Expected>,
+    /// HAProxy's own verdict on the file. Only other test suites read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    haproxy: Option<Value>,
+}
+
+/// One call of a filter.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Call {
+    pub(crate) filter: String,
+    pub(crate) value: Value,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) positional: Vec<Value>,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub(crate) named: Map<String, Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    expect: Option<Expected>,
+}
+
+/// An error reading or writing a case.
+#[derive(Debug, Error)]
+pub enum CaseError {
+    #[error("listing {path}")]
+    List { path: PathBuf, source: io::Error },
+    #[error("reading {path}")]
+    Read { path: PathBuf, source: io::Error },
+    #[error("writing {path}")]
+    Write { path: PathBuf, source: io::Error },
+    #[error("{path}: {source}")]
+    Decode { path: PathBuf, source: serde_json::Error },
+    #[error("{path}: {what}")]
+    Invalid { path: PathBuf, what: String },
+    #[error("{path}: {source}")]
+    FilePath { path: PathBuf, source: InvalidFilePath },
+    #[error(
+        "{path} contains neither a case.json nor a transcript.json; add one, or move the directory out of `cases/`"
+    )]
+    Empty { path: PathBuf },
+}
+
+/// Reads all cases in a directory, sorted by name. A missing directory has no cases.
+pub(crate) fn read_all(dir: &Path) -> Result<Vec<Case>, CaseError> {
+    if !dir.is_dir() {
+        return Ok(Vec::new());
+    }
+    let mut cases = Vec::new();
+    for path in list(dir)?.into_iter().filter(|path| path.is_dir()) {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let before = cases.len();
+        let document = path.join("case.json");
+        if document.is_file() {
+            let kind = CaseKind::Document { document: Box::new(read_document(&document)?), files: read_files(&path)? };
+            cases.push(Case { name: name.clone(), path: document, kind });
+        }
+        let transcript = path.join("transcript.json");
+        if transcript.is_file() {
+            let name = if cases.len() == before { name } else { format!("{name} (transcript)") };
+            let kind = CaseKind::Transcript(Transcript::read(&transcript)?);
+            cases.push(Case { name, path: transcript, kind });
+        }
+        if cases.len() == before {
+            return Err(CaseError::Empty { path });
+        }
+    }
+    Ok(cases)
+}
+
+// === impl Case ===
+
+impl Case {
+    /// Returns the author's description of the case.
+    pub fn description(&self) -> &str {
+        match &self.kind {
+            CaseKind::Document { document, .. } => &document.description,
+            CaseKind::Transcript(_) => "a protocol v1 transcript",
+        }
+    }
+
+    /// Returns the plugin config of the case, or `None` for a transcript.
+    pub(crate) fn config(&self) -> Option<&Value> {
+        match &self.kind {
+            CaseKind::Document { document, .. } => Some(&document.config),
+            CaseKind::Transcript(_) => None,
+        }
+    }
+
+    pub(crate) fn kind(&self) -> &CaseKind {
+        &self.kind
+    }
+
+    /// Selects the exported contract that the case tests.
+    pub(crate) fn contract(&self, exported: &[Contract]) -> Result<Contract, String> {
+        let wanted = match &self.kind {
+            CaseKind::Document { document, .. } if !document.calls.is_empty() => Contract::TemplateFilter,
+            CaseKind::Document { document, files } => match &document.file {
+                Some(file) if file == CONFIG_PATH => Contract::RenderedOutput,
+                None if files.contains_key(CONFIG_PATH) => Contract::RenderedOutput,
+                _ => Contract::AuxiliaryFile,
+            },
+            CaseKind::Transcript(transcript) if transcript.has_config() => Contract::RenderedOutput,
+            CaseKind::Transcript(_) => Contract::AuxiliaryFile,
+        };
+        if exported.contains(&wanted) {
+            return Ok(wanted);
+        }
+        // The file name only matters if the plugin exports both validators. A single validator receives any file.
+        let validators: Vec<Contract> =
+            exported.iter().copied().filter(|contract| *contract != Contract::TemplateFilter).collect();
+        match (wanted, validators.as_slice()) {
+            (Contract::TemplateFilter, _) | (_, []) => Err(format!(
+                "the case needs a {wanted}, which the plugin does not export; move the case to a plugin that does"
+            )),
+            (_, [only, ..]) => Ok(*only),
+        }
+    }
+}
+
+// === impl Document ===
+
+impl Document {
+    /// Builds the validator's input from the files of the case.
+    pub(crate) fn subject(&self, files: &BTreeMap<FilePath, Bytes>, contract: Contract) -> Result<Subject, String> {
+        let path = match (&self.file, contract) {
+            (Some(file), _) => file.as_str(),
+            (None, Contract::RenderedOutput) => CONFIG_PATH,
+            (None, _) => return Err("`file` must name the file in `files/` to validate".to_owned()),
+        };
+        if !files.contains_key(path) {
+            return Err(format!("`{path}` is not in `files/`; add it, or set `file` to another file"));
+        }
+        if contract == Contract::RenderedOutput {
+            if path != CONFIG_PATH {
+                return Err(format!(
+                    "a rendered-output validator checks `{CONFIG_PATH}`, not `{path}`; correct `file`"
+                ));
+            }
+            let files = files.iter().map(|(path, content)| (path.clone(), file(path, content))).collect::<FileSet>();
+            return Ok(Subject::RenderedOutput { files });
+        }
+        let (checked, data): (Vec<File>, Vec<File>) =
+            files.iter().map(|(path, content)| file(path, content)).partition(|file| file.path.as_str() == path);
+        let file = checked.into_iter().next().expect("the file's presence was checked above");
+        Ok(Subject::AuxiliaryFile { file, data_files: data })
+    }
+
+    pub(crate) fn clock(&self) -> Now {
+        Now(self.now)
+    }
+}
+
+pub(crate) fn file(path: &FilePath, content: &Bytes) -> File {
+    let kind = if path.as_str() == CONFIG_PATH { FileKind::Config } else { FileKind::General };
+    File::new(path.clone(), kind, content.clone())
+}
+
+fn read_document(path: &Path) -> Result<Document, CaseError> {
+    let text = read_text(path)?;
+    let document: Document =
+        serde_json::from_str(&text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
+    let invalid = |description: String| CaseError::Invalid { path: path.to_owned(), what: description };
+    if let Some(expect) = &document.expect {
+        expect.check(expected::Place::Case).map_err(invalid)?;
+        if !document.calls.is_empty() {
+            return Err(invalid("a case with `calls` must set `expect` on each call, not on the case".to_owned()));
+        }
+    }
+    for (index, call) in document.calls.iter().enumerate() {
+        if let Some(expect) = &call.expect {
+            expect
+                .check(expected::Place::Call)
+                .map_err(|description| invalid(format!("call {}: {description}", index + 1)))?;
+        }
+    }
+    Ok(document)
+}
+
+fn read_files(case: &Path) -> Result<BTreeMap<FilePath, Bytes>, CaseError> {
+    let root = case.join("files");
+    let mut files = BTreeMap::new();
+    let mut dirs = vec![root.clone()];
+    while let Some(dir) = dirs.pop() {
+        if !dir.is_dir() {
+            continue;
+        }
+        for path in list(&dir)? {
+            if path.is_dir() {
+                dirs.push(path);
+                continue;
+            }
+            let relative =
+                path.strip_prefix(&root).expect("the path was listed under the root").to_string_lossy().into_owned();
+            let name = FilePath::new(&relative).map_err(|source| CaseError::FilePath { path: path.clone(), source })?;
+            let content = fs::read(&path).map_err(|source| CaseError::Read { path, source })?;
+            files.insert(name, content.into());
+        }
+    }
+    Ok(files)
+}
+
+fn read_text(path: &Path) -> Result<String, CaseError> {
+    fs::read_to_string(path).map_err(|source| CaseError::Read { path: path.to_owned(), source })
+}
+
+fn write_text(path: &Path, text: &str) -> Result<(), CaseError> {
+    fs::write(path, text).map_err(|source| CaseError::Write { path: path.to_owned(), source })
+}
+
+/// Lists a directory in sorted order, so that runs are deterministic.
+fn list(dir: &Path) -> Result<Vec<PathBuf>, CaseError> {
+    let error = |source| CaseError::List { path: dir.to_owned(), source };
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(dir).map_err(error)? {
+        paths.push(entry.map_err(error)?.path());
+    }
+    paths.sort();
+    Ok(paths)
+}

@@ -1,0 +1,186 @@
+//! The expected result of a case, and its diff against the actual result.
+
+use haptic_model::ports::{Diagnostic, FilterError, PluginFailureKind};
+use haptic_plugin_host::RawReport;
+use haptic_protocol_v1::{Response, Verdict};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+/// Exactly one of: a report, a rejected config, a filter result, a rejected filter call, or a plugin error.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Expected {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    result: Option<Verdict>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    warnings: Option<Vec<Diagnostic>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    errors: Option<Vec<Diagnostic>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    config_refused: Option<String>,
+    /// A filter may return `null`, which is distinct from an absent field.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    answer: Option<Value>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    refused: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failed: Option<String>,
+}
+
+/// The level of `case.json` at which an `expect` is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Case,
+    Call,
+}
+
+// === impl Expected ===
+
+impl Expected {
+    pub(super) fn report(report: &RawReport) -> Self {
+        let result = match report.verdict {
+            haptic_plugin_host::Verdict::Valid => Verdict::Valid,
+            haptic_plugin_host::Verdict::Warning => Verdict::Warning,
+            haptic_plugin_host::Verdict::Error => Verdict::Error,
+        };
+        let (warnings, errors) = (Some(report.warnings.clone()), Some(report.errors.clone()));
+        Self { result: Some(result), warnings, errors, ..Self::default() }
+    }
+
+    pub(super) fn response(response: Response) -> Self {
+        let Response { result, warnings, errors, .. } = response;
+        Self { result: Some(result), warnings: Some(warnings), errors: Some(errors), ..Self::default() }
+    }
+
+    pub(super) fn config_refused(message: String) -> Self {
+        Self { config_refused: Some(message), ..Self::default() }
+    }
+
+    pub(super) fn failed(message: String) -> Self {
+        Self { failed: Some(message), ..Self::default() }
+    }
+
+    /// Converts a filter's result. Returns an error for failures that a case cannot expect, such as a trap.
+    pub(super) fn filter(outcome: Result<String, FilterError>) -> Result<Self, String> {
+        match outcome {
+            Ok(text) => {
+                let response = serde_json::from_str(&text)
+                    .map_err(|error| format!("the filter's result is not valid JSON: {error}"))?;
+                Ok(Self { answer: Some(response), ..Self::default() })
+            }
+            Err(FilterError::Rejected { message, .. }) => Ok(Self { refused: Some(message), ..Self::default() }),
+            Err(FilterError::Failed(failure)) => match failure.kind {
+                PluginFailureKind::Reported { message } => Ok(Self::failed(message)),
+                kind => Err(format!("the plugin {kind}")),
+            },
+        }
+    }
+
+    /// Checks that exactly one complete expectation is set, and that it is allowed at `place`.
+    pub(super) fn check(&self, place: Place) -> Result<(), String> {
+        let report = [self.result.is_some(), self.warnings.is_some(), self.errors.is_some()];
+        if report.contains(&true) && report.contains(&false) {
+            return Err("`expect` needs `result`, `warnings` and `errors` to describe a report".to_owned());
+        }
+        let present_fields = [
+            (report[0], Place::Case),
+            (self.config_refused.is_some(), Place::Case),
+            (self.failed.is_some(), place),
+            (self.answer.is_some(), Place::Call),
+            (self.refused.is_some(), Place::Call),
+        ];
+        let present_fields: Vec<Place> =
+            present_fields.into_iter().filter(|(present_fields, _)| *present_fields).map(|(_, place)| place).collect();
+        match (present_fields.as_slice(), place) {
+            ([only], _) if *only == place => Ok(()),
+            (_, Place::Case) => {
+                Err("`expect` must contain exactly one of: a report, `config_refused`, `failed`".to_owned())
+            }
+            (_, Place::Call) => {
+                Err("`expect` of a call must contain exactly one of: `answer`, `refused`, `failed`".to_owned())
+            }
+        }
+    }
+
+    /// Returns a line diff: `-` marks missing expected lines, `+` marks unexpected ones.
+    pub(super) fn difference(&self, actual: &Self) -> Vec<String> {
+        let (expected, actual) = (self.lines(), actual.lines());
+        let missing = expected.iter().filter(|line| !actual.contains(line)).map(|line| format!("- {line}"));
+        let surplus = actual.iter().filter(|line| !expected.contains(line)).map(|line| format!("+ {line}"));
+        let mut lines: Vec<String> = missing.chain(surplus).collect();
+        if lines.is_empty() {
+            lines.push("the findings match, but their order or number differs:".to_owned());
+            lines.extend(expected.iter().map(|line| format!("- {line}")));
+            lines.extend(actual.iter().map(|line| format!("+ {line}")));
+        }
+        lines
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if let Some(result) = self.result {
+            lines.push(format!("result {}", text(&result)));
+        }
+        for (kind, findings) in [("warning", &self.warnings), ("error", &self.errors)] {
+            for Diagnostic { path, line, column, message } in findings.iter().flatten() {
+                lines.push(format!("{kind} {path}:{line}:{column}: {message}"));
+            }
+        }
+        lines.extend(self.config_refused.iter().map(|message| format!("config rejected: {message}")));
+        lines.extend(self.answer.iter().map(|response| format!("answer {response}")));
+        lines.extend(self.refused.iter().map(|message| format!("refused: {message}")));
+        lines.extend(self.failed.iter().map(|message| format!("failed: {message}")));
+        lines
+    }
+}
+
+fn text(value: &impl Serialize) -> String {
+    match serde_json::to_value(value) {
+        Ok(Value::String(text)) => text,
+        other => format!("{other:?}"),
+    }
+}
+
+/// Deserializes a present field as `Some`, even if it is `null`.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+
+    fn expected(json: &str) -> Expected {
+        serde_json::from_str(json).unwrap()
+    }
+
+    #[test]
+    fn accepts_only_one_complete_expectation() {
+        assert_eq!(expected(r#"{"result":"valid","warnings":[],"errors":[]}"#).check(Place::Case), Ok(()));
+        assert_eq!(expected(r#"{"answer":null}"#).check(Place::Call), Ok(()));
+        assert_eq!(expected(r#"{"failed":"x"}"#).check(Place::Call), Ok(()));
+        assert_eq!(expected(r#"{"failed":"x"}"#).check(Place::Case), Ok(()));
+        for (json, place) in [
+            (r#"{"result":"valid"}"#, Place::Case),
+            (r#"{"answer":1}"#, Place::Case),
+            (r#"{"config_refused":"x","failed":"y"}"#, Place::Case),
+            (r#"{"answer":1,"refused":"y"}"#, Place::Call),
+            (r#"{"config_refused":"x"}"#, Place::Call),
+            ("{}", Place::Call),
+        ] {
+            assert!(expected(json).check(place).is_err(), "{json}");
+        }
+    }
+
+    #[test]
+    fn diffs_results_line_by_line() {
+        let finding = r#"{"path":"a","line":1,"column":2,"message":"m"}"#;
+        let expect = expected(&format!(r#"{{"result":"error","warnings":[],"errors":[{finding}]}}"#));
+        let actual = expected(r#"{"result":"valid","warnings":[],"errors":[]}"#);
+        assert_eq!(expect.difference(&actual), ["- result error", "- error a:1:2: m", "+ result valid"]);
+        let twice = expected(&format!(r#"{{"result":"error","warnings":[],"errors":[{finding},{finding}]}}"#));
+        assert!(expect.difference(&twice)[0].contains("order or number"));
+    }
+}

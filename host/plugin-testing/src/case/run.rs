@@ -1,0 +1,249 @@
+//! Runs a case in the Wasm host.
+
+use haptic_model::ports::{Contract, FilterCall, Now, PluginFailureKind};
+use haptic_plugin_host::{LoadErrorReason, LoadedPlugin};
+use haptic_protocol_v1::{Request, Response, Subject};
+use serde_json::Value;
+
+use crate::{
+    case::{Call, Case, CaseError, CaseKind, Document, Transcript, expected::Expected, write_text},
+    probe::{self, Probe},
+    report::{CaseCost, CheckOutcome},
+};
+
+/// The result of running a case.
+pub(crate) struct CaseRun {
+    pub(crate) outcome: CheckOutcome,
+    /// `None` if the plugin was never called.
+    pub(crate) cost: Option<CaseCost>,
+}
+
+/// The result of one request, or the description of a failure that a case cannot expect.
+type Outcome = Result<Expected, String>;
+
+/// Whether results are compared with the expectations or overwrite them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expectations {
+    Compare,
+    Write,
+}
+
+// === impl Case ===
+
+impl Case {
+    /// Runs the case. With [`Expectations::Write`], saves the results as the new expectations. Fails only if that write
+    /// fails.
+    pub(crate) fn run(&self, probe: &Probe<'_>, expectations: Expectations) -> Result<CaseRun, CaseError> {
+        let mut cost = Cost { case: &self.name, cost: None };
+        let contract = match self.contract(&probe.contracts()) {
+            Ok(contract) => contract,
+            Err(reason) => return Ok(CaseRun { outcome: CheckOutcome::fail(reason), cost: None }),
+        };
+        let mut comparison = Comparison { expectations, mismatches: Vec::new(), matched: 0 };
+        let blessed = match &self.kind {
+            CaseKind::Document { document, files } => {
+                let mut document = document.clone();
+                if contract == Contract::TemplateFilter {
+                    calls(probe, &mut document, &mut comparison, &mut cost);
+                } else {
+                    let outcome = document
+                        .subject(files, contract)
+                        .and_then(|subject| validate(probe, &document.config, &subject, document.clock(), &mut cost));
+                    comparison.record(String::new(), &mut document.expect, outcome);
+                }
+                serde_json::to_string_pretty(&document).expect("a parsed case serializes to JSON") + "\n"
+            }
+            CaseKind::Transcript(transcript) => {
+                let mut transcript = transcript.clone();
+                exchanges(probe, &mut transcript, contract, &mut comparison, &mut cost);
+                transcript.to_text()
+            }
+        };
+        if expectations == Expectations::Write && comparison.mismatches.is_empty() {
+            write_text(&self.path, &blessed)?;
+        }
+        Ok(CaseRun { outcome: comparison.outcome(), cost: cost.cost })
+    }
+}
+
+/// Collects the mismatches of one case.
+struct Comparison {
+    expectations: Expectations,
+    mismatches: Vec<String>,
+    matched: usize,
+}
+
+/// Collects the cost of the calls in one case.
+struct Cost<'a> {
+    case: &'a str,
+    cost: Option<CaseCost>,
+}
+
+fn validate(probe: &Probe<'_>, config: &Value, subject: &Subject, now: Now, cost: &mut Cost<'_>) -> Outcome {
+    let plugin = match probe.load(config) {
+        Ok(plugin) => plugin,
+        Err(error) => {
+            return match &error.reason {
+                LoadErrorReason::Config { message } => Ok(Expected::config_refused(message.clone())),
+                reason => Err(format!("the plugin failed to load with this config: {reason}")),
+            };
+        }
+    };
+    let result = probe::measure(&plugin, &subject.validator_request(now));
+    cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
+    match (result.report.failure.map(|failure| failure.kind), result.raw) {
+        (None, Some(raw)) => Ok(Expected::report(&raw)),
+        (Some(PluginFailureKind::Reported { message }), _) => Ok(Expected::failed(message)),
+        (Some(kind), _) => Err(format!("the plugin {kind}")),
+        (None, None) => unreachable!("a call without a failure has a report"),
+    }
+}
+
+fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison, cost: &mut Cost<'_>) {
+    let loaded = probe.load(&document.config);
+    let mut filters = loaded.as_ref().ok().and_then(LoadedPlugin::direct_filters);
+    for (index, call) in document.calls.iter_mut().enumerate() {
+        let place = format!("call {} of `{}`: ", index + 1, call.filter);
+        let outcome = match (&mut filters, &loaded) {
+            (Some(filters), _) => {
+                let call = call.json();
+                let (response, elapsed) = probe::call(filters, call.borrowed());
+                cost.add(elapsed, filters.memory_bytes(), 0);
+                Expected::filter(response)
+            }
+            (None, Err(error)) => match &error.reason {
+                // The wording must match the SDK's native tests, which run the same cases.
+                LoadErrorReason::Config { message } => {
+                    Ok(Expected::failed(format!("the plugin rejected its config: {message}")))
+                }
+                reason => Err(format!("the plugin failed to load with this config: {reason}")),
+            },
+            (None, Ok(_)) => Err("the plugin exports no filters".to_owned()),
+        };
+        comparison.record(place, &mut call.expect, outcome);
+    }
+}
+
+fn exchanges(
+    probe: &Probe<'_>,
+    transcript: &mut Transcript,
+    contract: Contract,
+    comparison: &mut Comparison,
+    cost: &mut Cost<'_>,
+) {
+    let count = transcript.exchanges.len();
+    for (index, exchange) in transcript.exchanges.iter_mut().enumerate() {
+        let place = if count == 1 { String::new() } else { format!("exchange {}: ", index + 1) };
+        let body = exchange.request.to_string();
+        let subject = Request::decode(body.as_bytes()).and_then(|request| request.subject(contract));
+        let response = match subject {
+            Err(rejection) => Ok(Response::from_error(rejection.to_string())),
+            Ok(subject) => probe
+                .load(&exchange.config)
+                .map_err(|error| format!("the plugin failed to load with this config: {}", error.reason))
+                .map(|plugin| {
+                    let result = probe::measure(&plugin, &subject.validator_request(Now(exchange.now)));
+                    cost.add(result.report.elapsed, result.memory_bytes, result.input_bytes);
+                    Response::of_report(&result.report)
+                }),
+        };
+        let blessed = response.as_ref().ok().cloned();
+        let mut expected = exchange.response.clone().map(Expected::response);
+        comparison.record(place, &mut expected, response.map(Expected::response));
+        if comparison.expectations == Expectations::Write {
+            exchange.response = blessed;
+        }
+    }
+}
+
+/// A filter call with its values encoded as JSON text, as the contract requires.
+pub(crate) struct JsonCall {
+    filter: String,
+    value: String,
+    positional: Vec<String>,
+    named: Vec<(String, String)>,
+}
+
+// === impl Call ===
+
+impl Call {
+    /// Creates a call without arguments.
+    pub(crate) fn plain(filter: &str, value: Value) -> Self {
+        Self { filter: filter.to_owned(), value, positional: Vec::new(), named: serde_json::Map::new(), expect: None }
+    }
+
+    pub(crate) fn json(&self) -> JsonCall {
+        JsonCall {
+            filter: self.filter.clone(),
+            value: self.value.to_string(),
+            positional: self.positional.iter().map(Value::to_string).collect(),
+            named: self.named.iter().map(|(name, value)| (name.clone(), value.to_string())).collect(),
+        }
+    }
+}
+
+// === impl JsonCall ===
+
+impl JsonCall {
+    pub(crate) fn borrowed(&self) -> FilterCall<'_> {
+        let Self { filter, value, positional, named } = self;
+        FilterCall { filter, value, positional, named }
+    }
+}
+
+// === impl Comparison ===
+
+impl Comparison {
+    fn record(&mut self, place: String, expect: &mut Option<Expected>, outcome: Outcome) {
+        let actual = match outcome {
+            Ok(actual) => actual,
+            Err(reason) => return self.mismatches.push(format!("{place}{reason}")),
+        };
+        match (self.expectations, &expect) {
+            (Expectations::Write, _) => {
+                *expect = Some(actual);
+                self.matched += 1;
+            }
+            (Expectations::Compare, Some(expected)) if *expected == actual => self.matched += 1,
+            (Expectations::Compare, Some(expected)) => {
+                let lines = expected.difference(&actual).join("\n");
+                self.mismatches.push(format!(
+                    "{place}unexpected result (- expected, + actual); fix the plugin, or update the expectation \
+                     with --bless:\n{lines}"
+                ));
+            }
+            (Expectations::Compare, None) => {
+                self.mismatches
+                    .push(format!("{place}no expectation is set; record the result with --bless, then review it"));
+            }
+        }
+    }
+
+    fn outcome(self) -> CheckOutcome {
+        if !self.mismatches.is_empty() {
+            return CheckOutcome::fail(self.mismatches.join("\n"));
+        }
+        let count = if self.matched == 1 { "result".to_owned() } else { format!("all {} results", self.matched) };
+        CheckOutcome::pass(match self.expectations {
+            Expectations::Compare => format!("{count} as expected"),
+            Expectations::Write => format!("{count} recorded as the expectation; review the diff"),
+        })
+    }
+}
+
+// === impl Cost ===
+
+impl Cost<'_> {
+    /// Records a call. The cost of a case is the maximum over its calls.
+    fn add(&mut self, elapsed: std::time::Duration, memory_bytes: u64, input_bytes: u64) {
+        let cost = self.cost.get_or_insert_with(|| CaseCost {
+            case: self.case.to_owned(),
+            elapsed: std::time::Duration::ZERO,
+            memory_bytes: 0,
+            input_bytes: 0,
+        });
+        cost.elapsed = cost.elapsed.max(elapsed);
+        cost.memory_bytes = cost.memory_bytes.max(memory_bytes);
+        cost.input_bytes = cost.input_bytes.max(input_bytes);
+    }
+}

@@ -1,0 +1,325 @@
+//! Conformance checks of the plugin contract.
+//!
+//! A check is a named function from a [`Context`] to an outcome with a message. [`CHECKS`] lists them.
+//! `docs/plugins/testing.md` explains each one, and a test keeps the two in sync.
+
+mod answers;
+mod config;
+mod filters;
+mod inputs;
+mod limits;
+mod module;
+mod mutate;
+
+use std::sync::Arc;
+
+use haptic_model::ports::{Contract, PluginFailureKind};
+use haptic_plugin_host::{LoadedPlugin, ProbeResult};
+use haptic_protocol_v1::Subject;
+
+pub(crate) use mutate::filled;
+
+use crate::{
+    Thoroughness,
+    probe::{self, Base, Probe},
+    report::{CaseCost, CheckOutcome},
+    sample::{self, FilterSample, Sample},
+};
+
+/// A named check.
+pub struct Check {
+    pub name: &'static str,
+    /// The property that the check verifies.
+    pub claim: &'static str,
+    applies: Applies,
+    run: fn(&Context<'_>) -> CheckOutcome,
+}
+
+/// The plugins that a check applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Applies {
+    /// Every module, even one that fails to load.
+    Module,
+    Plugin,
+    Validator,
+    Filters,
+}
+
+/// The input of every check.
+pub(crate) struct Context<'p> {
+    probe: &'p Probe<'p>,
+    thoroughness: Thoroughness,
+    /// The measured costs of the author's cases.
+    costs: &'p [CaseCost],
+    loaded: Result<Ready, String>,
+}
+
+/// A loaded plugin, with the sample requests that the checks start from.
+struct Ready {
+    /// The plugin with the project's config, or else with the first case config that it accepts.
+    base: Arc<LoadedPlugin>,
+    samples: Vec<Sample>,
+    /// The result for each sample.
+    answers: Vec<ProbeResult>,
+    /// Small mutations of the samples, with their results.
+    mutations: Vec<(String, Subject, ProbeResult)>,
+    filters: Vec<FilterSample>,
+}
+
+/// All checks, in the order in which they run.
+pub const CHECKS: &[Check] = &[
+    Check::new(
+        "loads",
+        "The component compiles, links, starts and accepts its config.",
+        Applies::Module,
+        module::loads,
+    ),
+    Check::new("imports", "The component imports only allowed interfaces.", Applies::Module, module::imports),
+    Check::new(
+        "generation",
+        "The component targets a supported generation of `haptic:plugin`.",
+        Applies::Module,
+        module::generation,
+    ),
+    Check::new("cases", "Every exported contract has a test case.", Applies::Plugin, module::cases),
+    Check::new("config-unknown-field", "An unknown config field is rejected.", Applies::Plugin, config::unknown_field),
+    Check::new(
+        "config-wrong-types",
+        "Config values of the wrong type are rejected without a trap.",
+        Applies::Plugin,
+        config::wrong_types,
+    ),
+    Check::new(
+        "verdict",
+        "The verdict matches the reported errors and warnings.",
+        Applies::Validator,
+        answers::verdict,
+    ),
+    Check::new("positions", "Every finding points into a file of the request.", Applies::Validator, answers::positions),
+    Check::new("messages", "Every message is non-empty, printable text.", Applies::Validator, answers::messages),
+    Check::new(
+        "repeat",
+        "The same request produces the same report, in this host and in another.",
+        Applies::Validator,
+        answers::repeat,
+    ),
+    Check::new(
+        "order",
+        "Earlier requests and other configs do not affect a report.",
+        Applies::Validator,
+        answers::order,
+    ),
+    Check::new(
+        "parallel",
+        "Concurrent calls produce the same reports as sequential calls.",
+        Applies::Validator,
+        answers::parallel,
+    ),
+    Check::new(
+        "clock",
+        "The request's `now` is the only clock, and any value of it is handled.",
+        Applies::Validator,
+        answers::clock,
+    ),
+    Check::new("empty-input", "An empty file is handled.", Applies::Validator, inputs::empty),
+    Check::new("one-byte", "A one-byte file is handled.", Applies::Validator, inputs::one_byte),
+    Check::new("not-utf8", "A file that is not UTF-8 is handled.", Applies::Validator, inputs::not_utf8),
+    Check::new(
+        "control-characters",
+        "NUL and control characters are handled.",
+        Applies::Validator,
+        inputs::control_characters,
+    ),
+    Check::new("long-line", "A very long line is handled.", Applies::Validator, inputs::long_line),
+    Check::new("truncated", "A truncated file is handled.", Applies::Validator, inputs::truncated),
+    Check::new("bit-flips", "A file with flipped bits is handled.", Applies::Validator, inputs::bit_flips),
+    Check::new("line-ends", "Other line endings are handled.", Applies::Validator, inputs::line_ends),
+    Check::new("duplicated", "Duplicated content is handled.", Applies::Validator, inputs::duplicated),
+    Check::new(
+        "data-files-absent",
+        "A request without its data files is handled.",
+        Applies::Validator,
+        inputs::data_files_absent,
+    ),
+    Check::new(
+        "huge-input",
+        "Input at the size limit is handled, or stopped by a named limit.",
+        Applies::Validator,
+        limits::huge_input,
+    ),
+    Check::new(
+        "over-input-limit",
+        "Input over the size limit is never treated as fully read.",
+        Applies::Validator,
+        limits::over_input_limit,
+    ),
+    Check::new(
+        "cancellation",
+        "A call that exceeds its deadline is stopped, and the next call is unaffected.",
+        Applies::Validator,
+        limits::cancellation,
+    ),
+    Check::new(
+        "filter-declarations",
+        "Every filter has a valid name and documentation.",
+        Applies::Filters,
+        filters::declarations,
+    ),
+    Check::new("filter-purity", "A filter's result depends only on its arguments.", Applies::Filters, filters::purity),
+    Check::new(
+        "filter-unknown-name",
+        "A call to an undeclared filter is rejected.",
+        Applies::Filters,
+        filters::unknown_name,
+    ),
+    Check::new(
+        "filter-arguments",
+        "Arguments of the wrong type or number are rejected without failing the render.",
+        Applies::Filters,
+        filters::arguments,
+    ),
+    Check::new(
+        "filter-not-json",
+        "An argument that is not JSON never causes a trap.",
+        Applies::Filters,
+        filters::not_json,
+    ),
+    Check::new(
+        "filter-deep-json",
+        "Deeply nested and large arguments never cause a trap.",
+        Applies::Filters,
+        filters::deep_json,
+    ),
+    Check::new("time", "Every case finishes well within the timeout.", Applies::Plugin, limits::time),
+    Check::new("memory", "Every case stays well within the memory limit.", Applies::Plugin, limits::memory),
+];
+
+// === impl Check ===
+
+impl Check {
+    const fn new(
+        name: &'static str,
+        claim: &'static str,
+        applies: Applies,
+        run: fn(&Context<'_>) -> CheckOutcome,
+    ) -> Self {
+        Self { name, claim, applies, run }
+    }
+
+    pub(crate) fn run(&self, ctx: &Context<'_>) -> CheckOutcome {
+        let contracts = ctx.probe.contracts();
+        let filters = contracts.contains(&Contract::TemplateFilter);
+        let validator = contracts.iter().any(|contract| *contract != Contract::TemplateFilter);
+        match (self.applies, &ctx.loaded) {
+            (Applies::Module, _) => (self.run)(ctx),
+            (_, Err(_)) => CheckOutcome::skip("the plugin failed to load"),
+            (Applies::Validator, _) if !validator => CheckOutcome::skip("the plugin exports no validator"),
+            (Applies::Filters, _) if !filters => CheckOutcome::skip("the plugin exports no filters"),
+            _ => (self.run)(ctx),
+        }
+    }
+}
+
+// === impl Context ===
+
+impl<'p> Context<'p> {
+    pub(crate) fn new(probe: &'p Probe<'p>, thoroughness: Thoroughness, costs: &'p [CaseCost]) -> Self {
+        let loaded = probe.base().map(|base| Ready::new(probe, &base)).map_err(|error| error.reason.to_string());
+        Self { probe, thoroughness, costs, loaded }
+    }
+
+    /// Returns the loaded plugin. Panics in a check that also applies to modules that fail to load.
+    fn ready(&self) -> &Ready {
+        self.loaded.as_ref().expect("this check only runs on a loaded plugin")
+    }
+
+    /// Returns `many` in a full run and `few` in a quick run.
+    fn pick(&self, many: usize, few: usize) -> usize {
+        if self.thoroughness == Thoroughness::Full { many } else { few }
+    }
+}
+
+// === impl Ready ===
+
+impl Ready {
+    fn new(probe: &Probe<'_>, base: &Base<'_>) -> Self {
+        let samples = sample::samples(probe, base);
+        let filters = sample::filter_samples(probe, base);
+        let answers =
+            samples.iter().map(|sample| probe::validate(&sample.plugin, &sample.validator_request())).collect();
+        let mutations = samples
+            .iter()
+            .flat_map(|sample| {
+                mutate::small_mutations(sample.subject.content()).into_iter().map(|(description, content)| {
+                    let subject = sample.subject.with_content(content);
+                    let result = probe::validate(&sample.plugin, &subject.validator_request(sample.now));
+                    (format!("case `{}` {description}", sample.name), subject, result)
+                })
+            })
+            .collect();
+        Self { base: Arc::clone(&base.plugin), samples, answers, mutations, filters }
+    }
+}
+
+/// Describes how a call on malformed input broke. Returns `None` for a report or an error that the plugin returned
+/// itself.
+fn problem(result: &ProbeResult) -> Option<String> {
+    match &result.report.failure.as_ref()?.kind {
+        PluginFailureKind::Reported { .. } => None,
+        kind => Some(kind.to_string()),
+    }
+}
+
+/// Returns the part of a result that must be equal for identical requests.
+fn fingerprint(result: &ProbeResult) -> String {
+    match (&result.raw, result.report.failure.as_ref().map(|failure| &failure.kind)) {
+        // The details of a timed-out call depend on when it was interrupted.
+        (_, Some(PluginFailureKind::Timeout { .. })) => "timeout".to_owned(),
+        (raw, failure) => format!("{raw:?} {failure:?}"),
+    }
+}
+
+/// Formats the first problem and the number of remaining ones.
+fn first_of(problems: &[String]) -> String {
+    match problems {
+        [] => String::new(),
+        [only] => only.clone(),
+        [first, rest @ ..] => format!("{first} (and {} more)", rest.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::CHECKS;
+
+    #[test]
+    fn names_are_unique_and_claims_are_sentences() {
+        let names: BTreeSet<_> = CHECKS.iter().map(|check| check.name).collect();
+        assert_eq!(names.len(), CHECKS.len());
+        for check in CHECKS {
+            assert!(
+                check.claim.ends_with('.')
+                    && check.name.bytes().all(|b| b.is_ascii_lowercase() || b == b'-' || b == b'8')
+            );
+        }
+    }
+
+    #[test]
+    fn documentation_lists_exactly_the_existing_checks() {
+        let text = include_str!("../../../docs/plugins/testing.md");
+        let documented: BTreeSet<_> =
+            text.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |").map(|(name, _)| name)).collect();
+        let names: BTreeSet<_> = CHECKS.iter().map(|check| check.name).collect();
+        assert_eq!(documented, names);
+        for check in CHECKS {
+            assert!(
+                text.contains(check.claim),
+                "docs/plugins/testing.md lacks the claim of `{}`: {}",
+                check.name,
+                check.claim
+            );
+        }
+    }
+}

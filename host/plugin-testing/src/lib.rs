@@ -1,0 +1,33 @@
+//! Test tools for plugin authors: cases, conformance checks and benchmarks.
+//!
+//! A [`Project`] is a directory with a manifest, a component and cases. [`run()`] runs the author's cases and the
+//! conformance [`CHECKS`] and returns a [`Report`]. [`bench()`] benchmarks the plugin.
+//! The `haptic plugin` commands call this crate and handle building and pushing themselves.
+//!
+//! ```text
+//! path ─── Project::open ─▶ Project ─┬─ run ───▶ Report ─┬─▶ text, JSON, JUnit
+//!                                    └─ bench ─▶ Costs ──┘
+//! ```
+//!
+//! See `docs/plugins/testing.md` for the author's guide.
+
+pub mod manifest;
+
+mod bench;
+mod case;
+mod checks;
+mod output;
+mod probe;
+mod project;
+mod report;
+mod retry;
+mod run;
+mod sample;
+
+pub use bench::{BenchError, BenchOptions, Cost, Costs, bench};
+pub use case::{Case, CaseError};
+pub use checks::{CHECKS, Check};
+pub use output::{OutputError, junit, text};
+pub use project::{Project, ProjectError};
+pub use report::{CaseCost, CheckResult, Group, ModuleFacts, Report, Status, Summary};
+pub use run::{Options, RunError, Thoroughness, run};

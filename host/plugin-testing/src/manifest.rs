@@ -1,0 +1,193 @@
+//! The `plugin.yaml` manifest, written by `haptic plugin new` and read by `build`, `test` and `bench`.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use haptic_api::PluginLimits;
+use haptic_plugin_host::{Limits, Purity};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use thiserror::Error;
+
+/// The manifest's file name.
+pub const MANIFEST: &str = "plugin.yaml";
+
+/// The contents of a project's `plugin.yaml`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct Manifest {
+    /// The name of the plugin, its component and its Kubernetes object: lower-case letters, digits and `-`, starting
+    /// with a letter.
+    pub name: String,
+    /// The source language, which selects the build toolchain.
+    pub language: Language,
+    /// Path of the component, relative to the project. Defaults to `dist/NAME.wasm`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub module: Option<PathBuf>,
+    /// The plugin config used when a case has none. Defaults to `{}`.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub config: Map<String, Value>,
+    /// Resource limits, with the same fields and defaults as in an HAProxyPlugin.
+    #[serde(default)]
+    pub limits: ManifestLimits,
+    /// Restricts the component's imports to haptic's own interfaces. Defaults to false.
+    #[serde(default)]
+    pub pure: bool,
+}
+
+/// A plugin's source language.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Language {
+    Rust,
+    Python,
+    JavaScript,
+    Go,
+}
+
+/// The `limits` of an HAProxyPlugin. Unset fields have the same defaults as in the CRD.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct ManifestLimits {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<haptic_api::Duration>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<haptic_api::Bytes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output_bytes: Option<haptic_api::Bytes>,
+}
+
+/// An unreadable or invalid `plugin.yaml`.
+#[derive(Debug, Error)]
+pub enum ManifestError {
+    #[error("reading {path}")]
+    Read { path: PathBuf, source: io::Error },
+    #[error("{path}: {source}")]
+    Decode { path: PathBuf, source: serde_norway::Error },
+    #[error("{path}: `name: {name}`: {source}")]
+    Name { path: PathBuf, name: String, source: InvalidName },
+    #[error("{path}: `module: {module}` must be a relative path inside the project")]
+    Module { path: PathBuf, module: PathBuf },
+}
+
+/// An invalid plugin name.
+#[derive(Debug, Error)]
+#[error("a plugin name must be 1 to 63 lower-case letters, digits and `-`, start with a letter and not end with `-`")]
+pub struct InvalidName;
+
+// === impl Manifest ===
+
+impl Manifest {
+    /// Reads the `plugin.yaml` in a directory. Returns `None` if there is none.
+    pub fn read(dir: &Path) -> Result<Option<Self>, ManifestError> {
+        let path = dir.join(MANIFEST);
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(source) => return Err(ManifestError::Read { path, source }),
+        };
+        let manifest: Self = match serde_norway::from_str(&text) {
+            Ok(manifest) => manifest,
+            Err(source) => return Err(ManifestError::Decode { path, source }),
+        };
+        if let Err(source) = check_name(&manifest.name) {
+            return Err(ManifestError::Name { path, name: manifest.name, source });
+        }
+        let module = manifest.module();
+        let is_inside = module.components().all(|part| matches!(part, std::path::Component::Normal(_)));
+        if !is_inside || module.as_os_str().is_empty() {
+            return Err(ManifestError::Module { path, module });
+        }
+        Ok(Some(manifest))
+    }
+
+    /// Returns the component's path, relative to the project.
+    pub fn module(&self) -> PathBuf {
+        self.module.clone().unwrap_or_else(|| PathBuf::from("dist").join(format!("{}.wasm", self.name)))
+    }
+
+    pub fn purity(&self) -> Purity {
+        if self.pure { Purity::Pure } else { Purity::Wasi }
+    }
+}
+
+/// Validates a plugin name.
+pub fn check_name(name: &str) -> Result<(), InvalidName> {
+    let plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+    let starts = name.starts_with(|first: char| first.is_ascii_lowercase());
+    if (1..=63).contains(&name.len()) && plain && starts && !name.ends_with('-') { Ok(()) } else { Err(InvalidName) }
+}
+
+// === impl ManifestLimits ===
+
+impl ManifestLimits {
+    /// Returns the limits per call, with the controller's defaults applied.
+    pub fn limits(self) -> Limits {
+        let default = PluginLimits::default();
+        Limits {
+            timeout: self.timeout.unwrap_or(default.timeout).get(),
+            memory_bytes: self.memory.unwrap_or(default.memory).get(),
+            output_bytes: self.output_bytes.unwrap_or(default.output_bytes).get(),
+            ..Limits::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use std::time::Duration;
+
+    use super::*;
+
+    fn read(text: &str) -> Result<Manifest, String> {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(MANIFEST), text).unwrap();
+        match Manifest::read(dir.path()) {
+            Ok(manifest) => Ok(manifest.unwrap()),
+            Err(error) => Err(error.to_string().replace(&format!("{}/", dir.path().display()), "")),
+        }
+    }
+
+    #[test]
+    fn minimal_manifest_uses_defaults() {
+        let manifest = read("name: maps\nlanguage: rust\n").unwrap();
+        assert_eq!(manifest.module(), Path::new("dist/maps.wasm"));
+        assert_eq!(manifest.limits.limits().timeout, Duration::from_millis(100));
+        assert_eq!(manifest.purity(), Purity::Wasi);
+        assert!(Manifest::read(tempfile::tempdir().unwrap().path()).unwrap().is_none());
+    }
+
+    #[test]
+    fn parses_limits_like_the_crd() {
+        let text = "name: a\nlanguage: python\nlimits: { timeout: 2s, memory: 128Mi, outputBytes: 4096 }\npure: true\nconfig: {a: 1}\n";
+        let manifest = read(text).unwrap();
+        let limits = manifest.limits.limits();
+        assert_eq!(
+            (limits.timeout, limits.memory_bytes, limits.output_bytes),
+            (Duration::from_secs(2), 128 << 20, 4096)
+        );
+        assert_eq!(manifest.purity(), Purity::Pure);
+        assert_eq!(serde_norway::from_str::<Manifest>(&serde_norway::to_string(&manifest).unwrap()).unwrap(), manifest);
+    }
+
+    #[test]
+    fn rejects_invalid_manifest_with_location() {
+        let unknown = read("name: a\nlanguage: rust\nlimits:\n  memroy: 1Mi\n").unwrap_err();
+        assert!(unknown.starts_with("plugin.yaml: limits: unknown field `memroy`"), "{unknown}");
+        assert!(unknown.contains("line 4"), "{unknown}");
+        let language = read("name: a\nlanguage: cobol\n").unwrap_err();
+        assert!(language.contains("unknown variant `cobol`"), "{language}");
+        for name in ["A", "-a", "a-", "1", "a_b", "a/b", ""] {
+            let error = read(&format!("name: '{name}'\nlanguage: rust\n")).unwrap_err();
+            assert!(error.contains("lower-case letters"), "{error}");
+        }
+        for module in ["/etc/x.wasm", "../x.wasm", "."] {
+            let error = read(&format!("name: a\nlanguage: rust\nmodule: {module}\n")).unwrap_err();
+            assert!(error.contains("inside the project"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! A plugin project: manifest, component and cases.
+
+use std::path::{Path, PathBuf};
+
+use haptic_plugin_host::{Limits, Purity};
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::{
+    case::{self, Case, CaseError},
+    manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits},
+};
+
+/// A plugin project read from disk.
+#[derive(Clone, Debug)]
+pub struct Project {
+    pub name: String,
+    /// `None` for a directory without a `plugin.yaml`.
+    pub language: Option<Language>,
+    /// Path of the component, which may not be built yet.
+    pub module: PathBuf,
+    /// The plugin config used when a case has none.
+    pub config: Value,
+    pub limits: Limits,
+    pub purity: Purity,
+    /// Sorted by name.
+    pub cases: Vec<Case>,
+}
+
+/// An error opening a project.
+#[derive(Debug, Error)]
+pub enum ProjectError {
+    #[error("{0} is not a directory; specify the directory that contains `{MANIFEST}` or `cases/`")]
+    NotADirectory(PathBuf),
+    #[error(
+        "{0} contains no `{MANIFEST}`; create one with `haptic plugin new`, or specify the component with --module \
+         FILE"
+    )]
+    NoManifest(PathBuf),
+    #[error(transparent)]
+    Manifest(#[from] ManifestError),
+    #[error(transparent)]
+    Case(#[from] CaseError),
+}
+
+// === impl Project ===
+
+impl Project {
+    /// Opens the project in a directory, using the component named in `plugin.yaml`.
+    pub fn open(dir: &Path) -> Result<Self, ProjectError> {
+        Self::read(dir, None)
+    }
+
+    /// Opens the project in a directory, using `module` as its component. Without a `plugin.yaml`, the plugin is named
+    /// after the directory and has no config and the default limits.
+    pub fn open_with_module(dir: &Path, module: &Path) -> Result<Self, ProjectError> {
+        Self::read(dir, Some(module))
+    }
+
+    /// Creates a project for a bare component, with no cases, no config and the default limits.
+    pub fn of_module(module: &Path) -> Self {
+        Self {
+            name: name_of(module.file_stem()),
+            language: None,
+            module: module.to_owned(),
+            config: Value::Null,
+            limits: ManifestLimits::default().limits(),
+            purity: Purity::Wasi,
+            cases: Vec::new(),
+        }
+    }
+
+    fn read(dir: &Path, module: Option<&Path>) -> Result<Self, ProjectError> {
+        if !dir.is_dir() {
+            return Err(ProjectError::NotADirectory(dir.to_owned()));
+        }
+        let mut project = match (Manifest::read(dir)?, module) {
+            (Some(manifest), module) => Self {
+                module: module.map_or_else(|| dir.join(manifest.module()), Path::to_owned),
+                limits: manifest.limits.limits(),
+                purity: manifest.purity(),
+                name: manifest.name,
+                language: Some(manifest.language),
+                config: if manifest.config.is_empty() { Value::Null } else { Value::Object(manifest.config) },
+                cases: Vec::new(),
+            },
+            (None, Some(module)) => {
+                let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+                Self { name: name_of(dir.file_name()), ..Self::of_module(module) }
+            }
+            (None, None) => return Err(ProjectError::NoManifest(dir.to_owned())),
+        };
+        project.cases = case::read_all(&dir.join("cases"))?;
+        Ok(project)
+    }
+}
+
+fn name_of(file: Option<&std::ffi::OsStr>) -> String {
+    file.map_or_else(|| "plugin".to_owned(), |name| name.to_string_lossy().into_owned())
+}

@@ -1,0 +1,198 @@
+//! Sample requests for the checks, taken from the author's cases or generated if there are none.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use haptic_model::{
+    CONFIG_PATH, File, FilePath, FileSet,
+    ports::{Contract, Now},
+};
+use haptic_plugin_host::{LoadedPlugin, ValidatorRequest};
+use haptic_protocol_v1::{Request, Subject};
+use serde_json::Value;
+
+use crate::{
+    case::{Call, CaseKind, file},
+    probe::{Base, Probe},
+};
+
+/// A validator request, and the plugin loaded with the matching config.
+pub(crate) struct Sample {
+    /// The name of the case.
+    pub(crate) name: String,
+    pub(crate) config: Value,
+    pub(crate) plugin: Arc<LoadedPlugin>,
+    pub(crate) subject: Subject,
+    pub(crate) now: Now,
+}
+
+/// A filter call, and the plugin loaded with the matching config.
+pub(crate) struct FilterSample {
+    pub(crate) name: String,
+    pub(crate) config: Value,
+    pub(crate) plugin: Arc<LoadedPlugin>,
+    pub(crate) call: Call,
+}
+
+/// Collects the validator requests of all cases whose config the plugin accepts.
+pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
+    let exported = probe.contracts();
+    let mut samples = Vec::new();
+    for case in &probe.project.cases {
+        let Ok(contract) = case.contract(&exported) else { continue };
+        if contract == Contract::TemplateFilter {
+            continue;
+        }
+        let mut add = |config: &Value, now, subject| {
+            if let Ok(plugin) = probe.load(config) {
+                samples.push(Sample { name: case.name.clone(), config: config.clone(), plugin, subject, now });
+            }
+        };
+        match case.kind() {
+            CaseKind::Document { document, files } => {
+                if let Ok(subject) = document.subject(files, contract) {
+                    add(&document.config, document.clock(), subject);
+                }
+            }
+            CaseKind::Transcript(transcript) => {
+                for exchange in &transcript.exchanges {
+                    let body = exchange.request.to_string();
+                    let subject = Request::decode(body.as_bytes()).and_then(|request| request.subject(contract));
+                    if let Ok(subject) = subject {
+                        add(&exchange.config, Now(exchange.now), subject);
+                    }
+                }
+            }
+        }
+    }
+    for contract in exported.into_iter().filter(|contract| *contract != Contract::TemplateFilter) {
+        if !samples.iter().any(|sample| sample.contract() == contract) {
+            samples.push(plain(base, contract));
+        }
+    }
+    samples
+}
+
+/// Collects the filter calls of all cases whose config the plugin accepts.
+pub(crate) fn filter_samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<FilterSample> {
+    let mut samples = Vec::new();
+    for case in &probe.project.cases {
+        let CaseKind::Document { document, .. } = case.kind() else { continue };
+        let Ok(plugin) = probe.load(&document.config) else { continue };
+        samples.extend(document.calls.iter().map(|call| FilterSample {
+            name: case.name.clone(),
+            config: document.config.clone(),
+            plugin: Arc::clone(&plugin),
+            call: call.clone(),
+        }));
+    }
+    for declared in base.plugin.filters() {
+        if !samples.iter().any(|sample| sample.call.filter == declared.name) {
+            samples.push(FilterSample {
+                name: "a generic call".to_owned(),
+                config: base.config.clone(),
+                plugin: Arc::clone(&base.plugin),
+                call: Call::plain(&declared.name, "10.0.0.1".into()),
+            });
+        }
+    }
+    samples
+}
+
+/// Selects the largest sample of each contract, because an empty one cannot be scaled up.
+pub(crate) fn largest_of_each(samples: &[Sample]) -> Vec<&Sample> {
+    let mut chosen: Vec<&Sample> = Vec::new();
+    for sample in samples {
+        match chosen.iter_mut().find(|other| other.contract() == sample.contract()) {
+            Some(other) if other.subject.content().len() < sample.subject.content().len() => *other = sample,
+            Some(_) => {}
+            None => chosen.push(sample),
+        }
+    }
+    chosen
+}
+
+/// Builds a generic request that suits any validator.
+fn plain(base: &Base<'_>, contract: Contract) -> Sample {
+    let text = "# a plain file\nglobal\n  maxconn 100\n\ndefaults\n  mode http\n";
+    let path = if contract == Contract::RenderedOutput { CONFIG_PATH } else { "general/plain.txt" };
+    let path = FilePath::new(path).expect("the path is valid");
+    let checked = file(&path, &Bytes::from_static(text.as_bytes()));
+    let subject = match contract {
+        Contract::RenderedOutput => Subject::RenderedOutput { files: FileSet::unit(path, checked) },
+        _ => Subject::AuxiliaryFile { file: checked, data_files: Vec::new() },
+    };
+    let (config, plugin) = (base.config.clone(), Arc::clone(&base.plugin));
+    Sample { name: "a generic file".to_owned(), config, plugin, subject, now: Now(0) }
+}
+
+// === impl Sample ===
+
+impl Sample {
+    pub(crate) fn validator_request(&self) -> ValidatorRequest<'_> {
+        self.subject.validator_request(self.now)
+    }
+
+    pub(crate) fn contract(&self) -> Contract {
+        self.validator_request().contract()
+    }
+}
+
+// === impl Subject ===
+
+impl Subject {
+    /// Returns the content of the validated file.
+    pub(crate) fn content(&self) -> &Bytes {
+        match self {
+            Self::AuxiliaryFile { file, .. } => &file.content,
+            Self::RenderedOutput { files } => &files[CONFIG_PATH].content,
+        }
+    }
+
+    /// Returns a copy in which the validated file has different content.
+    pub(crate) fn with_content(&self, content: impl Into<Bytes>) -> Self {
+        let content = content.into();
+        let mut changed = self.clone();
+        match &mut changed {
+            Self::AuxiliaryFile { file: checked, .. } => *checked = file(&checked.path, &content),
+            Self::RenderedOutput { files } => {
+                let path = FilePath::new(CONFIG_PATH).expect("the path is valid");
+                files.insert(path.clone(), file(&path, &content));
+            }
+        }
+        changed
+    }
+
+    /// Returns the data files that accompany the validated file.
+    pub(crate) fn data(&self) -> Vec<&File> {
+        match self {
+            Self::AuxiliaryFile { data_files, .. } => data_files.iter().collect(),
+            Self::RenderedOutput { files } => files.values().filter(|file| file.path.as_str() != CONFIG_PATH).collect(),
+        }
+    }
+
+    /// Returns a copy whose data files are filtered and mapped by `keep`.
+    pub(crate) fn with_data(&self, keep: impl Fn(&File) -> Option<File>) -> Self {
+        let mut changed = self.clone();
+        match &mut changed {
+            Self::AuxiliaryFile { data_files, .. } => *data_files = data_files.iter().filter_map(keep).collect(),
+            Self::RenderedOutput { files } => {
+                let changed = files
+                    .values()
+                    .filter_map(|file| if file.path.as_str() == CONFIG_PATH { Some(file.clone()) } else { keep(file) });
+                *files = changed.map(|file| (file.path.clone(), file)).collect();
+            }
+        }
+        changed
+    }
+
+    /// Looks up the validated file or a data file by path.
+    pub(crate) fn file(&self, path: &str) -> Option<&File> {
+        match self {
+            Self::AuxiliaryFile { file, data_files } => {
+                std::iter::once(file).chain(data_files).find(|file| file.path.as_str() == path)
+            }
+            Self::RenderedOutput { files } => files.get(path),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Runs the cases and conformance checks of every first-party plugin.
+
+use std::{fs, time::Duration};
+
+use haptic_plugin_testing::{Project, Status, run, text};
+
+use crate::built::{plugin, quick, root};
+
+#[test]
+fn every_first_party_plugin_passes() {
+    let dirs = fs::read_dir(root().join("plugins")).unwrap().map(|entry| entry.unwrap().path());
+    let mut dirs: Vec<_> = dirs.filter(|path| path.join("cases").is_dir()).collect();
+    dirs.sort();
+    assert!(dirs.len() >= 3, "{dirs:?}");
+    let mut failures = Vec::new();
+    for dir in dirs {
+        let name = dir.file_name().unwrap().to_str().unwrap();
+        let module = plugin(name);
+        if !module.is_file() {
+            failures.push(format!("{name}: plugins/build.sh did not build {name}.wasm"));
+            continue;
+        }
+        let mut project = Project::open_with_module(&dir, &module).unwrap();
+        // Deadlines are wall-clock time and tests run in parallel, so relax the timeout. `make bench` measures call
+        // times.
+        project.limits.timeout = project.limits.timeout.max(Duration::from_secs(2));
+        assert!(!project.cases.is_empty());
+        let report = run(&project, &quick()).unwrap();
+        // First-party plugins serve as examples, so config warnings count as failures.
+        let is_failure = |result: &haptic_plugin_testing::CheckResult| {
+            result.status == Status::Failed || (result.status == Status::Warned && result.name.starts_with("config"))
+        };
+        if report.results.iter().any(is_failure) {
+            failures.push(text(&report));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}

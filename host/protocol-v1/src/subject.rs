@@ -1,0 +1,135 @@
+//! Maps a request to the input of a validator contract.
+
+use std::collections::BTreeMap;
+
+use haptic_model::{
+    CONFIG_PATH, File, FileKind, FilePath, FileSet,
+    ports::{Contract, Now},
+};
+use haptic_plugin_host::ValidatorRequest;
+
+use crate::{Request, RequestError, RequestFile, RequestFileKind};
+
+/// The files of a request, arranged for one contract.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    AuxiliaryFile {
+        file: File,
+        /// Sorted by path.
+        data_files: Vec<File>,
+    },
+    /// `haproxy.cfg` and all other files.
+    RenderedOutput { files: FileSet },
+}
+
+// === impl Request ===
+
+impl Request {
+    /// Splits the files into the one to validate and its data files.
+    ///
+    /// An auxiliary-file validator checks the only file that is not marked as data. A rendered-output validator checks
+    /// `haproxy.cfg` and receives all other files, whether marked as data or not. If `haproxy.cfg` is marked as data,
+    /// there is nothing to check.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `contract` is the template filter contract, which this protocol does not support.
+    pub fn subject(self, contract: Contract) -> Result<Subject, RequestError> {
+        let mut to_check: Option<FilePath> = None;
+        let mut files = BTreeMap::new();
+        for (index, RequestFile { path, content, kind }) in self.files.into_iter().enumerate() {
+            let path = FilePath::new(&path).map_err(|source| RequestError::Path { index, source })?;
+            if files.contains_key(&path) {
+                return Err(RequestError::DuplicatePath { index, path: path.to_string() });
+            }
+            let is_config = path.as_str() == CONFIG_PATH;
+            let is_data = kind == Some(RequestFileKind::Data);
+            match contract {
+                Contract::RenderedOutput if is_config && !is_data => to_check = Some(path.clone()),
+                Contract::RenderedOutput => {}
+                Contract::AuxiliaryFile if is_data => {}
+                Contract::AuxiliaryFile => {
+                    if let Some(first) = &to_check {
+                        let (first, second) = (first.to_string(), path.to_string());
+                        return Err(RequestError::SeveralToCheck { first, second });
+                    }
+                    to_check = Some(path.clone());
+                }
+                Contract::TemplateFilter => panic!("protocol v1 does not support template filters"),
+            }
+            let kind = if is_config { FileKind::Config } else { FileKind::General };
+            files.insert(path.clone(), File::new(path, kind, content));
+        }
+        match (contract, to_check) {
+            (Contract::RenderedOutput, Some(_)) => Ok(Subject::RenderedOutput { files: files.into_iter().collect() }),
+            (Contract::RenderedOutput, None) => Err(RequestError::NoConfig),
+            (_, Some(path)) => {
+                let file = files.remove(&path).expect("the file was inserted above");
+                Ok(Subject::AuxiliaryFile { file, data_files: files.values().cloned().collect() })
+            }
+            (_, None) => Err(RequestError::NothingToCheck),
+        }
+    }
+}
+
+// === impl Subject ===
+
+impl Subject {
+    /// Builds the plugin request. The protocol carries no time, so the server supplies `now`.
+    pub fn validator_request(&self, now: Now) -> ValidatorRequest<'_> {
+        match self {
+            Self::AuxiliaryFile { file, data_files } => {
+                ValidatorRequest::AuxiliaryFile { file, data_files: data_files.iter().collect(), now }
+            }
+            Self::RenderedOutput { files } => ValidatorRequest::RenderedOutput { files, now },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+
+    fn request(files: &[(&str, bool)]) -> Request {
+        let file = |&(path, is_data): &(&str, bool)| RequestFile {
+            path: path.to_owned(),
+            content: path.to_uppercase(),
+            kind: is_data.then_some(RequestFileKind::Data),
+        };
+        Request { protocol_version: 1, files: files.iter().map(file).collect(), staged_root: None }
+    }
+
+    #[test]
+    fn auxiliary_file_is_the_only_non_data_file() {
+        let subject = request(&[("z", true), ("m", false), ("a", true)]).subject(Contract::AuxiliaryFile).unwrap();
+        let Subject::AuxiliaryFile { file, data_files } = subject else { panic!("{subject:?}") };
+        assert_eq!((file.path.as_str(), &file.content[..]), ("m", &b"M"[..]));
+        assert_eq!(data_files.iter().map(|file| file.path.as_str()).collect::<Vec<_>>(), ["a", "z"]);
+    }
+
+    #[test]
+    fn rendered_output_includes_all_files() {
+        let files = [("maps/b.map", false), ("haproxy.cfg", false), ("a", true)];
+        let subject = request(&files).subject(Contract::RenderedOutput).unwrap();
+        let Subject::RenderedOutput { files } = &subject else { panic!("{subject:?}") };
+        assert_eq!(files.keys().map(FilePath::as_str).collect::<Vec<_>>(), ["a", "haproxy.cfg", "maps/b.map"]);
+        assert_eq!(subject.validator_request(Now(0)).path(), "haproxy.cfg");
+    }
+
+    #[test]
+    fn rejects_invalid_file_list_with_a_hint() {
+        for (contract, files, expected) in [
+            (Contract::AuxiliaryFile, &[("a", true)][..], "the request contains only data files"),
+            (Contract::AuxiliaryFile, &[("a", false), ("b", false)], "more than one file to check, `a` and `b`"),
+            (Contract::AuxiliaryFile, &[("a", false), ("a", true)], "files[1]: `a` appears twice in the request"),
+            (Contract::AuxiliaryFile, &[("a", false), ("../b", true)], "files[1]: invalid file path `../b`"),
+            (Contract::RenderedOutput, &[("a", false)], "no `haproxy.cfg` to check"),
+            (Contract::RenderedOutput, &[("haproxy.cfg", true)], "no `haproxy.cfg` to check"),
+        ] {
+            let error = request(files).subject(contract).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
