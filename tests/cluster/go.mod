@@ -2,6 +2,15 @@ module haptic.rs/cluster
 
 go 1.26.0
 
+// tests/tools/install-cluster.sh builds these where it cannot install them from conda-forge.
+tool (
+	k8s.io/kubernetes/cmd/kube-apiserver
+	k8s.io/kubernetes/cmd/kube-controller-manager
+	k8s.io/kubernetes/cmd/kube-proxy
+	k8s.io/kubernetes/cmd/kube-scheduler
+	k8s.io/kubernetes/cmd/kubectl
+)
+
 require (
 	github.com/coredns/coredns v1.15.0
 	github.com/gorilla/websocket v1.5.4-0.20250319132907-e064f32e3674

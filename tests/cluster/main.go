@@ -19,7 +19,7 @@ const usage = `usage:
                     [--load-balancers] [--detach]
   haptic-cluster down --dir DIR                                            stop a detached cluster
   haptic-cluster ctl --dir DIR COMMAND                                     control a running cluster
-  haptic-cluster kubectl ARGS…                                             run the bundled kubectl
+  haptic-cluster kubectl ARGS…                                             run the matching kubectl
   haptic-cluster demo                                                      run the demo backend on $PORT
 `
 
@@ -47,7 +47,7 @@ func run(args []string) int {
 	case name == "ctl":
 		return command.Ctl(rest)
 	case name == "kubectl":
-		return component.Kubectl(rest)
+		return command.Kubectl(rest)
 	case name == "demo":
 		return demo.Run()
 	case name == "component" && len(rest) > 0:

@@ -1,6 +1,11 @@
 # shellcheck shell=bash
-# Functions that find or download a recent Go and build programs with it. The sourcing script sets GO_MINOR and ROOT and
+# Functions that install Go programs from a package, or build them with a recent Go. The sourcing script sets ROOT and
 # defines `say` and `fail`. `find_go` sets GO.
+
+# The oldest Go that all modules support.
+GO_MINOR=26
+# Every Go command uses the same flags, because different ones would recompile all dependencies.
+export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -gcflags=all=-dwarf=false'
 
 has_go() { local minor; minor=$("$1" env GOVERSION 2>/dev/null | sed -n 's/^go1\.\([0-9]*\).*/\1/p'); [ "${minor:-0}" -ge "$GO_MINOR" ]; }
 
@@ -47,6 +52,7 @@ built_from() { "$GO" version -m "$1" 2>/dev/null | awk '$1 == "path" {path = $2}
 # go_program NAME MODULE@VERSION [LDFLAGS]: builds ROOT/bin/NAME, unless that version is already installed.
 go_program() {
   local name=$1 module=$2 ldflags=${3:-} started=$SECONDS build work log=$ROOT/$1.log
+  find_go
   if [ -x "$ROOT/bin/$name" ] && [ "$(built_from "$ROOT/bin/$name")" = "$module" ]; then
     say "$name is already installed (${module#*@})"
     return
@@ -54,7 +60,7 @@ go_program() {
   say "building $name from $module; this takes several minutes"
   work=$(mktemp -d "$ROOT/bin/.$name-XXXXXX")
   # Strips debug information, and uses a private GOBIN so that the user's own stays unchanged.
-  GOBIN=$work GOFLAGS=-buildvcs=false CGO_ENABLED=0 "$GO" install -trimpath -ldflags="-s -w $ldflags" "$module" \
+  GOBIN=$work "$GO" install -ldflags="-s -w $ldflags" "$module" \
     >"$log" 2>&1 </dev/null &
   build=$!
   while kill -0 "$build" 2>/dev/null; do
@@ -71,27 +77,50 @@ go_program() {
   say "built $name in $((SECONDS - started)) s"
 }
 
-# packaged_program NAME PACKAGE=VERSION PROGRAM MODULE@VERSION [LDFLAGS]: installs ROOT/bin/NAME from conda-forge's static
-# build of PROGRAM, which takes seconds. Without micromamba, it builds the Go module instead.
-packaged_program() {
-  local name=$1 package=$2 program=$3 module=$4 ldflags=${5:-} staging
-  # A packaged binary may not report its version.
-  local stamp=$ROOT/$name.version
-  if [ -x "$ROOT/bin/$name" ] && [ "$(cat "$stamp" 2>/dev/null)" = "$package $module" ]; then
-    say "$name is already installed"
+# conda_programs PACKAGE=VERSION PROGRAM[:NAME]...: installs programs of a conda-forge package in ROOT/bin, which takes
+# seconds. Fails without micromamba, so that the caller can build them instead.
+conda_programs() {
+  local package=$1 staging program
+  shift
+  command -v micromamba >/dev/null || return 1
+  staging=$(mktemp -d "$ROOT/.conda-XXXXXX")
+  if ! micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$package" </dev/null; then
+    rm -rf "$staging"
+    return 1
+  fi
+  for program in "$@"; do
+    # The file is a hard link into micromamba's cache, so it is copied first.
+    cp "$staging/env/bin/${program%:*}" "$staging/program" || fail "$package does not contain ${program%:*}"
+    mv -f "$staging/program" "$ROOT/bin/${program#*:}"
+  done
+  rm -rf "$staging"
+  say "installed $package from conda-forge"
+}
+
+# debian_program PACKAGE PATH NAME: installs one program of a Debian package as ROOT/bin/NAME, without the package's
+# service. Fails if apt has no such package.
+debian_program() (
+  command -v apt-get >/dev/null || exit 1
+  staging=$(mktemp -d "$ROOT/.debian-XXXXXX")
+  trap 'rm -rf "$staging"' EXIT
+  download() { apt-get -qq -o APT::Sandbox::User=root download "$1" </dev/null 2>/dev/null; }
+  cd "$staging" && { download "$1" || { apt-get -qq update </dev/null && download "$1"; }; } &&
+    dpkg-deb -x ./*.deb tree && mv -f "tree$2" "$ROOT/bin/$3" && say "installed $3 from the package $1"
+)
+
+# once NAME VERSION COMMAND...: runs the command that installs ROOT/bin/NAME, unless it did so for this VERSION.
+once() {
+  local stamp=$ROOT/$1.version
+  if [ -x "$ROOT/bin/$1" ] && [ "$(cat "$stamp" 2>/dev/null)" = "$2" ]; then
+    say "$1 is already installed"
     return
   fi
-  staging=$(mktemp -d "$ROOT/.$name-XXXXXX")
-  if command -v micromamba >/dev/null &&
-    micromamba create --quiet --yes --no-deps --prefix "$staging/env" --override-channels --channel conda-forge "$package" </dev/null; then
-    # The file is a hard link into micromamba's cache, so it is copied first.
-    cp "$staging/env/bin/$program" "$staging/$name"
-    mv -f "$staging/$name" "$ROOT/bin/$name"
-    say "installed $package from conda-forge"
-  else
-    find_go
-    go_program "$name" "$module" "$ldflags"
-  fi
-  rm -rf "$staging"
-  echo "$package $module" >"$stamp"
+  "${@:3}"
+  echo "$2" >"$stamp"
 }
+
+conda_or_go() { conda_programs "$2" "$3:$1" || go_program "$1" "${@:4}"; }
+
+# packaged_program NAME PACKAGE=VERSION PROGRAM MODULE@VERSION [LDFLAGS]: installs ROOT/bin/NAME from conda-forge, or else
+# builds the Go module.
+packaged_program() { once "$1" "$2 $4" conda_or_go "$@"; }

@@ -1,21 +1,21 @@
 #!/usr/bin/env bash
-# Builds the test cluster of tests/cluster from its pinned Go modules:
+# Builds the test cluster of tests/cluster, and installs the Kubernetes programs that it runs:
 #
 #   ROOT/bin/haptic-cluster    a link to the build of the current sources, ROOT/bin/cluster-DIGEST/haptic-cluster
 #   ROOT/bin/haptic-traffic    the gRPC, WebSocket and HTTP/3 clients and their backend
 #
-# usage: install-cluster.sh [ROOT [test]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
+# usage: install-cluster.sh [ROOT [vet|test]]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/go
 #
-# With `test` it then runs `go vet` and the Go tests of tests/cluster against that build.
+# It then runs `go vet` or the Go tests of tests/cluster, if one of them is named.
 #
-# An existing build of the same sources is reused. The first build takes about ten minutes on two cores, and later ones
-# take seconds. As root, this also installs the programs that kube-proxy needs.
+# An existing build of the same sources is reused. Kubernetes comes from conda-forge. Without micromamba, the version in
+# go.mod is built, which takes ten more minutes on two cores. As root, this also installs the programs that kube-proxy needs.
 set -euo pipefail
 
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../cluster" && pwd)
-# The oldest Go that the modules support.
-GO_MINOR=26
+PACKAGED_KUBERNETES=1.34.3
+KUBERNETES_PROGRAMS=(kube-apiserver kube-controller-manager kube-scheduler kube-proxy kubectl)
 # Builds of other sources are kept this long, because other worktrees may use them.
 KEEP_DAYS=2
 
@@ -43,21 +43,31 @@ find_helpers() {
 digest() {
   (cd "$SOURCE" && {
     "$GO" env GOVERSION GOARCH
+    cat "$ROOT/kubectl.version"
     sed -n '/^build()/,/^}/p' "$SCRIPT"
     find . -type f \( -name '*.go' -o -name go.mod -o -name go.sum \) ! -name '*_test.go' ! -path './cmd/haptic-traffic/*' -print0 |
       LC_ALL=C sort -z | xargs -0 sha256sum
   }) | sha256sum | cut -c1-16
 }
 
-build() {
-  local into=$1 kubernetes stamp=k8s.io/component-base/version
-  kubernetes=$(sed -n 's/^\tk8s.io\/kubernetes \(v[0-9.]*\)$/\1/p' "$SOURCE/go.mod")
-  [ -n "$kubernetes" ] || fail "go.mod names no version of k8s.io/kubernetes"
-  cd "$SOURCE"
+install_kubernetes() {
+  local version=$1 stamp=k8s.io/component-base/version
+  conda_programs "kubernetes-server=$PACKAGED_KUBERNETES" kube-apiserver kube-controller-manager kube-scheduler &&
+    conda_programs "kubernetes-node=$PACKAGED_KUBERNETES" kube-proxy &&
+    conda_programs "kubernetes-client=$PACKAGED_KUBERNETES" kubectl && return
+  say "building Kubernetes $version; this takes about ten minutes"
   # Helm and others read the version; without these the server has none.
+  "$GO" build -C "$SOURCE" -o "$ROOT/bin/" \
+    -ldflags="-s -w -X $stamp.gitVersion=$version -X $stamp.gitMajor=1 -X $stamp.gitMinor=$(cut -d. -f2 <<<"$version") -X $stamp.gitTreeState=clean" \
+    "${KUBERNETES_PROGRAMS[@]/#/k8s.io/kubernetes/cmd/}" || fail "cannot build Kubernetes"
+}
+
+build() {
+  local into=$1
+  cd "$SOURCE"
   "$GO" build -ldflags='-s -w' -o "$into/haptic-pod" ./cmd/haptic-pod
-  "$GO" build -ldflags="-s -w -X $stamp.gitVersion=$kubernetes -X $stamp.gitMajor=1 -X $stamp.gitMinor=$(cut -d. -f2 <<<"$kubernetes") -X $stamp.gitTreeState=clean" \
-    -o "$into/haptic-cluster" .
+  "$GO" build -ldflags='-s -w' -o "$into/haptic-cluster" .
+  ln "${KUBERNETES_PROGRAMS[@]/#/$ROOT/bin/}" "$into"
 }
 
 install() {
@@ -69,7 +79,7 @@ install() {
     say "haptic-cluster is already built ($name)"
     return
   fi
-  say "building haptic-cluster; the first build takes about ten minutes"
+  say "building haptic-cluster; the first build takes several minutes"
   work=$(mktemp -d "$ROOT/bin/.cluster-XXXXXX")
   log=$ROOT/haptic-cluster.log
   (build "$work") >"$log" 2>&1 </dev/null &
@@ -107,15 +117,15 @@ install_traffic() {
 SCRIPT=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/$(basename "${BASH_SOURCE[0]}")
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
-# Every Go command uses the same flags, because different ones would recompile all of Kubernetes.
-export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
-GO=
 find_go
 find_helpers
+kubernetes=$(sed -n 's/^\tk8s.io\/kubernetes \(v[0-9.]*\)$/\1/p' "$SOURCE/go.mod")
+[ -n "$kubernetes" ] || fail "go.mod names no version of k8s.io/kubernetes"
+once kubectl "$PACKAGED_KUBERNETES $kubernetes" install_kubernetes "$kubernetes"
 install
 install_traffic
-if [ "${2:-}" = test ]; then
-  cd "$SOURCE"
-  "$GO" vet ./...
-  HAPTIC_CLUSTER=$ROOT/bin/haptic-cluster "$GO" test -count=1 -parallel 4 ./...
-fi
+cd "$SOURCE"
+case ${2:-} in
+  vet) "$GO" vet ./... ;;
+  test) HAPTIC_CLUSTER=$(realpath "$ROOT/bin/haptic-cluster") "$GO" test -vet=off -count=1 -parallel 4 ./... ;;
+esac

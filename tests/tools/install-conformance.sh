@@ -13,8 +13,6 @@ set -euo pipefail
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../cluster" && pwd)
 API=sigs.k8s.io/gateway-api
-# The oldest Go that the modules support.
-GO_MINOR=26
 
 # shellcheck source=tests/tools/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"
@@ -24,9 +22,6 @@ fail() { printf 'conformance: error: %s\n' "$*" >&2; exit 1; }
 
 mkdir -p "$ROOT/bin"
 ROOT=$(cd "$ROOT" && pwd)
-# The flags of install-cluster.sh. Different ones would recompile the Kubernetes client.
-export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
-GO=
 find_go
 cd "$SOURCE"
 target=$ROOT/bin/gateway-conformance

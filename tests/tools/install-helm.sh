@@ -12,8 +12,6 @@ set -euo pipefail
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 HELM3=helm.sh/helm/v3/cmd/helm@v3.22.0
 HELM4=helm.sh/helm/v4/cmd/helm@v4.3.1
-# The oldest Go that both modules support.
-GO_MINOR=26
 # The Kubernetes version that `helm template` assumes without a cluster. It matches tests/cluster; the default is 1.20.
 KUBERNETES_MINOR=37
 

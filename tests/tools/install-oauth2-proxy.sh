@@ -10,7 +10,6 @@ set -euo pipefail
 ROOT=${1:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/go}
 PACKAGE=oauth2-proxy=7.15.1
 MODULE=github.com/oauth2-proxy/oauth2-proxy/v7@v7.15.6
-GO_MINOR=26
 
 # shellcheck source=tests/tools/go.sh
 . "$(dirname "${BASH_SOURCE[0]}")/go.sh"

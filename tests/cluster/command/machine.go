@@ -45,8 +45,10 @@ func checkPrograms(cfg supervisor.Config) error {
 	if runtime.GOOS != "linux" {
 		return fmt.Errorf("the cluster requires Linux, not %s", runtime.GOOS)
 	}
-	if _, err := os.Stat(cfg.Pod); err != nil {
-		return fmt.Errorf("haptic-pod must be in the same directory as haptic-cluster: run tests/tools/install-cluster.sh (%w)", err)
+	for _, name := range []string{"haptic-pod", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy"} {
+		if _, err := os.Stat(filepath.Join(filepath.Dir(cfg.Program), name)); err != nil {
+			return fmt.Errorf("%s must be in the same directory as haptic-cluster: run tests/tools/install-cluster.sh (%w)", name, err)
+		}
 	}
 	if cfg.Assets == "" {
 		return nil

@@ -27,9 +27,9 @@ const (
 type Config struct {
 	// Dir is the cluster directory, which contains certificates, data and logs.
 	Dir string
-	// Program is the path of this binary, which is executed again for each component.
+	// Program is the path of this binary, which contains etcd and CoreDNS. The Kubernetes programs are beside it.
 	Program string
-	// Assets is an optional directory with etcd and kube-apiserver binaries that replace the built-in ones.
+	// Assets is an optional directory with etcd and kube-apiserver binaries that replace the installed ones.
 	Assets string
 	// Node is the node name that kube-proxy uses.
 	Node string
@@ -152,6 +152,9 @@ func (p *Plane) Stop() {
 func (p *Plane) binary(name string) []string {
 	if p.cfg.Assets != "" && (name == "etcd" || name == "kube-apiserver") {
 		return []string{filepath.Join(p.cfg.Assets, name)}
+	}
+	if strings.HasPrefix(name, "kube-") {
+		return []string{filepath.Join(filepath.Dir(p.cfg.Program), name)}
 	}
 	return []string{p.cfg.Program, "component", name}
 }

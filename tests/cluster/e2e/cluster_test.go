@@ -34,9 +34,9 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 		defer os.RemoveAll(work)
-		program, err := build(work)
-		if err != nil {
-			fmt.Fprintln(os.Stderr, err)
+		program := os.Getenv("HAPTIC_CLUSTER")
+		if program == "" {
+			fmt.Fprintln(os.Stderr, "HAPTIC_CLUSTER is not set: run these tests with `make test-cluster`")
 			return 1
 		}
 		if running, err = start(program, filepath.Join(work, "cluster")); err != nil {
@@ -61,22 +61,6 @@ func keepLogs(dir string) {
 	fmt.Fprintln(os.Stderr, "the cluster logs are in "+keep)
 }
 
-// build builds the binaries from the current sources, unless HAPTIC_CLUSTER names an existing build.
-func build(work string) (string, error) {
-	if program := os.Getenv("HAPTIC_CLUSTER"); program != "" {
-		return program, nil
-	}
-	for name, source := range map[string]string{"haptic-pod": "./cmd/haptic-pod", "haptic-cluster": "."} {
-		cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(work, name), source)
-		cmd.Dir = ".."
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false")
-		if output, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("build %s: %w\n%s", name, err, output)
-		}
-	}
-	return filepath.Join(work, "haptic-cluster"), nil
-}
-
 func start(program, dir string) (*cluster, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -84,8 +68,8 @@ func start(program, dir string) (*cluster, error) {
 	images := filepath.Join(dir, "images.json")
 	table := fmt.Sprintf(`{
 		"shell": {"entrypoint": ["/bin/sh", "-c"]},
-		"kubectl": {"entrypoint": ["/usr/local/bin/haptic-cluster", "kubectl"], "binds": {"/usr/local/bin/haptic-cluster": %q}, "user": 65532}
-	}`, program)
+		"kubectl": {"entrypoint": ["/usr/local/bin/kubectl"], "binds": {"/usr/local/bin/kubectl": %q}, "user": 65532}
+	}`, filepath.Join(filepath.Dir(program), "kubectl"))
 	if err := os.WriteFile(images, []byte(table), 0o644); err != nil {
 		return nil, err
 	}
