@@ -1,0 +1,250 @@
+//! The state machine that decides what a pod should run, and when its actor acts. It does no I/O and reads no clock.
+
+use std::time::Duration;
+
+use haptic_model::PlanId;
+use haptic_util::Backoff;
+use tokio::time::Instant;
+
+use crate::{
+    deployer::inbox::{Assignment, Validated},
+    events::Render,
+};
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
+/// A reload that HAProxy rejected rarely succeeds on a retry, so it backs off longer.
+const REJECTION_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(30));
+/// Interval for checking that an idle pod still runs the plan it acknowledged.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The assignments, render gate verdicts and timers of one pod. Only [`PodState::transition`] changes it.
+#[derive(Debug, Default)]
+pub(super) struct PodState {
+    hold: Hold,
+    /// The newest render that passed the gate.
+    validated: Option<Validated>,
+    /// The last assignment that was deployed, successfully or not.
+    last: Option<Assignment>,
+    /// The sequence number of the last render that the pod's HAProxy loaded. Its last known good plan is at least that
+    /// new.
+    loaded: u64,
+    retry: Option<Retry>,
+    failures: u32,
+    poll: Option<Instant>,
+    promote: Option<Instant>,
+    check: Option<Instant>,
+}
+
+/// The effect of the render gate's last verdict.
+#[derive(Debug, Default)]
+enum Hold {
+    #[default]
+    Open,
+    /// Renders from the sequence number `since` on may contain what the gate rejected, so they wait for its next verdict.
+    /// `held` is the newest assignment that is waiting.
+    Rejected { since: u64, held: Option<Assignment> },
+}
+
+#[derive(Debug)]
+struct Retry {
+    due: Instant,
+    assignment: Assignment,
+}
+
+/// An input of the state machine.
+#[derive(Debug)]
+pub(super) enum PodEvent {
+    /// A render passed the gate.
+    Validated(Validated),
+    /// The gate released this plan, which ends a hold.
+    Released(PlanId),
+    /// The gate rejected these plans. `since` is the sequence number of the first one after its last release.
+    Rejected {
+        plans: Vec<PlanId>,
+        since: Option<u64>,
+    },
+    Assigned(Assignment),
+    /// The retry is obsolete, for example because a newer assignment is waiting for a permit.
+    Superseded,
+    /// No permit was available for a retry.
+    Throttled(Assignment),
+    Deployed(Assignment),
+    Failed(Assignment, Failure),
+    /// The pod's HAProxy loaded the render with this sequence number.
+    Loaded(u64),
+    /// A scheduled reload did not load the last assignment.
+    ReloadFailed(Failure),
+    /// The pod may not run what it should.
+    Diverged,
+    /// The pod was reverted, or could not be, after a rejection.
+    Reverted,
+    /// The agent must be polled after this delay, or for `None` not at all.
+    PollAfter(Option<Duration>),
+    /// A promotion is due.
+    PromotionDue,
+    /// Time has passed.
+    Tick,
+}
+
+/// The cause of a failed deployment, which selects the backoff.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    /// The agent was unreachable or slow, or its state changed.
+    Transient,
+    RejectedByHaproxy,
+}
+
+/// The I/O that a transition requires.
+#[derive(Debug)]
+pub(super) enum PodAction {
+    /// Deploy an assignment that already has a permit.
+    Deploy(Assignment),
+    /// Deploy an assignment if a permit is available.
+    Retry(Assignment),
+    /// Report that an assignment waits for the gate's next verdict.
+    ReportHeld(Assignment),
+    /// Revert the pod if it runs one of these plans, or a suspect one.
+    Revert(Vec<PlanId>),
+    Poll,
+    Promote,
+    Check,
+}
+
+// === impl PodState ===
+
+impl PodState {
+    pub(super) fn transition(&mut self, event: PodEvent, now: Instant) -> Option<PodAction> {
+        let immediately = |assignment| Retry { due: now, assignment };
+        match event {
+            PodEvent::Validated(validated) => self.validated = Some(validated),
+            PodEvent::Released(plan) => {
+                // The render that passed may have arrived from the scheduler before its verdict.
+                if let Hold::Rejected { held: Some(held), .. } = std::mem::take(&mut self.hold)
+                    && held.render.plan() == plan
+                {
+                    self.retry = Some(immediately(held));
+                }
+            }
+            PodEvent::Rejected { plans, since } => return self.reject(plans, since),
+            PodEvent::Assigned(assignment) => return Some(self.assign(assignment)),
+            PodEvent::Superseded => self.retry = None,
+            PodEvent::Throttled(assignment) => self.retry = Some(Retry { due: now + BACKOFF.initial, assignment }),
+            PodEvent::Deployed(assignment) => {
+                (self.failures, self.last, self.check) = (0, Some(assignment), Some(now + CHECK_INTERVAL));
+            }
+            PodEvent::Failed(assignment, failure) => {
+                self.back_off(assignment.clone(), failure, now);
+                (self.last, self.check) = (Some(assignment), Some(now + CHECK_INTERVAL));
+            }
+            PodEvent::Loaded(seq) => self.loaded = seq,
+            PodEvent::ReloadFailed(failure) => self.back_off(self.desired()?, failure, now),
+            PodEvent::Diverged => self.retry = self.retry.take().or_else(|| self.desired().map(immediately)),
+            // The pod's last known good is older if the newest plan that passed was superseded before it reached the pod.
+            PodEvent::Reverted => self.retry = Some(immediately(self.newest_passed()?)),
+            PodEvent::PollAfter(delay) => self.poll = delay.map(|delay| now + delay),
+            PodEvent::PromotionDue => self.promote = Some(now),
+            PodEvent::Tick => return self.tick(now),
+        }
+        None
+    }
+
+    /// Returns the time at which [`PodEvent::Tick`] next requires an action.
+    pub(super) fn due(&self) -> Option<Instant> {
+        [self.retry.as_ref().map(|retry| retry.due), self.poll, self.promote, self.check].into_iter().flatten().min()
+    }
+
+    /// Returns the assignment that the pod should run: the last one, or after a rejection the newest that passed the gate.
+    pub(super) fn desired(&self) -> Option<Assignment> {
+        let last = self.last.as_ref()?;
+        // A render that the pod's own HAProxy has loaded is valid for that pod.
+        if !self.is_suspect(&last.render) || last.render.seq == self.loaded {
+            return Some(last.clone());
+        }
+        self.newest_passed()
+    }
+
+    pub(super) fn is_suspect(&self, render: &Render) -> bool {
+        matches!(self.hold, Hold::Rejected { since, .. } if render.seq >= since)
+    }
+
+    /// Returns whether the pod ran the newest validated render before a later one replaced it.
+    pub(super) fn ran_validated(&self) -> bool {
+        let Some((last, validated)) = self.last.as_ref().zip(self.validated.as_ref()) else { return false };
+        (self.loaded..last.render.seq).contains(&validated.render.seq)
+    }
+
+    pub(super) fn last(&self) -> Option<&Assignment> {
+        self.last.as_ref()
+    }
+
+    pub(super) fn validated(&self) -> Option<&Validated> {
+        self.validated.as_ref()
+    }
+
+    pub(super) fn is_retrying(&self) -> bool {
+        self.retry.is_some()
+    }
+
+    pub(super) fn is_polling(&self) -> bool {
+        self.poll.is_some()
+    }
+
+    fn reject(&mut self, plans: Vec<PlanId>, since: Option<u64>) -> Option<PodAction> {
+        if let (Hold::Open, Some(since)) = (&self.hold, since) {
+            self.hold = Hold::Rejected { since, held: None };
+        }
+        if plans.is_empty() {
+            return None;
+        }
+        self.validated.take_if(|validated| plans.contains(&validated.render.plan()));
+        let is_safe = |render: &Render| !plans.contains(&render.plan()) && !self.is_suspect(render);
+        if self.retry.as_ref().is_some_and(|retry| !is_safe(&retry.assignment.render)) {
+            self.retry = None;
+        }
+        Some(PodAction::Revert(plans))
+    }
+
+    fn assign(&mut self, assignment: Assignment) -> PodAction {
+        if let Hold::Rejected { since, held } = &mut self.hold {
+            *held = (assignment.render.seq >= *since).then(|| assignment.clone());
+            if held.is_some() {
+                return PodAction::ReportHeld(assignment);
+            }
+        }
+        self.retry = None;
+        PodAction::Deploy(assignment)
+    }
+
+    fn tick(&mut self, now: Instant) -> Option<PodAction> {
+        if let Some(retry) = self.retry.take_if(|retry| retry.due <= now) {
+            Some(PodAction::Retry(retry.assignment))
+        } else if self.poll.take_if(|due| *due <= now).is_some() {
+            Some(PodAction::Poll)
+        } else if self.promote.take_if(|due| *due <= now).is_some() {
+            Some(PodAction::Promote)
+        } else if self.check.is_some_and(|due| due <= now) {
+            self.check = Some(now + CHECK_INTERVAL);
+            self.retry.is_none().then_some(PodAction::Check)
+        } else {
+            None
+        }
+    }
+
+    fn back_off(&mut self, assignment: Assignment, failure: Failure, now: Instant) {
+        let backoff = match failure {
+            Failure::Transient => BACKOFF,
+            Failure::RejectedByHaproxy => REJECTION_BACKOFF,
+        };
+        self.retry = Some(Retry { due: now + backoff.delay(self.failures), assignment });
+        self.failures += 1;
+    }
+
+    /// Returns the newest render that passed the gate, unless the pod's own HAProxy has loaded a later one.
+    fn newest_passed(&self) -> Option<Assignment> {
+        let passed = self.validated.as_ref().filter(|validated| validated.render.seq >= self.loaded)?;
+        Some(Assignment { render: passed.render.clone(), ..self.last.clone()? })
+    }
+}
+
+#[cfg(test)]
+mod tests;
