@@ -121,7 +121,7 @@ spec:
                     consecutiveErrors:
                       default: 0
                       description: The number of consecutive failed deployments.
-                      format: uint32
+                      format: int64
                       minimum: 0.0
                       type: integer
                     deployedAt:

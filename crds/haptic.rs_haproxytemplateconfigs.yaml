@@ -188,7 +188,7 @@ spec:
                   maxParallel:
                     default: 0
                     description: 'The maximum number of pods to deploy to at the same time. 0 means no limit. Default: 0.'
-                    format: uint32
+                    format: int64
                     minimum: 0.0
                     type: integer
                   minDeploymentInterval:
@@ -497,7 +497,7 @@ spec:
                                 type: object
                               status:
                                 description: 'The status code. Default: 200.'
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true
@@ -558,7 +558,7 @@ spec:
                                 type: object
                               status:
                                 description: The status code of the response.
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true
@@ -612,7 +612,7 @@ spec:
                                 type: string
                               port:
                                 description: The port to connect to.
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true

@@ -198,7 +198,7 @@ spec:
                                 type: object
                               status:
                                 description: 'The status code. Default: 200.'
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true
@@ -259,7 +259,7 @@ spec:
                                 type: object
                               status:
                                 description: The status code of the response.
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true
@@ -313,7 +313,7 @@ spec:
                                 type: string
                               port:
                                 description: The port to connect to.
-                                format: uint16
+                                format: int32
                                 maximum: 65535.0
                                 minimum: 0.0
                                 nullable: true

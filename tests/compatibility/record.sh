@@ -21,7 +21,9 @@ routes() {
 }
 
 record_names() {
-  local metrics=docs/reference/metrics.md probes=host/controller/src/admin
+  local metrics=docs/reference/metrics.md probes=host/admin/src
+  [ "$release" != 735fefbb ] || probes=host/controller/src/admin
+  "$binary" --version | cut -d' ' -f2 >version
   if [ "$release" = 64ddbf7 ]; then
     metrics=host/controller/docs/observability.md probes=host/controller/src/cluster/probes
   fi

@@ -31,10 +31,10 @@ pub struct Console {
 
 /// The lines that wait to be written to one stream.
 #[derive(Clone, Debug)]
-pub struct LineQueue(Arc<Shared>);
+pub struct LineQueue(Arc<OutputQueue>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct OutputQueue {
     state: Mutex<State>,
     changed: Condvar,
     dropped: OnceLock<Counter>,
@@ -69,7 +69,7 @@ impl Console {
 
 impl LineQueue {
     fn spawn(name: &str, stream: OwnedFd) -> io::Result<Self> {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(OutputQueue::default());
         let queue = Self(shared.clone());
         std::thread::Builder::new().name(name.to_owned()).spawn(move || shared.write_forever(&File::from(stream)))?;
         Ok(queue)
@@ -90,9 +90,9 @@ impl LineQueue {
     }
 }
 
-// === impl Shared ===
+// === impl OutputQueue ===
 
-impl Shared {
+impl OutputQueue {
     fn write_forever(&self, stream: &File) {
         loop {
             let mut state = self.state.lock();

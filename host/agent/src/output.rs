@@ -34,12 +34,12 @@ const FILE_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
 
 /// The reader of one HAProxy master's output. Dropping it reads the remaining output and stops the thread.
 pub(crate) struct OutputReader {
-    shared: Arc<Shared>,
+    shared: Arc<OutputState>,
     /// The thread, and a pipe that stops it when closed.
     thread: Option<(JoinHandle<()>, PipeWriter)>,
 }
 
-struct Shared {
+struct OutputState {
     pipes: OutputPipes,
     parsers: Mutex<Parsers>,
 }
@@ -69,7 +69,7 @@ impl OutputReader {
             messages: Messages::new(sensitive),
             log_file: log_file.and_then(LogFile::open),
         };
-        let shared = Arc::new(Shared { pipes, parsers: Mutex::new(parsers) });
+        let shared = Arc::new(OutputState { pipes, parsers: Mutex::new(parsers) });
         let (stopped, stop) = io::pipe()?;
         let reader = shared.clone();
         let thread =
@@ -95,9 +95,9 @@ impl Drop for OutputReader {
     }
 }
 
-// === impl Shared ===
+// === impl OutputState ===
 
-impl Shared {
+impl OutputState {
     fn run(&self, stopped: &PipeReader) {
         let timeout = self.parsers.lock().log_file.is_some().then_some(&FILE_INTERVAL);
         let stop = || PollFd::new(stopped, PollFlags::IN);

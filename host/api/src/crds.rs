@@ -11,7 +11,7 @@ use crate::{
 
 /// Returns the CRDs of all kinds, with the user-written kinds first.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    vec![
+    [
         HAProxyTemplateConfig::crd(),
         HAProxyTemplateLibrary::crd(),
         HAProxyPlugin::crd(),
@@ -20,6 +20,13 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         HAProxyGeneralFile::crd(),
         HAProxyCRTListFile::crd(),
     ]
+    .into_iter()
+    .map(|crd| {
+        let mut value = serde_json::to_value(crd).expect("a CRD is always serializable");
+        use_signed_formats(&mut value);
+        serde_json::from_value(value).expect("only formats have changed")
+    })
+    .collect()
 }
 
 /// Returns the file name and YAML manifest of each CRD. The output is deterministic.
@@ -33,6 +40,25 @@ pub fn manifests() -> Vec<(String, String)> {
             (file, format!("# Generated from host/api. Do not edit: run `make generate`.\n---\n{yaml}"))
         })
         .collect()
+}
+
+/// Replaces the unsigned integer formats, which the API server does not know and warns about. `minimum` excludes
+/// negative values.
+fn use_signed_formats(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            match fields.get_mut("format") {
+                Some(format) if format == "uint8" || format == "uint16" => *format = "int32".into(),
+                Some(format) if format == "uint32" || format == "uint64" || format == "uint" => {
+                    *format = "int64".into();
+                }
+                _ => {}
+            }
+            fields.values_mut().for_each(use_signed_formats);
+        }
+        Value::Array(items) => items.iter_mut().for_each(use_signed_formats),
+        _ => {}
+    }
 }
 
 /// Sorts the fields of every object, so that the output does not depend on the order in which the schema was built.

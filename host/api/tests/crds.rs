@@ -43,6 +43,13 @@ fn every_schema_is_structural() {
         let free = schema["x-kubernetes-preserve-unknown-fields"] == true;
         let mixed = schema["x-kubernetes-int-or-string"] == true;
         assert!(fields.contains_key("type") || free || mixed, "{path} has no type: {schema}");
+        if schema["type"] == "integer" {
+            assert!(
+                matches!(schema["format"].as_str(), None | Some("int32" | "int64")),
+                "{path}: {}",
+                schema["format"]
+            );
+        }
         for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
             walk(inner, &format!("{path}.{name}"));
         }
@@ -86,6 +93,13 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
         }
     }
     fn find_unused(schema: &Value, path: &str, words: &BTreeSet<String>, unused: &mut Vec<String>) {
+        if schema["type"] == "integer" {
+            assert!(
+                matches!(schema["format"].as_str(), None | Some("int32" | "int64")),
+                "{path}: {}",
+                schema["format"]
+            );
+        }
         for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
             let (path, description) = (format!("{path}.{name}"), inner["description"].as_str().unwrap_or_default());
             if description.starts_with("Not supported: ") || description.starts_with("Not used: ") {

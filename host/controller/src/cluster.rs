@@ -10,7 +10,6 @@
 //! watched objects ─▶ store ─▶ FollowerWarmer (followers) or the leader-only stages of a term
 //! ```
 
-pub mod certificates;
 mod config;
 mod context;
 mod discovery;
@@ -19,26 +18,18 @@ mod fault;
 mod follower;
 mod idle_status;
 mod iteration;
-mod kinds;
 mod leader;
 mod metrics;
-mod own_writes;
 pub mod rbac;
 mod reinit;
 mod resources;
 mod retained;
-mod status;
 mod term;
-mod update;
 mod webhook;
 
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
-pub use certificates::{
-    CertificateIssuer, CertificateMetrics, CertificateNames, CertificateSettings, CertificateSettingsError, Keys,
-    Lifetimes, WebhookCertificate,
-};
 pub use config::{
     credentials::{AgentCredentials, CredentialsChange},
     reload_authority::ReloadReason,
@@ -47,6 +38,8 @@ pub use config::{
 pub use discovery::{Discovery, DiscoveryError, DiscoveryMetrics, DiscoverySettings};
 #[cfg(debug_assertions)]
 pub use fault::{HandOverFault, InvalidHandOverFault};
+use haptic_admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo};
+use haptic_certificates::{CertificateIssuer, CertificateMetrics, CertificateSettings, Keys};
 use haptic_haproxy::check::Checker;
 use haptic_kubernetes::{Api, Jitter, SourceSettings, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
@@ -61,29 +54,21 @@ use haptic_stages::{
     telemetry::{commentator::History, metrics::Metrics, traces::Traces},
     wiring::Observers,
 };
+use haptic_status::{config_state::ConfigState, own_writes::OwnWrites};
 pub use leader::LeaderError;
-pub use own_writes::OwnWrites;
 pub use rbac::{Access, AccessNames};
-pub use status::{
-    applier::{ClusterStatusApplier, Reporter, WriteSettings, report_config_state},
-    publisher::{ConfigPublisher, PublisherSettings},
-};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 pub use webhook::{FailurePolicy, WebhookConfiguration, WebhookHandle, WebhookNames, WebhookServer};
 
-use crate::{
-    admin::{DebugState, Health, SharedRegistry, overview::ProcessInfo},
-    cluster::{
-        config::{credentials_watch::wait_until_issued, watch::ConfigWatch},
-        context::Shared,
-        idle_status::report_while_inactive,
-        metrics::ClusterMetrics,
-        reinit::Reinitialization,
-        retained::{Recovery, Writer},
-    },
-    status::config_state::ConfigState,
+use crate::cluster::{
+    config::{credentials_watch::wait_until_issued, watch::ConfigWatch},
+    context::ProcessContext,
+    idle_status::report_while_inactive,
+    metrics::ClusterMetrics,
+    reinit::Reinitialization,
+    retained::{Recovery, Writer},
 };
 
 pub struct ClusterOptions {
@@ -200,7 +185,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
     });
     let observers =
         Observers { clock: options.clock.clone(), history: options.history, metrics, traces: options.traces };
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(ProcessContext {
         api: options.api,
         config: options.config,
         identity: options.identity,

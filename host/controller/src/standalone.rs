@@ -16,6 +16,10 @@ use std::{
 use bytes::Bytes;
 pub use epoch::EpochError;
 pub use feed::FeedError;
+use haptic_admin::{
+    DebugState, Health, SharedRegistry,
+    overview::{IterationInfo, ProcessInfo},
+};
 use haptic_haproxy::check::Checker;
 use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
@@ -40,24 +44,18 @@ use haptic_stages::{
     telemetry::{commentator::History, metrics::Metrics, traces::Traces},
     wiring::{LeaderStages, Observers, spawn_leader_stages, spawn_observers},
 };
+use haptic_status::manifests::SourceFindings;
 use haptic_store::OpenDirectoryError;
 pub use once::{OnceError, OnceReport as StandaloneReport};
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    admin::{
-        DebugState, Health, SharedRegistry,
-        overview::{IterationInfo, ProcessInfo},
-    },
-    standalone::{
-        feed::{Feed, FirstLoad, OnInvalidConfig},
-        once::{OncePass, OnceReport},
-        source::Directories,
-        status::{StatusApplier, write_plugin_status},
-    },
-    status::manifests::SourceFindings,
+use crate::standalone::{
+    feed::{Feed, FirstLoad, OnInvalidConfig},
+    once::{OncePass, OnceReport},
+    source::Directories,
+    status::{StatusApplier, write_plugin_status},
 };
 
 /// The number of the only iteration, as reported by the health checks.

@@ -36,7 +36,7 @@ pub use crate::check::{
     starter::{Starter, start_for_parent},
 };
 use crate::{
-    check::{output::Redaction, tree::Tree, watch::Outcome},
+    check::{output::Redaction, tree::Tree, watch::CheckExit},
     version::parse_version,
 };
 
@@ -235,12 +235,12 @@ impl Checker {
             .map_err(CheckError::Watch)?;
         let status = match watched.outcome {
             _ if cancellation.is_cancelled() => return Err(CheckError::Cancelled),
-            Outcome::TimedOut => {
+            CheckExit::TimedOut => {
                 return Err(CheckError::TimedOut { limit: limits.wall, cause: TimeoutCause::of(files) });
             }
-            Outcome::Starved { cpu } => return Err(CheckError::Starved { elapsed: started.elapsed(), cpu }),
-            Outcome::Cancelled => return Err(CheckError::Cancelled),
-            Outcome::Exited(status) => status,
+            CheckExit::Starved { cpu } => return Err(CheckError::Starved { elapsed: started.elapsed(), cpu }),
+            CheckExit::Cancelled => return Err(CheckError::Cancelled),
+            CheckExit::Exited(status) => status,
         };
         if let Some(signal) = self.starter.signal(status) {
             return Err(CheckError::Killed { signal, cpu: limits.cpu, cause: TimeoutCause::of(files) });

@@ -2,13 +2,7 @@
 //! process.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{
-    fmt, fs,
-    net::TcpListener,
-    path::PathBuf,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{fmt, fs, net::TcpListener, path::PathBuf, thread, time::Duration};
 
 use haptic_haproxy::check::{
     Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Enforcement, Starter,
@@ -354,17 +348,17 @@ fn output_is_bounded() {
 #[test]
 fn cancelled_check_is_killed_and_never_passes() {
     for case in &cases_of(NEWEST) {
-        let checker = case.checker(CheckLimits::STANDARD);
+        // No limit ends the script within the runner's timeout, so only the cancellation can.
+        let hours = Duration::from_hours(2);
+        let checker = case.checker(CheckLimits { wall: hours, cpu: hours, ..CheckLimits::STANDARD });
         let cancellation = Cancellation::new();
         let canceller = cancellation.clone();
-        let started = Instant::now();
         let error = thread::scope(|scope| {
             let running = scope.spawn(|| checker.check(&lua("while true do end"), CheckMode::Strict, &cancellation));
             canceller.cancel();
             running.join().unwrap().unwrap_err()
         });
         assert!(matches!(error, CheckError::Cancelled), "{error}");
-        assert!(started.elapsed() < Duration::from_secs(5));
 
         let good = set(&[("haproxy.cfg", FileKind::Config, &config("", ""))]);
         let error = checker.check(&good, CheckMode::Strict, &cancellation).unwrap_err();

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_controller::cluster::{CertificateNames, CertificateSettings, Lifetimes, WebhookCertificate};
+use haptic_certificates::{CertificateNames, CertificateSettings, Lifetimes, WebhookCertificate};
 
 #[derive(Args, Debug)]
 pub(crate) struct CertificateOptions {

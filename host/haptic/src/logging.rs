@@ -35,7 +35,17 @@ const KUBE_CLIENT_TARGET: &str = "kube_client";
 
 /// Names that released filters may use, and the crates that each selects.
 const TARGET_GROUPS: &[(&str, &[&str])] = &[
-    ("haptic_controller", &["haptic_controller", "haptic_stages", "haptic_pipeline"]),
+    (
+        "haptic_controller",
+        &[
+            "haptic_controller",
+            "haptic_stages",
+            "haptic_pipeline",
+            "haptic_status",
+            "haptic_admin",
+            "haptic_certificates",
+        ],
+    ),
     ("haptic_conformance", &["haptic_plugin_testing", "haptic_protocol_v1"]),
     ("haptic_modules", &["haptic_plugin_fetch"]),
     ("haptic_plugins", &["haptic_plugin_host"]),
@@ -141,7 +151,8 @@ mod tests {
             ("haptic=debug,info", "haptic=debug,info,kube_client=off"),
             (
                 "haptic_controller=debug",
-                "haptic_controller=debug,haptic_stages=debug,haptic_pipeline=debug,kube_client=off",
+                "haptic_controller=debug,haptic_stages=debug,haptic_pipeline=debug,haptic_status=debug,\
+                 haptic_admin=debug,haptic_certificates=debug,kube_client=off",
             ),
             ("haptic_plugins::call=debug", "haptic_plugin_host::call=debug,kube_client=off"),
             ("info,kube_client=debug", "info,kube_client=debug"),

@@ -16,6 +16,10 @@
 
 #![forbid(unsafe_code)]
 
+pub mod kinds;
+#[cfg(feature = "testing")]
+pub mod testing;
+
 mod client;
 mod crd_watch;
 mod decode;

@@ -10,12 +10,16 @@ use haptic_model::{
     ports::{Diagnostic, FailurePolicy, PluginReport},
 };
 use haptic_render::Renderer;
+use haptic_util::truncate;
 
 use crate::{
     check::CheckMessage,
     quarantine::RejectedUnit,
     redact::{display_line, is_displayable, redacted, withheld},
 };
+
+/// Maximum length of a line that a finding quotes.
+const MAX_QUOTED_BYTES: usize = 200;
 
 /// The findings and affected units for a render that HAProxy rejected.
 #[derive(Clone, Debug, Default)]
@@ -210,22 +214,18 @@ impl<'a> LineSource<'a> {
 pub(crate) fn line_of(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     use haptic_model::FileKind::{Ca, Cert, Crl};
     let file = rendered.files.get(file).filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
-    Some(truncate(&text_at(file, line)?))
+    Some(truncate(&text_at(file, line)?, MAX_QUOTED_BYTES))
 }
 
 /// Returns the redacted line, or `None` if the file must not be displayed.
 fn redacted_line(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     let file = rendered.files.get(file).filter(|file| is_displayable(file))?;
-    Some(truncate(&display_line(file, &text_at(file, line)?)))
+    Some(truncate(&display_line(file, &text_at(file, line)?), MAX_QUOTED_BYTES))
 }
 
 fn text_at(file: &File, line: u32) -> Option<Cow<'_, str>> {
     let index = usize::try_from(line).ok()?.checked_sub(1)?;
     file.content.split(|byte| *byte == b'\n').nth(index).map(String::from_utf8_lossy)
-}
-
-fn truncate(line: &str) -> String {
-    line.chars().take(200).collect()
 }
 
 #[cfg(test)]

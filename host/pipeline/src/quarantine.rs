@@ -49,13 +49,13 @@ pub struct Exclusions {
 
 #[derive(Debug, Default)]
 struct Entries {
-    units: BTreeMap<Arc<str>, Entry>,
+    units: BTreeMap<Arc<str>, QuarantineEntry>,
     /// Shared with renders.
     files: Arc<BTreeMap<RejectedFile, Finding>>,
 }
 
 #[derive(Debug)]
-struct Entry {
+struct QuarantineEntry {
     object: Option<ObjectRef>,
     /// The object's fingerprint at the time of the rejection. `None` for a unit without an object, which stays excluded
     /// until the templates change.
@@ -86,7 +86,7 @@ impl Quarantine {
                 Some(file) => entries.add_file(file, finding),
                 None => {
                     let fingerprint = object.as_ref().and_then(&fingerprint);
-                    let empty = Entry { object, fingerprint, finding: None, outputs: BTreeMap::new() };
+                    let empty = QuarantineEntry { object, fingerprint, finding: None, outputs: BTreeMap::new() };
                     let entry = entries.units.entry(unit).or_insert(empty);
                     entry.fingerprint = fingerprint;
                     entry.add(output, finding)
@@ -159,7 +159,7 @@ impl Entries {
         files.insert(file, finding).is_none()
     }
 
-    fn quarantined(&self, is_current: impl Fn(&Entry) -> bool) -> Quarantined {
+    fn quarantined(&self, is_current: impl Fn(&QuarantineEntry) -> bool) -> Quarantined {
         let mut quarantined = Quarantined { files: Arc::clone(&self.files), ..Quarantined::default() };
         for (unit, entry) in self.units.iter().filter(|(_, entry)| is_current(entry)) {
             if entry.finding.is_some() {
@@ -173,9 +173,9 @@ impl Entries {
     }
 }
 
-// === impl Entry ===
+// === impl QuarantineEntry ===
 
-impl Entry {
+impl QuarantineEntry {
     /// Returns whether the rejection is new.
     fn add(&mut self, output: Option<Digest>, finding: Finding) -> bool {
         let Some(output) = output else { return self.finding.replace(finding).is_none() };

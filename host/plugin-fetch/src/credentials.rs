@@ -34,20 +34,20 @@ pub enum InvalidDockerConfig {
     #[error("it is not JSON with an `auths` object")]
     NotJson,
     #[error("an entry in `auths` has neither `auth` (base64 of `user:password`) nor `username` and `password`")]
-    Entry,
+    AuthEntry,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ConfigFile {
     #[serde(default)]
-    auths: BTreeMap<String, Entry>,
+    auths: BTreeMap<String, AuthEntry>,
     cred_helpers: Option<BTreeMap<String, String>>,
     creds_store: Option<String>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct AuthEntry {
     auth: Option<String>,
     username: Option<String>,
     password: Option<String>,
@@ -132,7 +132,7 @@ impl DockerConfig {
     }
 }
 
-impl Entry {
+impl AuthEntry {
     /// Returns the entry's credentials. As in Docker, an identity token comes before a password.
     fn credentials(mut self) -> Result<Vec<Credentials>, InvalidDockerConfig> {
         let Some(token) = self.identitytoken.take().filter(|token| !token.is_empty()) else {
@@ -149,14 +149,14 @@ impl Entry {
                 Ok(Some(Credentials::new(username, password)))
             }
             Self { auth: Some(auth), .. } if !auth.is_empty() => {
-                let bytes = BASE64_STANDARD.decode(auth.trim()).map_err(|_| InvalidDockerConfig::Entry)?;
-                let text = String::from_utf8(bytes).map_err(|_| InvalidDockerConfig::Entry)?;
-                let (username, password) = text.split_once(':').ok_or(InvalidDockerConfig::Entry)?;
+                let bytes = BASE64_STANDARD.decode(auth.trim()).map_err(|_| InvalidDockerConfig::AuthEntry)?;
+                let text = String::from_utf8(bytes).map_err(|_| InvalidDockerConfig::AuthEntry)?;
+                let (username, password) = text.split_once(':').ok_or(InvalidDockerConfig::AuthEntry)?;
                 // Container tools pad with NUL bytes.
                 Ok(Some(Credentials::new(username, password.trim_matches('\0'))))
             }
             Self { username: None, password: None, .. } => Ok(None),
-            _ => Err(InvalidDockerConfig::Entry),
+            _ => Err(InvalidDockerConfig::AuthEntry),
         }
     }
 }

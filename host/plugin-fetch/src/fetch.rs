@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use haptic_model::{Digest, Framer};
+use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
 use crate::{
@@ -319,7 +320,7 @@ impl Fetcher {
         }
         let mut request = Request::get(url.clone());
         if !url.username().is_empty() {
-            let decode = |text: &str| percent_decoded(text).ok_or_else(invalid);
+            let decode = |text: &str| percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| invalid());
             let credentials = Credentials::new(decode(url.username())?, decode(url.password().unwrap_or_default())?);
             request.authorization = credentials.basic();
             let stripped = url.set_username("").is_ok() && url.set_password(None).is_ok();
@@ -410,21 +411,4 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
             "report this as a bug and include the log",
         )
     })
-}
-
-/// Percent-decodes `text`. Returns `None` for an invalid escape or invalid UTF-8.
-fn percent_decoded(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&first, after)) = rest.split_first() {
-        if first == b'%' && after.len() >= 2 {
-            let hex = std::str::from_utf8(&after[..2]).ok()?;
-            bytes.push(u8::from_str_radix(hex, 16).ok()?);
-            rest = &after[2..];
-        } else {
-            bytes.push(first);
-            rest = after;
-        }
-    }
-    String::from_utf8(bytes).ok()
 }

@@ -60,6 +60,6 @@ pub use limits::Limits;
 pub use load::{HostError, LoadError, LoadErrorReason, MAX_MODULE_BYTES, PluginHost, PluginSettings, Purity};
 pub use metrics::PluginMetrics;
 pub use plugin::LoadedPlugin;
-pub use probe::{DirectFilters, ProbeResult, RawReport, Verdict};
+pub use probe::{DirectFilters, ProbeResult, ProbeVerdict, RawReport};
 pub use set::{InvalidPluginSet, PluginSet, PluginUse, ValidatorScope};
 pub use validate::ValidatorRequest;

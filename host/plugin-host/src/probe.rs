@@ -35,14 +35,14 @@ pub struct ProbeResult {
 /// An unvalidated report from a guest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawReport {
-    pub verdict: Verdict,
+    pub verdict: ProbeVerdict,
     pub warnings: Vec<Diagnostic>,
     pub errors: Vec<Diagnostic>,
 }
 
 /// The verdict that a guest reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ProbeVerdict {
     Valid,
     Warning,
     Error,
@@ -122,9 +122,9 @@ impl FilterSession for DirectFilters {
 impl From<&types::Report> for RawReport {
     fn from(report: &types::Report) -> Self {
         let verdict = match report.verdict {
-            types::Verdict::Valid => Verdict::Valid,
-            types::Verdict::Warning => Verdict::Warning,
-            types::Verdict::Error => Verdict::Error,
+            types::Verdict::Valid => ProbeVerdict::Valid,
+            types::Verdict::Warning => ProbeVerdict::Warning,
+            types::Verdict::Error => ProbeVerdict::Error,
         };
         let diagnostics = |findings: &[Finding]| findings.iter().map(diagnostic).collect();
         Self { verdict, warnings: diagnostics(&report.warnings), errors: diagnostics(&report.errors) }
@@ -136,9 +136,9 @@ fn diagnostic(finding: &Finding) -> Diagnostic {
     Diagnostic { path: path.clone(), line: *line, column: *column, message: message.clone() }
 }
 
-// === impl Verdict ===
+// === impl ProbeVerdict ===
 
-impl Verdict {
+impl ProbeVerdict {
     /// Returns the name used in reports.
     pub fn as_str(self) -> &'static str {
         match self {

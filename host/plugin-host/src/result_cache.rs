@@ -13,7 +13,7 @@ const MAX_BYTES: usize = 64 << 20;
 
 #[derive(Default)]
 pub(crate) struct ResultCache {
-    entries: HashTable<Entry>,
+    entries: HashTable<CachedCall>,
     keys: Vec<u8>,
     texts: String,
     /// Randomly seeded to resist hash flooding, because the arguments come from untrusted objects.
@@ -21,7 +21,7 @@ pub(crate) struct ResultCache {
 }
 
 /// The byte ranges of one call's key and result.
-struct Entry {
+struct CachedCall {
     key: [u32; 2],
     text: [u32; 2],
     rejected: bool,
@@ -47,7 +47,7 @@ impl ResultCache {
         if self.keys.len() + self.texts.len() + key.len() + text.len() > MAX_BYTES {
             return;
         }
-        let entry = Entry {
+        let entry = CachedCall {
             key: place(self.keys.len(), key.len()),
             text: place(self.texts.len(), text.len()),
             rejected: result.is_err(),

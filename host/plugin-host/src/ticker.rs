@@ -21,22 +21,22 @@ const IDLE_TICKS: u32 = 200;
 /// wall-clock deadline, so late, missed or bursty ticks can delay a timeout but never cause an early one.
 #[derive(Clone)]
 pub(crate) struct Ticker {
-    shared: Arc<Shared>,
+    shared: Arc<TickerState>,
     /// Stops the thread when the last clone is dropped.
     stop: Arc<Stop>,
 }
 
 /// A guard for a call in flight. The epoch advances while any guard exists.
-pub(crate) struct InFlight(Arc<Shared>);
+pub(crate) struct InFlight(Arc<TickerState>);
 
-struct Shared {
+struct TickerState {
     in_flight: AtomicUsize,
     parked: AtomicBool,
     stopped: AtomicBool,
 }
 
 struct Stop {
-    shared: Arc<Shared>,
+    shared: Arc<TickerState>,
     thread: Thread,
 }
 
@@ -44,7 +44,7 @@ struct Stop {
 
 impl Ticker {
     pub(crate) fn start(engine: Engine) -> std::io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(TickerState {
             in_flight: AtomicUsize::new(0),
             parked: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
@@ -73,9 +73,9 @@ impl Drop for InFlight {
     }
 }
 
-// === impl Shared ===
+// === impl TickerState ===
 
-impl Shared {
+impl TickerState {
     fn run(&self, engine: &Engine) {
         let mut idle = 0;
         while !self.stopped.load(Ordering::SeqCst) {

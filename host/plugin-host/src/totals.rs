@@ -76,7 +76,7 @@ pub(crate) struct Totals {
 /// The statistics of one contract of a plugin.
 #[derive(Default)]
 pub(crate) struct ContractTotals {
-    verdicts: [AtomicU64; Verdict::ALL.len()],
+    verdicts: [AtomicU64; CallVerdict::ALL.len()],
     failures: [AtomicU64; REASONS.len()],
     nanos: AtomicU64,
     buckets: [AtomicU64; BOUNDS_NANOS.len() + 1],
@@ -84,7 +84,7 @@ pub(crate) struct ContractTotals {
 
 /// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum CallVerdict {
     Valid,
     Warning,
     Error,
@@ -105,9 +105,9 @@ pub(crate) enum Origin {
     Shared,
 }
 
-/// A validated call result that maps to a [`Verdict`].
+/// A validated call result that maps to a [`CallVerdict`].
 pub(crate) trait HasVerdict {
-    fn verdict(&self) -> Verdict;
+    fn verdict(&self) -> CallVerdict;
 }
 
 /// The statistics of all plugins, by name.
@@ -161,7 +161,7 @@ impl Totals {
             Err(kind) => {
                 let reason = REASONS.iter().position(|reason| *reason == kind.reason());
                 totals.failures[reason.expect("every reason is in the list")].fetch_add(1, Relaxed);
-                Verdict::Failed
+                CallVerdict::Failed
             }
         };
         totals.verdicts[verdict as usize].fetch_add(1, Relaxed);
@@ -257,7 +257,7 @@ impl ContractTotals {
 
     /// Returns the call counts by verdict.
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        Verdict::ALL.into_iter().map(|verdict| (verdict.label(), self.verdicts[verdict as usize].load(Relaxed)))
+        CallVerdict::ALL.into_iter().map(|verdict| (verdict.label(), self.verdicts[verdict as usize].load(Relaxed)))
     }
 
     /// Returns the failure counts by [`PluginFailureKind::reason`].
@@ -279,9 +279,9 @@ impl ContractTotals {
     }
 }
 
-// === impl Verdict ===
+// === impl CallVerdict ===
 
-impl Verdict {
+impl CallVerdict {
     pub(crate) const ALL: [Self; 6] =
         [Self::Valid, Self::Warning, Self::Error, Self::Returned, Self::Rejected, Self::Failed];
 
@@ -314,19 +314,19 @@ impl Origin {
 // === impl HasVerdict ===
 
 impl HasVerdict for ValidatedReport {
-    fn verdict(&self) -> Verdict {
+    fn verdict(&self) -> CallVerdict {
         match (self.errors.is_empty(), self.warnings.is_empty()) {
-            (false, _) => Verdict::Error,
-            (true, false) => Verdict::Warning,
-            (true, true) => Verdict::Valid,
+            (false, _) => CallVerdict::Error,
+            (true, false) => CallVerdict::Warning,
+            (true, true) => CallVerdict::Valid,
         }
     }
 }
 
 /// A filter's value, or its rejection message.
 impl HasVerdict for Result<String, String> {
-    fn verdict(&self) -> Verdict {
-        if self.is_ok() { Verdict::Returned } else { Verdict::Rejected }
+    fn verdict(&self) -> CallVerdict {
+        if self.is_ok() { CallVerdict::Returned } else { CallVerdict::Rejected }
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use haptic_model::{
-    CONFIG_PATH, File, FilePath, FileSet,
+    CONFIG_PATH, FilePath, FileSet,
     ports::{Contract, Now},
 };
 use haptic_plugin_host::{LoadedPlugin, ValidatorRequest};
@@ -135,64 +135,5 @@ impl Sample {
 
     pub(crate) fn contract(&self) -> Contract {
         self.validator_request().contract()
-    }
-}
-
-// === impl Subject ===
-
-impl Subject {
-    /// Returns the content of the validated file.
-    pub(crate) fn content(&self) -> &Bytes {
-        match self {
-            Self::AuxiliaryFile { file, .. } => &file.content,
-            Self::RenderedOutput { files } => &files[CONFIG_PATH].content,
-        }
-    }
-
-    /// Returns a copy in which the validated file has different content.
-    pub(crate) fn with_content(&self, content: impl Into<Bytes>) -> Self {
-        let content = content.into();
-        let mut changed = self.clone();
-        match &mut changed {
-            Self::AuxiliaryFile { file: checked, .. } => *checked = file(&checked.path, &content),
-            Self::RenderedOutput { files } => {
-                let path = FilePath::new(CONFIG_PATH).expect("the path is valid");
-                files.insert(path.clone(), file(&path, &content));
-            }
-        }
-        changed
-    }
-
-    /// Returns the data files that accompany the validated file.
-    pub(crate) fn data(&self) -> Vec<&File> {
-        match self {
-            Self::AuxiliaryFile { data_files, .. } => data_files.iter().collect(),
-            Self::RenderedOutput { files } => files.values().filter(|file| file.path.as_str() != CONFIG_PATH).collect(),
-        }
-    }
-
-    /// Returns a copy whose data files are filtered and mapped by `keep`.
-    pub(crate) fn with_data(&self, keep: impl Fn(&File) -> Option<File>) -> Self {
-        let mut changed = self.clone();
-        match &mut changed {
-            Self::AuxiliaryFile { data_files, .. } => *data_files = data_files.iter().filter_map(keep).collect(),
-            Self::RenderedOutput { files } => {
-                let changed = files
-                    .values()
-                    .filter_map(|file| if file.path.as_str() == CONFIG_PATH { Some(file.clone()) } else { keep(file) });
-                *files = changed.map(|file| (file.path.clone(), file)).collect();
-            }
-        }
-        changed
-    }
-
-    /// Looks up the validated file or a data file by path.
-    pub(crate) fn file(&self, path: &str) -> Option<&File> {
-        match self {
-            Self::AuxiliaryFile { file, data_files } => {
-                std::iter::once(file).chain(data_files).find(|file| file.path.as_str() == path)
-            }
-            Self::RenderedOutput { files } => files.get(path),
-        }
     }
 }

@@ -9,7 +9,7 @@ use tokio::{
     net::UnixStream,
 };
 
-use crate::{FrameTooLarge, Frames, Request, Response, VERSION, Verdict, frame};
+use crate::{FrameTooLarge, Frames, Request, Response, ResponseVerdict, VERSION, frame};
 
 /// A persistent connection to a validator.
 ///
@@ -40,7 +40,7 @@ pub enum ClientError {
     #[error("the validator responded with protocol version {0}, not {VERSION}")]
     Version(i64),
     #[error("the validator's result {result:?} contradicts {errors} errors and {warnings} warnings")]
-    Contradiction { result: Verdict, errors: usize, warnings: usize },
+    Contradiction { result: ResponseVerdict, errors: usize, warnings: usize },
 }
 
 // === impl Client ===

@@ -61,14 +61,14 @@ pub enum RequestFileKind {
 pub struct Response {
     pub protocol_version: i64,
     /// Must match the warnings and errors. See [`Response::expected_verdict`].
-    pub result: Verdict,
+    pub result: ResponseVerdict,
     pub warnings: Vec<Diagnostic>,
     pub errors: Vec<Diagnostic>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Verdict {
+pub enum ResponseVerdict {
     Valid,
     Warning,
     Error,
@@ -115,7 +115,7 @@ pub enum Connection {
 impl Response {
     /// Creates a response whose result is derived from the warnings and errors.
     pub fn new(warnings: Vec<Diagnostic>, errors: Vec<Diagnostic>) -> Self {
-        let mut response = Self { protocol_version: VERSION, result: Verdict::Valid, warnings, errors };
+        let mut response = Self { protocol_version: VERSION, result: ResponseVerdict::Valid, warnings, errors };
         response.result = response.expected_verdict();
         response
     }
@@ -140,11 +140,11 @@ impl Response {
     }
 
     /// Returns the result implied by the warnings and errors.
-    pub fn expected_verdict(&self) -> Verdict {
+    pub fn expected_verdict(&self) -> ResponseVerdict {
         match (self.errors.as_slice(), self.warnings.as_slice()) {
-            ([], []) => Verdict::Valid,
-            ([], _) => Verdict::Warning,
-            _ => Verdict::Error,
+            ([], []) => ResponseVerdict::Valid,
+            ([], _) => ResponseVerdict::Warning,
+            _ => ResponseVerdict::Error,
         }
     }
 

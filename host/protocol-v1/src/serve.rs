@@ -45,7 +45,7 @@ pub struct Timeouts {
 }
 
 /// State shared by all connections.
-struct Shared {
+struct ServerState {
     service: Service,
     timeouts: Timeouts,
     /// Limits concurrent requests. Each one occupies a blocking thread.
@@ -70,7 +70,7 @@ pub async fn serve(
     let (listener, socket) = socket.listen()?;
     let (at_capacity_tx, at_capacity) = watch::channel(false);
     let in_flight = Arc::new(Semaphore::new(workers.get()));
-    let shared = Arc::new(Shared { service, timeouts, in_flight, at_capacity, stop, stats: Stats::default() });
+    let shared = Arc::new(ServerState { service, timeouts, in_flight, at_capacity, stop, stats: Stats::default() });
     let mut connections = JoinSet::new();
     accept(&listener, &shared, &at_capacity_tx, &mut connections).await;
     drop(listener);
@@ -84,7 +84,7 @@ pub async fn serve(
 
 async fn accept(
     listener: &UnixListener,
-    shared: &Arc<Shared>,
+    shared: &Arc<ServerState>,
     at_capacity_tx: &watch::Sender<bool>,
     connections: &mut JoinSet<()>,
 ) {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use haptic_model::{
     CONFIG_PATH, File, FileKind, FilePath, FileSet,
     ports::{Contract, Now},
@@ -75,6 +76,63 @@ impl Request {
 // === impl Subject ===
 
 impl Subject {
+    /// Returns the content of the validated file.
+    pub fn content(&self) -> &Bytes {
+        match self {
+            Self::AuxiliaryFile { file, .. } => &file.content,
+            Self::RenderedOutput { files } => &files[CONFIG_PATH].content,
+        }
+    }
+
+    /// Returns a copy in which the validated file has different content.
+    #[must_use]
+    pub fn with_content(&self, content: impl Into<Bytes>) -> Self {
+        let mut changed = self.clone();
+        let replaced = |file: &File| File::new(file.path.clone(), file.kind, content.into());
+        match &mut changed {
+            Self::AuxiliaryFile { file, .. } => *file = replaced(file),
+            Self::RenderedOutput { files } => {
+                let config = replaced(&files[CONFIG_PATH]);
+                files.insert(config.path.clone(), config);
+            }
+        }
+        changed
+    }
+
+    /// Returns the data files that accompany the validated file.
+    pub fn data(&self) -> Vec<&File> {
+        match self {
+            Self::AuxiliaryFile { data_files, .. } => data_files.iter().collect(),
+            Self::RenderedOutput { files } => files.values().filter(|file| file.path.as_str() != CONFIG_PATH).collect(),
+        }
+    }
+
+    /// Returns a copy whose data files are filtered and mapped by `keep`.
+    #[must_use]
+    pub fn with_data(&self, keep: impl Fn(&File) -> Option<File>) -> Self {
+        let mut changed = self.clone();
+        match &mut changed {
+            Self::AuxiliaryFile { data_files, .. } => *data_files = data_files.iter().filter_map(keep).collect(),
+            Self::RenderedOutput { files } => {
+                let changed = files
+                    .values()
+                    .filter_map(|file| if file.path.as_str() == CONFIG_PATH { Some(file.clone()) } else { keep(file) });
+                *files = changed.map(|file| (file.path.clone(), file)).collect();
+            }
+        }
+        changed
+    }
+
+    /// Looks up the validated file or a data file by path.
+    pub fn file(&self, path: &str) -> Option<&File> {
+        match self {
+            Self::AuxiliaryFile { file, data_files } => {
+                std::iter::once(file).chain(data_files).find(|file| file.path.as_str() == path)
+            }
+            Self::RenderedOutput { files } => files.get(path),
+        }
+    }
+
     /// Builds the plugin request. The protocol carries no time, so the server supplies `now`.
     pub fn validator_request(&self, now: Now) -> ValidatorRequest<'_> {
         match self {

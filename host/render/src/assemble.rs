@@ -17,7 +17,7 @@ use haptic_model::{
 
 use crate::{
     Memo, Quarantined, RenderError, compile::Compiled, declare::DeclarationIndex, records::UnitOutput,
-    sensitive::SensitivePaths, session::Outcome,
+    sensitive::SensitivePaths, session::SessionOutput,
 };
 
 use layout::{Backends, Layout, Profiles};
@@ -36,7 +36,7 @@ pub(crate) struct Assembled {
 
 pub(crate) fn assemble(
     compiled: &Compiled,
-    mut outcome: Outcome,
+    mut outcome: SessionOutput,
     quarantined: &Quarantined,
     memo: &mut Memo,
 ) -> Result<Rendered, RenderError> {

@@ -66,7 +66,7 @@ pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("header_block", headers::header_block);
     env.add_filter("hex", |text: &str| hex::encode(text));
     env.add_filter("hmac_sha1", text::hmac_sha1);
-    env.add_filter("html_escape", text::html_escape);
+    env.add_filter("html_escape", haptic_util::html_escape);
     env.add_filter("index_by", lists::index_by);
     env.add_filter("join", joins::join);
     env.add_filter("md5", text::md5);

@@ -16,7 +16,7 @@ use crate::{
     compile::Names,
     failure,
     functions::path,
-    session::{Outcome, with},
+    session::{SessionOutput, with},
 };
 
 /// The sensitive files that are known before a render.
@@ -62,7 +62,7 @@ impl Declared {
     }
 
     /// Collects the sensitive paths of a render. This visits every unit if the templates can declare any.
-    pub(crate) fn paths(&self, outcome: &Outcome) -> SensitivePaths {
+    pub(crate) fn paths(&self, outcome: &SessionOutput) -> SensitivePaths {
         let mut all = self.known.clone();
         if self.has_calls {
             let claims = || outcome.units.iter().map(|unit| &*unit.claims);

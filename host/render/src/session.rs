@@ -81,7 +81,7 @@ pub(crate) struct Reads {
 const MAX_SNIPPET_READS: usize = 256;
 
 /// The result of a render before assembly.
-pub(crate) struct Outcome {
+pub(crate) struct SessionOutput {
     /// The main template's text, with unit markers.
     pub(crate) core: String,
     /// The rendered text of each auxiliary file template.
@@ -92,7 +92,7 @@ pub(crate) struct Outcome {
 }
 
 /// Renders the main template and every file template.
-pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Outcome, RenderError> {
+pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
     let mut taken = std::mem::take(memo);
     taken.begin(compiled.id, inputs);
     let session = Session {
@@ -117,7 +117,7 @@ pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Resu
         memo.settle(id, bottom.records.emissions.iter());
     }
     memo.end(inputs);
-    Ok(Outcome { core, files, records: bottom.records, units: session.units })
+    Ok(SessionOutput { core, files, records: bottom.records, units: session.units })
 }
 
 type Texts = (String, Vec<(FileSource, String)>);

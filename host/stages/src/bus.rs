@@ -34,7 +34,7 @@ pub const OBSERVER_BACKLOG: usize = 256;
 /// A handle to the bus or to one of its scopes. See [`EventBus::scope`].
 #[derive(Debug)]
 pub struct EventBus {
-    shared: Arc<Shared>,
+    shared: Arc<BusState>,
     /// `None` for the whole bus.
     scope: Option<u64>,
 }
@@ -63,7 +63,7 @@ impl EventBus {
     /// Creates a bus that records its metrics in `totals`, which the buses of a process share.
     pub fn with_totals(totals: &BusTotals) -> Arc<Self> {
         let inner = Inner { phase: Phase::Buffering(Queue::default()), mailboxes: Vec::new(), scopes: BTreeSet::new() };
-        let shared = Shared {
+        let shared = BusState {
             inner: Mutex::new(inner),
             correlations: AtomicU64::new(1),
             scopes: AtomicU64::new(0),
@@ -193,9 +193,9 @@ impl EventBus {
     }
 }
 
-// === impl Shared ===
+// === impl BusState ===
 
-impl Shared {
+impl BusState {
     fn add_depths(&self, depths: &mut BTreeMap<&'static str, usize>) {
         for mailbox in &self.inner.lock().mailboxes {
             *depths.entry(mailbox.subscriber).or_default() += mailbox.depth();
@@ -275,7 +275,7 @@ impl Mailbox {
 }
 
 #[derive(Debug)]
-struct Shared {
+struct BusState {
     inner: Mutex<Inner>,
     correlations: AtomicU64,
     scopes: AtomicU64,

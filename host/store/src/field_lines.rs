@@ -14,10 +14,10 @@ use serde_json::Value;
 
 /// The lines of an object's list items, short values and qualified keys, sorted by their hash. Clones share the entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FieldLines(Arc<[Entry]>);
+pub(crate) struct FieldLines(Arc<[FieldLine]>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct FieldLine {
     hash: u32,
     line: u32,
 }
@@ -31,7 +31,7 @@ impl FieldLines {
     pub(crate) fn of(document: &Document, lines_before: u32) -> Self {
         let mut entries = Vec::new();
         document.for_each_scalar(&mut |names, value, position| {
-            let mut add = |text: &str| entries.push(Entry { hash: hash(text), line: position.line + lines_before });
+            let mut add = |text: &str| entries.push(FieldLine { hash: hash(text), line: position.line + lines_before });
             match (names, value) {
                 // Skip the object's own identity, which every message names, and Secret data, which none quotes.
                 (["apiVersion" | "kind" | "status" | "data" | "stringData", ..] | ["metadata", _], _) => {}
@@ -44,7 +44,7 @@ impl FieldLines {
             }
         });
         document.for_each_list_object(&mut |path, position| {
-            entries.push(Entry { hash: hash(path), line: position.line + lines_before });
+            entries.push(FieldLine { hash: hash(path), line: position.line + lines_before });
         });
         entries.sort_unstable();
         entries.dedup();

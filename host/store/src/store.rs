@@ -59,7 +59,7 @@ pub struct UnknownResource(String);
 
 struct Resource {
     spec: WatchedResource,
-    entries: HashMap<NamespacedName, Entry>,
+    entries: HashMap<NamespacedName, StoredEntry>,
     /// Findings about skipped objects.
     findings: BTreeMap<NamespacedName, Finding>,
     state: ResourceState,
@@ -71,7 +71,7 @@ struct NamespacedName {
     name: Arc<str>,
 }
 
-struct Entry {
+struct StoredEntry {
     key: Key,
     object: Arc<Object>,
     raw: u64,
@@ -271,7 +271,7 @@ impl Store {
         Ok(Overlay { snapshot: Arc::new(snapshot), findings })
     }
 
-    fn entry(&self, object: &ObjectRef) -> Option<&Entry> {
+    fn entry(&self, object: &ObjectRef) -> Option<&StoredEntry> {
         let identity = NamespacedName { namespace: Arc::clone(&object.namespace), name: Arc::clone(&object.name) };
         let mut entries = self.resources.iter().filter_map(|resource| resource.entries.get(&identity));
         entries.find(|entry| entry.object.reference() == object)
@@ -386,7 +386,7 @@ impl Resource {
             Some(version) => Object::partial(reference, next(), version, fields),
             None => Object::new(reference, next(), source, fields),
         });
-        let entry = Entry {
+        let entry = StoredEntry {
             key: key.clone(),
             object: Arc::clone(&object),
             raw: raw.serial(),
@@ -454,7 +454,7 @@ impl Resource {
             }
             Shaping::Object { key, reference, source, fields } => {
                 // A metadata-only entry cannot show that the body is unchanged.
-                let same = |existing: &Entry| {
+                let same = |existing: &StoredEntry| {
                     existing.object.partial_version().is_none() && existing.object.same_content(&fields)
                 };
                 if existing.is_some_and(|existing| existing.key == key && same(existing)) {

@@ -1,14 +1,6 @@
 //! Exponential backoff with jitter.
 
-use std::{
-    fmt,
-    hash::{BuildHasher as _, RandomState},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 /// A source of random numbers in `[0, 1)`, so that clients that failed together do not retry together.
 #[derive(Clone)]
@@ -54,11 +46,7 @@ impl Jitter {
 
     /// Creates a source that is seeded differently in every process.
     pub fn random() -> Self {
-        let (state, count) = (RandomState::new(), AtomicU64::new(0));
-        Self::new(move || {
-            let bits = state.hash_one(count.fetch_add(1, Ordering::Relaxed)) >> 32;
-            f64::from(u32::try_from(bits).expect("32 bits were shifted out")) / (f64::from(u32::MAX) + 1.0)
-        })
+        Self::new(fastrand::f64)
     }
 
     /// Returns the next random number.

@@ -13,4 +13,4 @@ pub use atomic_file::AtomicFile;
 pub use backoff::{Backoff, BackoffState, Jitter, RetryHints};
 pub use connection_limit::{ConnectionLimit, ConnectionSlot};
 pub use listen::listen;
-pub use text::{ErrorChain, join, root_cause};
+pub use text::{ErrorChain, html_escape, join, root_cause, truncate};

@@ -1,4 +1,4 @@
-//! Formats errors and lists for messages.
+//! Formats errors, lists and long text for messages.
 
 use std::{
     error::Error,
@@ -31,6 +31,30 @@ pub fn join(items: impl IntoIterator<Item: fmt::Display>, separator: &str) -> St
     text
 }
 
+/// Shortens `text` to at most `max_bytes`, including the `…` that marks the cut.
+pub fn truncate(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text.to_owned();
+    }
+    format!("{}…", &text[..text.floor_char_boundary(max_bytes.saturating_sub('…'.len_utf8()))])
+}
+
+/// Escapes `text` for an element or a quoted attribute of HTML or XML.
+pub fn html_escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '"' => escaped.push_str("&quot;"),
+            '\'' => escaped.push_str("&#39;"),
+            c => escaped.push(c),
+        }
+    }
+    escaped
+}
+
 fn chain(error: &dyn Error) -> impl Iterator<Item = &dyn Error> {
     std::iter::successors(Some(error), |&error| error.source())
 }
@@ -61,6 +85,13 @@ mod tests {
         let outer = Layer("outer", Some(Box::new(Layer("middle", Some(Box::new(inner))))));
         assert_eq!(ErrorChain(&outer).to_string(), "outer: middle: inner");
         assert_eq!(root_cause(&outer), "inner");
+    }
+
+    #[test]
+    fn truncates_at_a_character_boundary_within_the_limit() {
+        assert_eq!(truncate("short", 5), "short");
+        assert_eq!(truncate(&"ä".repeat(10), 12), "ääää…");
+        assert_eq!(truncate(&"x".repeat(5000), 1024).len(), 1024);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 17] = [
+const HOST_CRATES: [(&str, &[&str], &str); 20] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -90,8 +90,34 @@ const HOST_CRATES: [(&str, &[&str], &str); 17] = [
         "the stages run in both modes, so they cannot depend on Kubernetes or on a mode",
     ),
     (
+        "haptic-status",
+        &[
+            "haptic-api",
+            "haptic-model",
+            "haptic-store",
+            "haptic-plugin-host",
+            "haptic-kubernetes",
+            "haptic-pipeline",
+            "haptic-stages",
+        ],
+        "both modes keep status, so it cannot depend on either",
+    ),
+    (
+        "haptic-admin",
+        &["haptic-model", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
+        "the endpoints only show state, and start before any mode or iteration",
+    ),
+    (
+        "haptic-certificates",
+        &["haptic-model", "haptic-agent-api", "haptic-kubernetes", "haptic-pipeline", "haptic-stages", "haptic-status"],
+        "certificates are issued regardless of the configuration and of leadership",
+    ),
+    (
         "haptic-controller",
         &[
+            "haptic-status",
+            "haptic-admin",
+            "haptic-certificates",
             "haptic-pipeline",
             "haptic-stages",
             "haptic-api",
@@ -123,6 +149,8 @@ const HOST_CRATES: [(&str, &[&str], &str); 17] = [
             "haptic-agent",
             "haptic-pipeline",
             "haptic-stages",
+            "haptic-admin",
+            "haptic-certificates",
             "haptic-controller",
         ],
         "the binary wires all crates together and nothing depends on it",

@@ -1,4 +1,4 @@
-//! Checks the imports between the modules of the controller's three crates.
+//! Checks the imports between the modules of the controller's crates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ type Graph = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn modules_have_no_import_cycles() -> Result<()> {
-    for (name, parent) in [("pipeline", ""), ("stages", ""), ("controller", ""), ("controller", "cluster")] {
+    for (name, parent) in [("pipeline", ""), ("stages", ""), ("status", ""), ("admin", ""), ("controller", "cluster")] {
         let graph = imports(name, parent)?;
         assert!(graph.values().filter(|imported| !imported.is_empty()).count() >= 3, "{name}: {graph:?}");
         let cyclic: Vec<_> = graph.keys().filter(|module| reachable(&graph, module).contains(*module)).collect();
@@ -39,7 +39,7 @@ fn architecture_page_lists_every_crate_and_event() -> Result<()> {
     let events = std::fs::read_to_string(root().join("host/stages/src/events.rs"))?;
     let variants = events.lines().skip_while(|line| *line != "events! {").take_while(|line| *line != "}");
     names.extend(variants.filter_map(|line| Some(line.strip_prefix("    ")?.split_once(" {")?.0.to_owned())));
-    names.retain(|name| name.chars().all(char::is_alphanumeric));
+    names.retain(|name| name.chars().all(|c| c.is_alphanumeric() || c == '-'));
     assert!(names.iter().any(|name| name == "TemplateRendered"), "{names:?}");
     names.retain(|name| !page.contains(&format!("\n| `{name}` |")));
     assert!(names.is_empty(), "add these to the tables of the architecture page: {names:?}");

@@ -2,32 +2,30 @@
 
 use std::sync::Arc;
 
+use haptic_admin::{DebugState, Health};
 use haptic_kubernetes::{Api, States};
 use haptic_model::Finding;
 use haptic_pipeline::{clock::WallClock, load_gate::LoadContext};
 use haptic_stages::wiring::Observers;
+use haptic_status::{
+    config_state::{ConfigOwner, ConfigState, RejectedGeneration},
+    manifests::ManifestFindings,
+    own_writes::OwnWrites,
+};
 use haptic_store::RawKey;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    admin::{DebugState, Health},
-    cluster::{
-        config::watch::{ConfigName, ConfigUpdates, ObservedConfig},
-        discovery::DiscoveryMetrics,
-        metrics::ClusterMetrics,
-        own_writes::OwnWrites,
-        term::TermState,
-        webhook::WebhookHandle,
-    },
-    status::{
-        config_state::{ConfigOwner, ConfigState, RejectedGeneration},
-        manifests::ManifestFindings,
-    },
+use crate::cluster::{
+    config::watch::{ConfigName, ConfigUpdates, ObservedConfig},
+    discovery::DiscoveryMetrics,
+    metrics::ClusterMetrics,
+    term::TermState,
+    webhook::WebhookHandle,
 };
 
 /// State shared by all iterations of the process.
-pub(super) struct Shared {
+pub(super) struct ProcessContext {
     pub api: Api,
     pub config: ConfigName,
     pub identity: Arc<str>,
@@ -58,9 +56,9 @@ pub(super) struct Shared {
     pub stop: CancellationToken,
 }
 
-// === impl Shared ===
+// === impl ProcessContext ===
 
-impl Shared {
+impl ProcessContext {
     /// Waits for the first complete read of the configuration and returns the newest state.
     pub(super) async fn observed(&self) -> Arc<ObservedConfig> {
         let mut config_updates = self.config_updates.clone();

@@ -26,6 +26,7 @@ use haptic_stages::{
     events::{Event, EventKind},
     pod::Pod,
 };
+use haptic_status::fleet::{Fleet, RejectedPod};
 use haptic_store::WatchedResource;
 pub use metrics::DiscoveryMetrics;
 use thiserror::Error;
@@ -36,10 +37,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    cluster::discovery::{probe::ProbeResult, registry::PodRegistry},
-    fleet::{Fleet, RejectedPod},
-};
+use crate::cluster::discovery::{probe::ProbeResult, registry::PodRegistry};
 
 /// Capacity of the probe result channel. Probes block while it is full.
 const RESULT_CAPACITY: usize = 64;

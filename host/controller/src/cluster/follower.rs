@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use haptic_admin::overview::Overview;
 use haptic_model::MinorVersion;
 use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, quarantine::Quarantine};
 use haptic_stages::{
@@ -10,12 +11,8 @@ use haptic_stages::{
     coordinator::render_once,
     events::{Event, EventKind},
 };
+use haptic_status::fleet::{Fleet, lowest_version};
 use tokio::{sync::watch, time::timeout};
-
-use crate::{
-    admin::overview::Overview,
-    fleet::{Fleet, lowest_version},
-};
 
 /// How long a hand-over waits for the successor's first render.
 const WARM_UP: Duration = Duration::from_secs(30);

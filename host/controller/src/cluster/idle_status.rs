@@ -3,16 +3,13 @@
 use std::convert::Infallible;
 
 use haptic_kubernetes::{ElectionClock, ElectionSettings, Jitter, is_held_by_another};
+use haptic_status::applier::{Reporter, WriteSettings, report_config_state};
 use tokio::time::sleep;
 
-use crate::cluster::{
-    config::watch::default_lease_name,
-    context::Shared,
-    status::applier::{Reporter, WriteSettings, report_config_state},
-};
+use crate::cluster::{config::watch::default_lease_name, context::ProcessContext};
 
 /// Reports why no configuration is active, as long as there is no leader to do so. A leader's status takes precedence.
-pub(super) async fn report_while_inactive(shared: &Shared) -> Infallible {
+pub(super) async fn report_while_inactive(shared: &ProcessContext) -> Infallible {
     let mut active = shared.active.subscribe();
     loop {
         let reporting = async {
@@ -45,7 +42,7 @@ pub(super) async fn report_while_inactive(shared: &Shared) -> Infallible {
 
 /// Waits until the Lease is held by another replica (`wanted`) or is not. Polls the Lease, because this replica is not
 /// in the election yet.
-async fn wait_for_other_leader(shared: &Shared, wanted: bool) {
+async fn wait_for_other_leader(shared: &ProcessContext, wanted: bool) {
     let clock = ElectionClock::new(shared.clock.reader());
     loop {
         let lease =

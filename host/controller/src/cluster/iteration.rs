@@ -1,32 +1,30 @@
 //! One iteration of the controller. Stages 1 to 5 prepare it, and Stages 6 to 8 activate it. It owns its tasks and
 //! joins them when it is torn down.
 
+mod prepare;
 mod sync;
 
 use std::sync::Arc;
 
-use haptic_kubernetes::{
-    Election, ElectionClock, ElectionSettings, Jitter, SourceSettings, States, StopMode, WatchTaskFailed,
+use haptic_admin::{
+    IterationHealth, Stage, Variables,
+    overview::{ClusterInfo, IterationInfo},
 };
+use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, States, StopMode, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{
-    admission::Admission,
-    check::CancelOnDrop,
-    compiled::ActiveConfig,
-    load_gate::{AcceptedConfig, ActiveState, LoadContext},
-    quarantine::Quarantine,
-};
+use haptic_pipeline::{admission::Admission, compiled::ActiveConfig, load_gate::LoadContext, quarantine::Quarantine};
 use haptic_stages::{
-    agent::{Connect, client},
+    agent::Connect,
     bus::EventBus,
-    config_loader::{GateError, LoadedConfig, check_against_objects, spawn_validators},
+    config_loader::spawn_validators,
     events::Event,
-    http_fetcher::{HttpFetcher, HttpFetcherInputs},
-    reconciler::Reconciler,
     supervisor::{IterationError, Supervisor},
     wiring::spawn_observers,
 };
-use haptic_store::Store;
+use haptic_status::{
+    config_state::{ActiveGeneration, RejectedGeneration},
+    fleet::{Fleet, lowest_version},
+};
 use thiserror::Error;
 use tokio::{
     sync::watch,
@@ -35,41 +33,22 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    admin::{
-        IterationHealth, Stage, Variables,
-        overview::{ClusterInfo, IterationInfo},
+use crate::cluster::{
+    config::{
+        load::{AcceptedSnapshot, ConfigLoader, LoadError},
+        reload_authority::ReloadAuthority,
+        watch::ObservedConfig,
     },
-    cluster::{
-        config::{
-            change::ConfigChangeHandler,
-            credentials_watch::watch_credentials,
-            load::{AcceptedSnapshot, ConfigLoader, LoadError},
-            reload_authority::ReloadAuthority,
-            schema_watch::SchemaWatch,
-            watch::ObservedConfig,
-        },
-        context::Shared,
-        discovery::{Discovery, DiscoverySettings},
-        follower::{FollowerWarmer, warm_up},
-        iteration::sync::{CONFIG, WATCHERS, report_unsynced, sync_timeout, unsynced_findings, wait_if_some},
-        leader::{ElectionHandle, FinalRole, LeaderContext, LeaderElection, writers::Writers},
-        resources::{
-            feed::{ResourceFeed, announce_initial_sync},
-            on_demand::OnDemandReader,
-        },
-        retained,
-        term::TermSettings,
-        webhook::{self, ApiReader, ResolvedResource, Reviewer},
-    },
-    fleet::{Fleet, lowest_version},
-    status::config_state::{ActiveGeneration, RejectedGeneration},
+    context::ProcessContext,
+    leader::{ElectionHandle, FinalRole, LeaderContext, LeaderElection, writers::Writers},
+    term::TermSettings,
+    webhook::{ApiReader, ResolvedResource, Reviewer},
 };
 
 pub(crate) struct Iteration {
     pub number: u64,
     pub authority: Arc<ReloadAuthority>,
-    shared: Arc<Shared>,
+    shared: Arc<ProcessContext>,
     bus: Arc<EventBus>,
     supervisor: Supervisor,
     stop: CancellationToken,
@@ -140,7 +119,7 @@ pub(crate) enum StartError {
 
 impl Iteration {
     /// Runs Stage 1. The later stages start in [`Self::prepare`].
-    pub(crate) fn new(shared: Arc<Shared>, number: u64) -> Self {
+    pub(crate) fn new(shared: Arc<ProcessContext>, number: u64) -> Self {
         let health = shared.health.iteration(number);
         health.stage(Stage::ConfigManagement);
         let bus = EventBus::with_totals(&shared.cluster_metrics.buses);
@@ -165,197 +144,8 @@ impl Iteration {
 
     /// Returns a loader that sends its requests to the validators of this iteration.
     pub(crate) fn loader(&self) -> ConfigLoader {
-        let Shared { api, gate, config, .. } = &*self.shared;
+        let ProcessContext { api, gate, config, .. } = &*self.shared;
         ConfigLoader { api: api.clone(), bus: self.bus.clone(), gate: gate.clone(), config: config.clone() }
-    }
-
-    /// Runs Stages 2 to 5 and the warm-up. `serving` is the active iteration, if any. Dropping the future leaves tasks
-    /// running; [`Self::tear_down`] stops them.
-    ///
-    /// # Errors
-    /// Returns an error if the configuration is rejected or a stage stops. The active iteration is not affected.
-    pub(crate) async fn prepare(&mut self, attempt: Attempt, serving: Option<Predecessor>) -> Result<(), StartError> {
-        let mut loader = self.loader();
-        if let Some(version) = serving.as_ref().and_then(|serving| serving.haproxy) {
-            loader.gate.haproxy = version;
-        }
-
-        self.health.stage(Stage::AcceptedConfig);
-        let snapshot = match attempt {
-            Attempt::Snapshot(snapshot) => *snapshot,
-            Attempt::Live { last_good } => self.load(&loader, last_good).await?,
-            Attempt::LastGood(observed) => loader.load(self.observed.insert(observed).clone()).await?,
-        };
-        self.observed = Some(snapshot.observed.clone());
-        let AcceptedSnapshot { observed, config, resolution, credentials } = snapshot;
-        let (candidate, waiting) = (config.candidate.clone(), config.awaits_modules);
-
-        self.health.stage(Stage::ResourceWatchers);
-        let resources = config.validated.resources.clone();
-        let mut feed = ResourceFeed::start(
-            self.shared.api.clone(),
-            &resources,
-            &resolution,
-            retained::secret_keys(&self.shared.config).collect(),
-            SourceSettings::new(Jitter::random()),
-        );
-        let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
-        let mut store = Store::on_demand(resources.clone(), Arc::new(reader));
-        let states = feed.states();
-        // The first start has no configuration to fall back to, so it waits indefinitely.
-        let was_active = self.shared.config_state.borrow().active.is_some();
-        let sync_timeout = was_active.then(|| sync_timeout(states.clone()));
-        tokio::select! {
-            synced = feed.wait_for_all_sync(&mut store) => synced?,
-            never = report_unsynced(WATCHERS, states.clone(), &self.health) => match never {},
-            () = wait_if_some(sync_timeout) => return Err(StartError::NotSynced(unsynced_findings(&states.borrow(), &candidate.name))),
-        }
-        self.health.component(WATCHERS, None);
-        let mut accepted = self.validate_live(&loader, config, store, serving).await?;
-
-        self.health.stage(Stage::ConfigWatchers);
-        // A snapshot always has an identity, because a leader cannot reach any agent without one.
-        let connect = client::connect(credentials.identity());
-        self.supervisor.spawn(
-            "CredentialsWatch",
-            watch_credentials(
-                credentials,
-                self.shared.config_updates.clone(),
-                self.shared.config_state.clone(),
-                self.stop.clone(),
-            ),
-        );
-        // Clear the rejection of an earlier attempt. The handler revalidates anything newer than this configuration.
-        self.shared.config_state.send_if_modified(|config_state| {
-            config_state.rejected.is_some() && Arc::make_mut(config_state).rejected.take().is_some()
-        });
-        let handler = ConfigChangeHandler {
-            bus: self.bus.clone(),
-            config_updates: self.shared.config_updates.clone(),
-            active: observed.clone(),
-            active_awaits_dependencies: waiting,
-            loader: loader.clone(),
-            definitions: feed.definitions(),
-            authority: self.authority.clone(),
-            config_state: self.shared.config_state.clone(),
-            stop: self.stop.clone(),
-        };
-        self.supervisor.spawn("ConfigChangeHandler", handler.run());
-        let pinned = webhook::pinned(&resources, &resolution);
-        let schema = SchemaWatch::new(
-            &self.shared.api,
-            &resources,
-            resolution,
-            feed.definitions(),
-            self.authority.clone(),
-            self.stop.clone(),
-        );
-        self.supervisor.spawn("SchemaWatch", schema.run());
-
-        self.health.stage(Stage::Reconciliation);
-        let quarantine = Arc::new(Quarantine::default());
-        accepted.fill_quarantine(&quarantine);
-        let AcceptedConfig { compiled, warnings, .. } = accepted;
-        announce_initial_sync(&self.bus, &compiled.store.lock());
-        let compiled = ActiveConfig::new(Arc::new(compiled));
-        let spec = &candidate.cluster;
-        let discovery = DiscoverySettings::new(
-            &self.shared.config.namespace,
-            &spec.pod_labels,
-            self.shared.agent_port,
-            SourceSettings::new(Jitter::random()),
-            self.shared.discovery_metrics.clone(),
-        )
-        .map_err(|findings| LoadError::Rejected { findings, awaits_dependencies: false })?;
-        let (discovery, fleet) =
-            Discovery::new(&self.bus, self.shared.api.clone(), discovery, connect.clone(), self.stop.clone());
-        self.supervisor.spawn_fallible("Discovery", discovery.run());
-        self.supervisor.spawn("Reconciler", Reconciler::new(&self.bus).run());
-        let (pods, assumed) = (fleet.clone(), loader.gate.haproxy);
-        let fetcher = HttpFetcherInputs {
-            compiled: compiled.clone(),
-            check: loader.gate.check.clone(),
-            clock: self.shared.clock.clone(),
-            haproxy: Box::new(move || lowest_version(&pods).unwrap_or(assumed)),
-            metrics: self.shared.observers.metrics.http.clone(),
-        };
-        self.supervisor.spawn_fallible("HTTPFetcher", HttpFetcher::new(&self.bus, fetcher).run());
-        let (is_leader, is_leader_rx) = watch::channel(false);
-        let (warmer, warm) = FollowerWarmer::new(
-            &self.bus,
-            compiled.clone(),
-            quarantine.clone(),
-            self.shared.clock.clone(),
-            fleet.clone(),
-            loader.gate.haproxy,
-            is_leader_rx,
-        );
-        self.supervisor.spawn("FollowerWarmer", warmer.with_overview(self.shared.debug_state.overview()).run());
-        let (own_writes, stop) = (self.shared.own_writes.clone(), self.stop.clone());
-        self.supervisor
-            .spawn_fallible("ResourceWatcher", feed.run(self.bus.clone(), compiled.clone(), own_writes, stop));
-        self.bus.publish(Event::IndexSynchronized { correlation: self.bus.correlate() });
-        self.bus.start();
-
-        let leader_election = ElectionSettings {
-            lease_duration: spec.leader_election.lease_duration.get(),
-            renew_deadline: spec.leader_election.renew_deadline.get(),
-            retry_period: spec.leader_election.retry_period.get(),
-            ..ElectionSettings::new(
-                &*self.shared.config.namespace,
-                spec.leader_election.lease_name.clone(),
-                self.shared.identity.clone(),
-            )
-        };
-        let gate = loader.gate;
-        let served = ActiveGeneration { generation: observed.generation, warnings: warnings.into() };
-        let term_settings = Arc::new(TermSettings {
-            lease: spec.leader_election.lease_name.clone(),
-            pod_labels: spec.pod_labels.clone(),
-            check: candidate.settings.check,
-        });
-        self.prepared = Some(Prepared {
-            observed,
-            compiled,
-            quarantine,
-            fleet,
-            leader_election,
-            term_settings,
-            served,
-            states,
-            is_leader,
-            gate,
-            connect,
-            pinned,
-        });
-        tokio::select! {
-            ended = self.supervisor.wait_for_exit() => Err(ended.into()),
-            failure = self.bus.failed() => Err(IterationError::from(failure).into()),
-            () = warm_up(warm) => Ok(()),
-        }
-    }
-
-    async fn load(
-        &mut self,
-        loader: &ConfigLoader,
-        last_good: Option<Arc<ObservedConfig>>,
-    ) -> Result<AcceptedSnapshot, LoadError> {
-        let observed = tokio::select! {
-            observed = self.shared.observed() => observed,
-            never = report_unsynced(CONFIG, self.shared.config_states.clone(), &self.health) => match never {},
-        };
-        self.health.component(CONFIG, None);
-        self.observed = Some(observed.clone());
-        let rejected = match loader.load(observed.clone()).await {
-            Err(rejected @ LoadError::Rejected { .. }) => rejected,
-            loaded => return loaded,
-        };
-        let Some(last_good) = last_good.filter(|last_good| !last_good.is_equivalent(&observed)) else {
-            return Err(rejected);
-        };
-        tracing::warn!("using the last active configuration: {rejected}");
-        // If the fallback fails too, return the newest configuration's error, which is the one an operator can fix.
-        loader.load(last_good).await.map_err(|_| rejected)
     }
 
     /// Runs Stages 6 to 8. `resumes` is set if this process was the leader; the Lease is then taken over before the
@@ -516,26 +306,5 @@ impl Iteration {
     /// Records the failure for the health endpoint.
     pub(crate) fn report_failure(&self, error: &StartError) {
         self.health.failed(error.to_string());
-    }
-
-    async fn validate_live(
-        &self,
-        loader: &ConfigLoader,
-        config: LoadedConfig,
-        store: Store,
-        serving: Option<Predecessor>,
-    ) -> Result<AcceptedConfig, StartError> {
-        let gate = &loader.gate;
-        let serving = serving.map(|serving| ActiveState {
-            quarantined: serving.quarantine.all(),
-            compiled: serving.compiled.get(),
-            haproxy: gate.haproxy,
-        });
-        let guard = CancelOnDrop::default();
-        match check_against_objects(gate, config, |_| store, serving, guard.cancellation()).await {
-            Ok(accepted) => Ok(accepted),
-            Err(GateError::Rejected(rejection)) => Err(StartError::ValidationFailed(rejection.findings)),
-            Err(GateError::Panicked(error)) => Err(StartError::ValidationPanicked(error)),
-        }
     }
 }

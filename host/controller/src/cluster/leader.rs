@@ -18,6 +18,7 @@ use haptic_stages::{
     supervisor::{IterationError, Supervisor},
     wiring::{LeaderStages, spawn_leader_stages},
 };
+use haptic_status::fleet::{Fleet, lowest_version};
 use thiserror::Error;
 use tokio::{
     sync::{oneshot, watch},
@@ -26,10 +27,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    cluster::{leader::writers::Writers, metrics::ClusterMetrics},
-    fleet::{Fleet, lowest_version},
-};
+use crate::cluster::{leader::writers::Writers, metrics::ClusterMetrics};
 
 /// How long a term's stages may take to stop. A slower apply continues on the agent, where the fencing token orders it.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);

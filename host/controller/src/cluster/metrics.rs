@@ -8,6 +8,7 @@ use std::{
 
 use haptic_pipeline::compiled::ActiveConfig;
 use haptic_stages::{bus::BusTotals, telemetry::metrics::Metrics};
+use haptic_status::{applier::accepted, config_state::ConfigState};
 use haptic_store::Snapshot;
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -17,8 +18,6 @@ use prometheus_client::{
     registry::Registry,
 };
 use tokio::{sync::watch, time::Instant};
-
-use crate::{cluster::status::applier::accepted, status::config_state::ConfigState};
 
 /// Cluster metrics, registered once per process and updated by every iteration. Cheap to clone.
 #[derive(Clone)]

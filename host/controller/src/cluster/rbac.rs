@@ -13,13 +13,15 @@ mod objects;
 
 use grants::{Grants, Scope, Verbs};
 use haptic_api as api;
+use haptic_certificates::CertificateNames;
+use haptic_kubernetes::kinds::CLUSTER_EVENT_NAMESPACE;
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{config::ConfigObjects, declared::OwnedKind};
 use haptic_store::{FieldSelector, RawObject, WatchedResource};
 pub use objects::RbacObject;
 use serde::Deserialize;
 
-use crate::cluster::{certificates::CertificateNames, kinds::CLUSTER_EVENT_NAMESPACE, retained};
+use crate::cluster::retained;
 
 /// The subject and the names of the RBAC objects.
 #[derive(Clone, Debug, PartialEq, Eq)]

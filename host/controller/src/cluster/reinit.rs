@@ -17,7 +17,7 @@ use crate::cluster::{
         reload_authority::{Reload, ReloadReason},
         watch::ObservedConfig,
     },
-    context::Shared,
+    context::ProcessContext,
     iteration::{Attempt, Iteration, StartError},
     metrics::ReinitResult,
 };
@@ -31,7 +31,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// State of the reinitialization loop: the active iteration and its successor.
 pub(super) struct Reinitialization {
-    shared: Arc<Shared>,
+    shared: Arc<ProcessContext>,
     number: u64,
     active_iteration: Option<Iteration>,
     successor: Option<Iteration>,
@@ -60,7 +60,7 @@ enum BuildOutcome {
 // === impl Reinitialization ===
 
 impl Reinitialization {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(super) fn new(shared: Arc<ProcessContext>) -> Self {
         Self {
             shared,
             number: 0,
@@ -297,7 +297,7 @@ impl Reinitialization {
 /// Waits for a newer configuration that passes validation while the startup waits with `older`. If `older` is `None`,
 /// the startup uses the first configuration that was read.
 async fn next_accepted_config(
-    shared: &Shared,
+    shared: &ProcessContext,
     loader: &ConfigLoader,
     older: Option<Arc<ObservedConfig>>,
 ) -> AcceptedSnapshot {

@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use haptic_admin::IterationHealth;
 use haptic_model::{FileSet, MinorVersion, Plan, PlanId};
 use haptic_pipeline::check::CheckBudget;
 use haptic_stages::{
@@ -13,8 +14,6 @@ use haptic_stages::{
     pod::PodOutcome,
 };
 use tokio::sync::watch;
-
-use crate::admin::IterationHealth;
 
 /// The name under which `/healthz` shows the render error.
 const COMPONENT: &str = "Coordinator";

@@ -25,6 +25,7 @@ use std::{net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc, thread};
 
 pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
 pub(crate) use fresh::{ApiReader, ResolvedResource};
+use haptic_admin::{Health, ServeError, SharedRegistry};
 use haptic_kubernetes::Api;
 use haptic_pipeline::{
     admission::{Admission, AdmissionDecision},
@@ -38,18 +39,15 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    admin::{Health, ServeError, SharedRegistry},
-    cluster::{
-        resources::versions::Resolution,
-        webhook::{
-            certificate::WebhookCertificate,
-            handler::Handler,
-            metrics::WebhookMetrics,
-            queue::{AdmissionQueue, Ticket},
-            registered::RegisteredResources,
-            server::Server,
-        },
+use crate::cluster::{
+    resources::versions::Resolution,
+    webhook::{
+        certificate::WebhookCertificate,
+        handler::Handler,
+        metrics::WebhookMetrics,
+        queue::{AdmissionQueue, Ticket},
+        registered::RegisteredResources,
+        server::Server,
     },
 };
 

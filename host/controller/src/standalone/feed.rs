@@ -22,17 +22,15 @@ use haptic_stages::{
     events::{Change, ChangedObject, Event},
     watcher::ResourceWatcher,
 };
+use haptic_status::manifests::{ManifestFindings, SourceFindings};
 use haptic_store::{Changed, RawChange};
 use thiserror::Error;
 use tokio::{sync::watch, task::JoinError};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    standalone::{
-        feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
-        source::{Directories, ObjectCache, SourceError, SourceUpdate},
-    },
-    status::manifests::{ManifestFindings, SourceFindings},
+use crate::standalone::{
+    feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
+    source::{Directories, ObjectCache, SourceError, SourceUpdate},
 };
 
 pub(super) struct Feed {

@@ -24,15 +24,13 @@ use haptic_stages::{
     events::{Event, EventKind, GateVerdict, Render},
     pod::{PodOutcome, PodReport},
 };
+use haptic_status::{manifests::ManifestFindings, plugins::PluginStatuses, pod::PodStatus};
 use tokio::{sync::watch, time::Instant};
 
-use crate::{
-    standalone::status::{
-        declared::DeclaredFiles,
-        document::{Condition, ConfigStatus, LastReconciliation, ObjectsStatus},
-        files::StatusFiles,
-    },
-    status::{manifests::ManifestFindings, plugins::PluginStatuses, pod::PodStatus},
+use crate::standalone::status::{
+    declared::DeclaredFiles,
+    document::{Condition, ConfigStatus, LastReconciliation, ObjectsStatus},
+    files::StatusFiles,
 };
 
 /// Changes within this window are written together.

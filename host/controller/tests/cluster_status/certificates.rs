@@ -6,15 +6,12 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_agent_api::tls::{AGENT_NAME, CONTROLLER_NAME, Credentials};
-use haptic_controller::{
-    cluster::{
-        CertificateIssuer, CertificateMetrics, CertificateNames, CertificateSettings, Keys, Lifetimes,
-        WebhookCertificate,
-    },
-    status::config_state::ConfigState,
+use haptic_certificates::{
+    CertificateIssuer, CertificateMetrics, CertificateNames, CertificateSettings, Keys, Lifetimes, WebhookCertificate,
 };
 use haptic_kubernetes::{Api, Jitter};
 use haptic_pipeline::clock::WallClock;
+use haptic_status::config_state::ConfigState;
 use http::Method;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use serde_json::{Value, json};

@@ -3,14 +3,6 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
-use haptic_controller::{
-    cluster::{ClusterStatusApplier, ConfigPublisher, OwnWrites, PublisherSettings, Reporter, WriteSettings},
-    fleet::RejectedPod,
-    status::{
-        config_state::{ActiveGeneration, ConfigOwner, ConfigState},
-        manifests::ManifestFindings,
-    },
-};
 use haptic_kubernetes::{Api, Backoff, Jitter, Limits};
 use haptic_model::{MinorVersion, Mode, SourceLocation, ports::Now};
 use haptic_pipeline::{
@@ -27,6 +19,14 @@ use haptic_stages::{
     bus::EventBus,
     events::{Cause, Correlation, Event, Render, Trigger},
     pod::{Endpoint, Pod, PodOutcome, PodReport},
+};
+use haptic_status::{
+    applier::{ClusterStatusApplier, Reporter, WriteSettings},
+    config_state::{ActiveGeneration, ConfigOwner, ConfigState},
+    fleet::RejectedPod,
+    manifests::ManifestFindings,
+    own_writes::OwnWrites,
+    publisher::{ConfigPublisher, PublisherSettings},
 };
 use haptic_store::{RawObject, Store};
 use http::Method;

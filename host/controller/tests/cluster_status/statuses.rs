@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use haptic_api::PluginReason;
-use haptic_controller::{
-    cluster::{Reporter, report_config_state},
-    fleet::RejectedPod,
-    status::config_state::{ActiveGeneration, ConfigState, RejectedGeneration},
-};
 use haptic_model::{Finding, FindingCode, ObjectRef};
 use haptic_pipeline::plugin_loader::{PluginError, PluginState, Verification};
 use haptic_stages::pod::PodOutcome;
+use haptic_status::{
+    applier::{Reporter, report_config_state},
+    config_state::{ActiveGeneration, ConfigState, RejectedGeneration},
+    fleet::RejectedPod,
+};
 use http::Method;
 use serde_json::{Value, json};
 use tokio::sync::watch;

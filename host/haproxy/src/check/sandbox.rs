@@ -30,7 +30,7 @@ use crate::{
         Cancellation, CheckError, CheckLimits, CheckMessage, Checker, TimeoutCause, fallback, loader,
         output::{self, Redaction},
         tree::Tree,
-        watch::{self, Outcome},
+        watch::{self, CheckExit},
     },
     process::Settings,
 };
@@ -120,11 +120,11 @@ impl<'a> Sandbox<'a> {
         let watched =
             watch::until_exit(child, limit, self.spec.limits.output_bytes, cancellation).map_err(CheckError::Watch)?;
         match watched.outcome {
-            Outcome::Cancelled => Err(CheckError::Cancelled),
-            Outcome::TimedOut | Outcome::Starved { .. } => {
+            CheckExit::Cancelled => Err(CheckError::Cancelled),
+            CheckExit::TimedOut | CheckExit::Starved { .. } => {
                 Err(CheckError::TimedOut { limit, cause: TimeoutCause::of(self.files) })
             }
-            Outcome::Exited(_) => {
+            CheckExit::Exited(_) => {
                 let redaction = Redaction { tree: &self.spec.tree, files: self.files, confined: true };
                 Ok(output::messages(&watched.output, &redaction))
             }

@@ -22,11 +22,11 @@ const MIN_EXTENSION: Duration = Duration::from_millis(100);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) struct Watched {
-    pub(super) outcome: Outcome,
+    pub(super) outcome: CheckExit,
     pub(super) output: Vec<u8>,
 }
 
-pub(super) enum Outcome {
+pub(super) enum CheckExit {
     Exited(ExitStatus),
     /// The check used up its time, by computing or by blocking.
     TimedOut,
@@ -62,16 +62,16 @@ pub(super) fn until_exit(
     let mut was_blocked = false;
     let outcome = loop {
         if cancellation.is_cancelled() {
-            break Outcome::Cancelled;
+            break CheckExit::Cancelled;
         }
         if Instant::now() >= deadline {
             let Progress { cpu, runnable } = Progress::of_group(group.0.id());
             // One sample is not enough: the check may have been waiting for this thread to read its output.
             if cpu >= limit || (was_blocked && !runnable) {
-                break Outcome::TimedOut;
+                break CheckExit::TimedOut;
             }
             if started.elapsed() >= limit.saturating_mul(STARVATION_FACTOR) {
-                break Outcome::Starved { cpu };
+                break CheckExit::Starved { cpu };
             }
             was_blocked = !runnable;
             let unused = if runnable { limit.saturating_sub(cpu) } else { Duration::ZERO };
@@ -82,7 +82,7 @@ pub(super) fn until_exit(
         if let Some(status) = group.0.try_wait()? {
             drain(&mut stderr, &mut output, output_bytes)?;
             drain(&mut stdout, &mut output, output_bytes)?;
-            break Outcome::Exited(status);
+            break CheckExit::Exited(status);
         }
         if !more {
             // Both pipes are closed, so polling them would spin.

@@ -153,10 +153,7 @@ pub(crate) fn extract_alerts(text: &str) -> String {
         }
     }
     let mut output = if alerts.is_empty() { log.trim().to_owned() } else { alerts.join("\n") };
-    if output.len() > MAX_OUTPUT_BYTES {
-        let end = (0..=MAX_OUTPUT_BYTES).rev().find(|index| output.is_char_boundary(*index)).unwrap_or(0);
-        output.truncate(end);
-    }
+    output.truncate(output.floor_char_boundary(MAX_OUTPUT_BYTES));
     output
 }
 

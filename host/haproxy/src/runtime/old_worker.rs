@@ -37,13 +37,13 @@ pub enum OldWorkerError {
     Runtime(#[from] RuntimeError),
 }
 
-type Entry<'a> = (&'a str, &'a str);
+type MapEntry<'a> = (&'a str, &'a str);
 
 /// One map, as the worker and as the file have it.
 struct Comparison<'a> {
     map: &'a FilePath,
-    held: Vec<Entry<'a>>,
-    wanted: Vec<Entry<'a>>,
+    held: Vec<MapEntry<'a>>,
+    wanted: Vec<MapEntry<'a>>,
     set: &'a BTreeSet<Arc<str>>,
     lifted: &'a BTreeSet<Arc<str>>,
     /// Whether the lifted guards stay, because rules that the worker lacks may have taken their place.
@@ -56,10 +56,10 @@ struct Steps<'a> {
     sensitive: Vec<Edit<'a>>,
     guard_upserts: Vec<Edit<'a>>,
     /// Ordered maps with their new guards and no other change.
-    guarded_maps: Vec<(&'a FilePath, Vec<Entry<'a>>)>,
+    guarded_maps: Vec<(&'a FilePath, Vec<MapEntry<'a>>)>,
     upserts: Vec<Edit<'a>>,
     deletes: Vec<Edit<'a>>,
-    final_maps: Vec<(&'a FilePath, Vec<Entry<'a>>)>,
+    final_maps: Vec<(&'a FilePath, Vec<MapEntry<'a>>)>,
     guard_deletes: Vec<Edit<'a>>,
 }
 
@@ -160,11 +160,11 @@ impl<'a> Comparison<'a> {
         let mut current = self.held.clone();
         if !self.set.is_empty() {
             let guarded =
-                |entry: &Entry<'a>| if self.set.contains(entry.0) { Some(*entry) } else { with_held_value(entry.0) };
+                |entry: &MapEntry<'a>| if self.set.contains(entry.0) { Some(*entry) } else { with_held_value(entry.0) };
             current = self.wanted.iter().filter_map(guarded).chain(dropped()).collect();
             steps.guarded_maps.push((self.map, current.clone()));
         }
-        let value = |entry: &Entry<'a>| with_held_value(entry.0).filter(|_| self.keeps(entry.0)).unwrap_or(*entry);
+        let value = |entry: &MapEntry<'a>| with_held_value(entry.0).filter(|_| self.keeps(entry.0)).unwrap_or(*entry);
         let last: Vec<_> = self.wanted.iter().map(value).chain(dropped().filter(|(key, _)| self.keeps(key))).collect();
         if last != current {
             steps.final_maps.push((self.map, last));

@@ -17,7 +17,7 @@ use haptic_model::{
 
 pub(crate) const LIST: &str = "lists/l.list";
 
-type Entry = (&'static str, &'static str);
+type KeyValue = (&'static str, &'static str);
 
 #[derive(Clone, Default)]
 pub(crate) struct Build {
@@ -25,7 +25,7 @@ pub(crate) struct Build {
     pub(crate) profiles: Vec<(String, String)>,
     pub(crate) backends: Vec<BackendRecord>,
     /// The path, the `ordered` flag and the entries of each map. A value that starts with `deny` marks a guard.
-    pub(crate) maps: Vec<(String, bool, Vec<Entry>)>,
+    pub(crate) maps: Vec<(String, bool, Vec<KeyValue>)>,
     pub(crate) files: Vec<(String, String)>,
     /// The files with `reload_on_change`.
     pub(crate) reloading: Vec<&'static str>,
@@ -45,7 +45,7 @@ impl Build {
         disabled.keywords = vec![Keyword::flag("check")];
         let mut fixed = backend("st", "fast", vec![server("s1", 9)]);
         fixed.body = "  balance static-rr\n".into();
-        let entries: Vec<Entry> = vec![("/a", "b1"), ("/b", "b2"), ("/c", "b1")];
+        let entries: Vec<KeyValue> = vec![("/a", "b1"), ("/b", "b2"), ("/c", "b1")];
         let text = |(path, content): (&str, &str)| (path.to_owned(), content.to_owned());
         Self {
             core: [("global", "g"), ("frontend http", "f"), ("frontend https", "f")].map(text).into(),
@@ -87,7 +87,7 @@ impl Build {
         put(&mut self.files, path, content);
     }
 
-    pub(crate) fn map(&mut self, path: &str) -> &mut Vec<Entry> {
+    pub(crate) fn map(&mut self, path: &str) -> &mut Vec<KeyValue> {
         &mut self.maps.iter_mut().find(|map| map.0 == path).unwrap().2
     }
 

@@ -35,7 +35,7 @@ pub(super) struct IngressReport {
     pub(super) namespace: String,
     pub(super) name: String,
     pub(super) class: Option<String>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: MigrationVerdict,
     /// Whether routes answer 403 because their access control cannot be enforced.
     pub(super) closed: bool,
     pub(super) keys: Vec<KeyReport>,
@@ -44,7 +44,7 @@ pub(super) struct IngressReport {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Verdict {
+pub(super) enum MigrationVerdict {
     Works,
     Differs,
     Unsupported,
@@ -162,11 +162,11 @@ impl IngressReport {
         // ingress-nginx also gives a contested route to the older Ingress.
         let is_error = |it: &Finding| is_rejection(it) && it.code != FindingCode::RouteConflict;
         let verdict = if closed || has_key(Class::Unsupported) || findings.iter().any(is_error) {
-            Verdict::Unsupported
+            MigrationVerdict::Unsupported
         } else if has_key(Class::Approximated) || !findings.is_empty() {
-            Verdict::Differs
+            MigrationVerdict::Differs
         } else {
-            Verdict::Works
+            MigrationVerdict::Works
         };
         Self {
             namespace: ingress.object.namespace.to_string(),
@@ -256,9 +256,9 @@ impl Summary {
         };
         Self {
             ingresses: ingresses.len(),
-            works: with(Verdict::Works),
-            differs: with(Verdict::Differs),
-            unsupported: with(Verdict::Unsupported),
+            works: with(MigrationVerdict::Works),
+            differs: with(MigrationVerdict::Differs),
+            unsupported: with(MigrationVerdict::Unsupported),
             closed: ingresses.iter().filter(|ingress| ingress.closed).count(),
             annotated: worst().count(),
             keys: keys().count(),

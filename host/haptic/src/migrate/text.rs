@@ -3,7 +3,7 @@
 use haptic_model::Severity;
 
 use super::{
-    report::{FindingReport, IngressReport, Report, Summary, Verdict},
+    report::{FindingReport, IngressReport, MigrationVerdict, Report, Summary},
     vocabulary::{Class, KeyReport},
 };
 
@@ -58,10 +58,10 @@ fn section(title: &str, body: impl Iterator<Item = String>) -> Vec<String> {
 
 fn ingress(ingress: &IngressReport) -> Vec<String> {
     let verdict = match ingress.verdict {
-        Verdict::Works => "works",
-        Verdict::Differs => "differs",
-        Verdict::Unsupported if ingress.closed => "unsupported, closed with 403",
-        Verdict::Unsupported => "unsupported",
+        MigrationVerdict::Works => "works",
+        MigrationVerdict::Differs => "differs",
+        MigrationVerdict::Unsupported if ingress.closed => "unsupported, closed with 403",
+        MigrationVerdict::Unsupported => "unsupported",
     };
     let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
     lines.extend(ingress.keys.iter().flat_map(key).chain(ingress.findings.iter().flat_map(finding)));

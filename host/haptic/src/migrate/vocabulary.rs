@@ -26,11 +26,11 @@ struct Vocabulary {
     prefixes: Vec<String>,
     #[serde(default)]
     fallback_prefixes: Vec<String>,
-    keys: BTreeMap<String, Entry>,
+    keys: BTreeMap<String, AnnotationKey>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct AnnotationKey {
     option: Option<String>,
     #[serde(default)]
     class: Class,
@@ -189,7 +189,7 @@ impl Vocabularies {
         self.entry(key, &BTreeMap::new()).is_some_and(|(_, entry)| entry.access)
     }
 
-    fn entry(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<(&Vocabulary, &Entry)> {
+    fn entry(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<(&Vocabulary, &AnnotationKey)> {
         if let Some(found) = self.0.iter().find_map(|vocabulary| Some((vocabulary, vocabulary.unprefixed(key)?))) {
             return Some(found);
         }
@@ -206,7 +206,7 @@ impl Vocabularies {
 
 impl Vocabulary {
     /// Returns the entry for a key without a prefix, if the vocabulary reads those.
-    fn unprefixed(&self, key: &str) -> Option<&Entry> {
+    fn unprefixed(&self, key: &str) -> Option<&AnnotationKey> {
         self.keys.get(key).filter(|_| self.fallback_prefixes.iter().any(|prefix| prefix == NO_PREFIX))
     }
 }

@@ -49,7 +49,7 @@ enum Toolchain {
 }
 
 /// The result of a build.
-enum Outcome {
+enum BuildOutcome {
     Built(Vec<u8>),
     /// Compilation failed, and the compiler has printed its errors.
     CompileFailed,
@@ -67,7 +67,7 @@ impl BuildOptions {
             Language::Go => go::build(&dir)?,
             Language::JavaScript => javascript::build(&dir, &tools()?)?,
         };
-        let Outcome::Built(bytes) = outcome else {
+        let BuildOutcome::Built(bytes) = outcome else {
             output::print_error(&format!("error: failed to build {}; see the errors above", manifest.name));
             return Ok(ExitCode::from(exit::CHECK_FAILED));
         };

@@ -70,7 +70,7 @@ pub(crate) struct RunOptions {
 
 /// The result of the calls.
 #[derive(Default)]
-struct Outcome {
+struct CallOutcome {
     findings: Vec<Finding>,
     /// The filter's result.
     value: Option<Value>,
@@ -89,7 +89,7 @@ impl RunOptions {
             Ok(plugin) => plugin,
             Err(error) => return Ok(fail_with(&error.to_string())),
         };
-        let Outcome { findings, value, summary } = if let Some(filter) = &self.call.filter {
+        let CallOutcome { findings, value, summary } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
         } else {
             let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use prometheus_client::{encoding::text, registry::Registry};
 
-use crate::process_metrics::{number_after, register};
+use crate::process_metrics::register;
 
 #[test]
 fn reports_plausible_process_metrics() {
@@ -25,11 +25,4 @@ fn reports_plausible_process_metrics() {
     assert!(values.contains_key("process_cpu_seconds_total"), "{encoded}");
     let build = concat!("haptic_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"} 1");
     assert!(encoded.lines().any(|line| line == build), "{encoded}");
-}
-
-#[test]
-fn omits_non_numeric_values() {
-    assert_eq!(number_after("Max open files            unlimited            unlimited", "Max open files"), None);
-    assert_eq!(number_after("VmRSS:\t    1234 kB\nVmSwap: 1 kB", "VmRSS:"), Some(1234.0));
-    assert_eq!(number_after("", "btime"), None);
 }

@@ -12,10 +12,8 @@ use std::{
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
-use haptic_controller::{
-    admin::{DebugServer, DebugState, Health, MetricsServer, ProbeServer, SharedRegistry},
-    cluster::{ClusterOptions, ConfigName, WebhookServer, run_cluster},
-};
+use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, ProbeServer, SharedRegistry};
+use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookServer, run_cluster};
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
 use haptic_pipeline::clock::WallClock;

@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use clap::Args;
 use haptic_api::Duration;
-use haptic_controller::cluster::Lifetimes;
+use haptic_certificates::Lifetimes;
 
 #[derive(Args, Debug)]
 pub(super) struct LifetimeArgs {

@@ -11,12 +11,9 @@ use std::{
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
+use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, SharedRegistry};
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
-use haptic_controller::{
-    RunMode, StandaloneOptions,
-    admin::{DebugServer, DebugState, Health, MetricsServer, SharedRegistry},
-    run_standalone,
-};
+use haptic_controller::{RunMode, StandaloneOptions, run_standalone};
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_pipeline::clock::WallClock;
 use haptic_plugin_host::PluginHost;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 use haptic_model::{Finding, Severity};
 use haptic_pipeline::validation_tests::{TestResult, TestResults};
+use haptic_util::html_escape;
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -153,17 +154,6 @@ fn mark(passed: bool) -> &'static str {
 }
 
 fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            // XML 1.0 forbids other control characters, even when escaped.
-            c if c.is_control() && !matches!(c, '\n' | '\t') => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
+    // XML 1.0 forbids other control characters, even when escaped.
+    html_escape(&text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "\u{fffd}"))
 }

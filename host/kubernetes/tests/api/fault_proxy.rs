@@ -21,7 +21,7 @@ use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 
 pub(crate) struct FaultProxy {
     url: String,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     server: JoinHandle<()>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct RecordedRequest {
     pub(crate) request_line: String,
 }
 
-struct Shared {
+struct ProxyState {
     upstream: Client,
     rule: Mutex<Option<Rule>>,
     recorded: Mutex<Vec<RecordedRequest>>,
@@ -64,7 +64,7 @@ type Rule = Box<dyn FnMut(&str) -> Option<Fault> + Send>;
 impl FaultProxy {
     /// Starts a proxy that forwards all requests with the credentials of `upstream`.
     pub(crate) async fn start(upstream: Client) -> Result<Self> {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProxyState {
             upstream,
             rule: Mutex::new(None),
             recorded: Mutex::new(Vec::new()),
@@ -121,7 +121,7 @@ impl Drop for FaultProxy {
     }
 }
 
-async fn forward(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+async fn forward(State(shared): State<Arc<ProxyState>>, request: Request) -> Response {
     let request_line = format!("{} {}", request.method(), request.uri());
     shared.recorded.lock().push(RecordedRequest { at: Instant::now(), request_line: request_line.clone() });
     let mut cut = shared.cut.subscribe();

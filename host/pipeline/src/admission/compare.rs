@@ -14,7 +14,7 @@ use crate::{
         Admission, Proposal,
         scope::{self, Scope},
         state::{ReviewInputs, States},
-        verdict::Outcome,
+        verdict::ReviewOutcome,
     },
     attribution::{self, from_haproxy, from_report, rejection, relevant_messages, without_line_numbers},
     check::{Cancellation, CheckMessage, CheckRequest, CheckResult, NameResolution},
@@ -42,7 +42,7 @@ struct Issue {
 }
 
 /// The outcome of a comparison that stopped early.
-struct EarlyExit(Box<Outcome>);
+struct EarlyExit(Box<ReviewOutcome>);
 
 /// The state of one call to [`Admission::review`].
 pub(super) struct ReviewContext<'a> {
@@ -62,10 +62,10 @@ enum ValidatorPhase {
 
 impl Admission {
     /// Reviews these proposals as one batch.
-    pub(super) fn attempt(&self, proposals: &[&Proposal], context: &ReviewContext<'_>) -> Outcome {
+    pub(super) fn attempt(&self, proposals: &[&Proposal], context: &ReviewContext<'_>) -> ReviewOutcome {
         let compiled = self.compiled.get();
         let outcome = match self.compare(&compiled, proposals, context) {
-            Ok(warnings) => Outcome::Accepted { warnings },
+            Ok(warnings) => ReviewOutcome::Accepted { warnings },
             Err(EarlyExit(outcome)) => *outcome,
         };
         let located = |findings: Vec<Finding>| {
@@ -73,9 +73,9 @@ impl Admission {
             compiled.sources.all_in_manifests(owned)
         };
         match outcome {
-            Outcome::Accepted { warnings } => Outcome::Accepted { warnings: located(warnings) },
-            Outcome::Rejected { errors } => Outcome::Rejected { errors: located(errors) },
-            undetermined @ Outcome::Undetermined(_) => undetermined,
+            ReviewOutcome::Accepted { warnings } => ReviewOutcome::Accepted { warnings: located(warnings) },
+            ReviewOutcome::Rejected { errors } => ReviewOutcome::Rejected { errors: located(errors) },
+            undetermined @ ReviewOutcome::Undetermined(_) => undetermined,
         }
     }
 
@@ -356,11 +356,11 @@ impl<'a> ReviewContext<'a> {
 
 impl EarlyExit {
     fn undetermined(finding: Finding) -> Self {
-        Self(Box::new(Outcome::Undetermined(finding)))
+        Self(Box::new(ReviewOutcome::Undetermined(finding)))
     }
 
     fn rejected(errors: Vec<Finding>) -> Self {
-        Self(Box::new(Outcome::Rejected { errors }))
+        Self(Box::new(ReviewOutcome::Rejected { errors }))
     }
 }
 

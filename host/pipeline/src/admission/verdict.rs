@@ -6,7 +6,7 @@ use crate::admission::{AdmissionDecision, Proposal};
 
 /// The result of reviewing a batch of proposals.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ReviewOutcome {
     Accepted { warnings: Vec<Finding> },
     Rejected { errors: Vec<Finding> },
     Undetermined(Finding),
@@ -14,7 +14,10 @@ pub(super) enum Outcome {
 
 /// Reviews all proposals as one batch, then splits rejected batches until each proposal has its own decision. `attempt`
 /// receives indices into `proposals`.
-pub(super) fn decide(proposals: &[Proposal], mut attempt: impl FnMut(&[usize]) -> Outcome) -> Vec<AdmissionDecision> {
+pub(super) fn decide(
+    proposals: &[Proposal],
+    mut attempt: impl FnMut(&[usize]) -> ReviewOutcome,
+) -> Vec<AdmissionDecision> {
     let mut decisions: Vec<Option<AdmissionDecision>> = proposals.iter().map(|_| None).collect();
     let mut pending: Vec<Vec<usize>> = vec![(0..proposals.len()).collect()];
     while let Some(batch) = pending.pop() {
@@ -25,7 +28,7 @@ pub(super) fn decide(proposals: &[Proposal], mut attempt: impl FnMut(&[usize]) -
             continue;
         }
         match outcome {
-            Outcome::Accepted { warnings }
+            ReviewOutcome::Accepted { warnings }
                 if warnings.iter().all(|warning| is_about_batch(warning, &batch, proposals)) =>
             {
                 for index in batch {
@@ -35,9 +38,9 @@ pub(super) fn decide(proposals: &[Proposal], mut attempt: impl FnMut(&[usize]) -
                 }
             }
             // Split the batch, so that a client never sees warnings caused by another client's proposal.
-            Outcome::Accepted { .. } => pending.extend(bisect(&batch)),
-            Outcome::Rejected { errors } => pending.extend(split_by_suspects(&batch, &errors, proposals)),
-            Outcome::Undetermined(finding) => {
+            ReviewOutcome::Accepted { .. } => pending.extend(bisect(&batch)),
+            ReviewOutcome::Rejected { errors } => pending.extend(split_by_suspects(&batch, &errors, proposals)),
+            ReviewOutcome::Undetermined(finding) => {
                 let (deletions, writes): (Vec<_>, Vec<_>) =
                     batch.iter().partition(|index| proposals[**index].is_deletion());
                 let spares_deletions = matches!(finding.code, FindingCode::ReadFailed | FindingCode::PluginFailed);
@@ -56,12 +59,12 @@ pub(super) fn decide(proposals: &[Proposal], mut attempt: impl FnMut(&[usize]) -
 
 // === impl AdmissionDecision ===
 
-impl From<Outcome> for AdmissionDecision {
-    fn from(outcome: Outcome) -> Self {
+impl From<ReviewOutcome> for AdmissionDecision {
+    fn from(outcome: ReviewOutcome) -> Self {
         match outcome {
-            Outcome::Accepted { warnings } => Self::Allowed { warnings },
-            Outcome::Rejected { errors } => Self::Denied { causes: errors },
-            Outcome::Undetermined(finding) => Self::Undetermined(finding),
+            ReviewOutcome::Accepted { warnings } => Self::Allowed { warnings },
+            ReviewOutcome::Rejected { errors } => Self::Denied { causes: errors },
+            ReviewOutcome::Undetermined(finding) => Self::Undetermined(finding),
         }
     }
 }

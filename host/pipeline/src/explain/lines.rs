@@ -1,6 +1,7 @@
 //! Finds configuration lines by number or by text, and reports their origin.
 
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, PlanId};
+use haptic_util::truncate;
 use serde::Serialize;
 
 use crate::{
@@ -112,8 +113,8 @@ impl Explainer<'_> {
         LineMatch {
             file: file.path.clone(),
             line,
-            text: truncate(text.trim()),
-            section: section.map(|section| truncate(display_line(file, section).trim())),
+            text: truncate(text.trim(), MAX_LINE_BYTES),
+            section: section.map(|section| truncate(display_line(file, section).trim(), MAX_LINE_BYTES)),
             author: self.author(file.path.as_str(), line, text, call.as_deref()),
         }
     }
@@ -149,9 +150,4 @@ pub(super) fn generating_call(file: &File, text: &str) -> Option<String> {
         }
         _ => None,
     }
-}
-
-fn truncate(text: &str) -> String {
-    let end = text.floor_char_boundary(MAX_LINE_BYTES);
-    if end < text.len() { format!("{}…", &text[..end]) } else { text.to_owned() }
 }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use haptic_model::{MapEntry, ProxyMode};
+use percent_encoding::percent_decode_str;
 use serde::Serialize;
 
 use crate::explain::{
@@ -142,12 +143,5 @@ fn host_names(host: &str) -> Vec<String> {
 
 /// Reverses the percent-encoding of the filter `url_encode`.
 fn decode(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2).unwrap_or(("", part));
-        bytes.extend(u8::from_str_radix(digits, 16));
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8_lossy(&bytes).chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    percent_decode_str(text).decode_utf8_lossy().chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }

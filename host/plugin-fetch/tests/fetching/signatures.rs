@@ -113,7 +113,9 @@ async fn accepts_ed25519_key() {
     let fixture = Fixture::start(RegistryAccess::Open).await;
     let new_key = || Cosign::with_key(&KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem()).unwrap();
     let (cosign, other) = (new_key(), new_key());
-    for (format, name) in FORMATS.into_iter().zip(["acme/tag:1", "acme/bundle:1"]) {
+    // Only the newer cosign of `make test-long` can sign a bundle with this kind of key.
+    let formats = if haptic_e2e::is_long_run() { &FORMATS[..] } else { &FORMATS[..1] };
+    for (&format, name) in formats.iter().zip(["acme/tag:1", "acme/bundle:1"]) {
         let pushed = fixture.push(name, MODULE, None).await;
         cosign.sign(&pushed.image.to_string(), format).unwrap();
         assert_eq!(fetcher().fetch(&with_key(&fixture.image(name), &cosign)).await.unwrap(), MODULE, "{format:?}");

@@ -27,7 +27,7 @@ pub(crate) const LIMITS: Limits =
 /// Limits for guests that never return.
 pub(crate) const SHORT_TIMEOUT: Limits = Limits { timeout: Duration::from_millis(500), ..LIMITS };
 
-/// The tolerated delay in stopping a guest: a few ticks, plus load from other tests.
+/// The CPU time that a guest may use past its timeout before it is stopped.
 pub(crate) const SLACK: Duration = Duration::from_secs(3);
 
 /// A host shared by all tests that do not test the host itself, so that `fault` is compiled once.

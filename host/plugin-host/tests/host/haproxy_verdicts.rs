@@ -22,12 +22,12 @@ const VERSIONS: [&str; 3] = ["3.0", "3.2", "3.4"];
 #[derive(Deserialize)]
 struct Case {
     expect: Option<Value>,
-    haproxy: Option<Verdict>,
+    haproxy: Option<ExpectedVerdict>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Verdict {
+struct ExpectedVerdict {
     accepts: PerVersion<bool>,
     #[serde(default)]
     says: PerVersion<String>,
@@ -47,7 +47,7 @@ enum PerVersion<T> {
 struct VerdictCase {
     plugin: String,
     dir: PathBuf,
-    verdict: Verdict,
+    verdict: ExpectedVerdict,
     /// Whether the plugin reports a finding.
     finds: bool,
 }
@@ -147,7 +147,7 @@ impl VerdictCase {
             .unwrap_or_else(|error| panic!("running {}: {error}", haproxy.display()));
         let stderr = String::from_utf8_lossy(&output.stderr);
         let accepts = output.status.success();
-        let Verdict { accepts: expected, says, silent } = &self.verdict;
+        let ExpectedVerdict { accepts: expected, says, silent } = &self.verdict;
         let (expected, expected_text, silent) = (*expected.of(version), says.of(version), *silent.of(version));
         let is_silent = !["[ALERT]", "[WARNING]"].iter().any(|level| stderr.contains(level));
         let agrees = accepts == expected && stderr.contains(expected_text.as_str()) && (is_silent || !silent);

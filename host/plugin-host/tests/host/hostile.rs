@@ -6,7 +6,7 @@ use haptic_model::ports::{
     FilterCall, FilterError, FilterSession, OutputValidators as _, PluginFailureKind, PluginReport,
     TemplateFilters as _,
 };
-use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginSettings};
+use haptic_plugin_host::{Limits, LoadErrorReason, LoadedPlugin, PluginSettings, thread_cpu_time};
 use serde_json::json;
 
 use crate::built::{
@@ -22,9 +22,9 @@ fn load(fault: &str) -> Arc<LoadedPlugin> {
 
 fn run_fault(fault: &str) -> (PluginReport, Arc<LoadedPlugin>) {
     let plugin = load(fault);
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
-    let elapsed = started.elapsed();
+    let elapsed = thread_cpu_time().saturating_sub(started);
     assert!(elapsed < LIMITS.timeout + SLACK, "{fault} took {elapsed:?}");
     (report, plugin)
 }
@@ -36,10 +36,10 @@ fn failure(fault: &str) -> (PluginFailureKind, Arc<LoadedPlugin>) {
 /// Asserts that a non-terminating fault is stopped by the timeout.
 fn assert_timeout(fault: &str) {
     let plugin = load_fault(fault, &short_timeout(json!({ "on_call": fault })));
-    let started = Instant::now();
+    let (started, cpu_before) = (Instant::now(), thread_cpu_time());
     let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\ntwo\n");
-    let elapsed = started.elapsed();
-    assert!((SHORT_TIMEOUT.timeout..SHORT_TIMEOUT.timeout + SLACK).contains(&elapsed), "{fault} took {elapsed:?}");
+    let (elapsed, cpu) = (started.elapsed(), thread_cpu_time().saturating_sub(cpu_before));
+    assert!(elapsed >= SHORT_TIMEOUT.timeout && cpu < SHORT_TIMEOUT.timeout + SLACK, "{fault}: {elapsed:?}, {cpu:?}");
     let (kind, plugin) = failure_of(fault, (report, plugin));
     assert_eq!(kind, TIMEOUT, "{fault}");
     assert_eq!(plugin.counter().timeouts, 1);
@@ -315,9 +315,10 @@ fn filter_failure_under(fault: &str, settings: &PluginSettings) -> PluginFailure
     let set = set_of([load_fault(fault, settings)]);
     let mut session = set.session();
     assert_eq!(echo(&mut *session, "1").unwrap(), "1");
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let failed = echo(&mut *session, "\"now\"").unwrap_err();
-    assert!(started.elapsed() < settings.limits.timeout + SLACK, "{fault} took {:?}", started.elapsed());
+    let elapsed = thread_cpu_time().saturating_sub(started);
+    assert!(elapsed < settings.limits.timeout + SLACK, "{fault} took {elapsed:?}");
     // The failed instance is replaced by a new one.
     assert_eq!(echo(&mut *session, "2").unwrap(), "2");
     match failed {

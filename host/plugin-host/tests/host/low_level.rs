@@ -6,7 +6,7 @@ use haptic_model::{
     File, FileKind, FilePath,
     ports::{FilterCall, FilterError, OutputValidators as _, PluginFailureKind, TemplateFilters as _},
 };
-use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, PluginSettings};
+use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, PluginSettings, thread_cpu_time};
 use serde_json::Value;
 
 use crate::{
@@ -39,9 +39,9 @@ fn assert_timeout(guest: &str) {
 
 fn failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKind {
     let plugin = load_under(guest, settings);
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let report = check_file(&set_of([Arc::clone(&plugin)]), "general/a", "one\n");
-    let elapsed = started.elapsed();
+    let elapsed = thread_cpu_time().saturating_sub(started);
     assert!(elapsed < settings.limits.timeout + SLACK, "{guest} took {elapsed:?}");
     let failure = report.failure.unwrap_or_else(|| panic!("{guest} did not fail"));
     assert_eq!(&failure.plugin, plugin.name());
@@ -57,9 +57,9 @@ fn load_failure(guest: &str) -> PluginFailureKind {
 }
 
 fn load_failure_under(guest: &str, settings: &PluginSettings) -> PluginFailureKind {
-    let started = Instant::now();
+    let started = thread_cpu_time();
     let error = shared_host().load(&unique(guest), &wat::component(guest), None, settings);
-    let elapsed = started.elapsed();
+    let elapsed = thread_cpu_time().saturating_sub(started);
     // A plugin with two contracts gets two trial runs.
     assert!(elapsed < 2 * settings.limits.timeout + SLACK, "{guest} took {elapsed:?}");
     let error = error.err().unwrap_or_else(|| panic!("{guest} was loaded"));

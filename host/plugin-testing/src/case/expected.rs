@@ -2,7 +2,7 @@
 
 use haptic_model::ports::{Diagnostic, FilterError, PluginFailureKind};
 use haptic_plugin_host::RawReport;
-use haptic_protocol_v1::{Response, Verdict};
+use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 #[serde(deny_unknown_fields)]
 pub(super) struct Expected {
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    result: Option<Verdict>,
+    result: Option<ResponseVerdict>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     warnings: Option<Vec<Diagnostic>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,9 +39,9 @@ pub(super) enum Place {
 impl Expected {
     pub(super) fn report(report: &RawReport) -> Self {
         let result = match report.verdict {
-            haptic_plugin_host::Verdict::Valid => Verdict::Valid,
-            haptic_plugin_host::Verdict::Warning => Verdict::Warning,
-            haptic_plugin_host::Verdict::Error => Verdict::Error,
+            haptic_plugin_host::ProbeVerdict::Valid => ResponseVerdict::Valid,
+            haptic_plugin_host::ProbeVerdict::Warning => ResponseVerdict::Warning,
+            haptic_plugin_host::ProbeVerdict::Error => ResponseVerdict::Error,
         };
         let (warnings, errors) = (Some(report.warnings.clone()), Some(report.errors.clone()));
         Self { result: Some(result), warnings, errors, ..Self::default() }

@@ -19,7 +19,7 @@ pub(crate) struct CaseRun {
 }
 
 /// The result of one request, or the description of a failure that a case cannot expect.
-type Outcome = Result<Expected, String>;
+type RequestOutcome = Result<Expected, String>;
 
 /// Whether results are compared with the expectations or overwrite them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,7 @@ struct Cost<'a> {
     cost: Option<CaseCost>,
 }
 
-fn validate(probe: &Probe<'_>, config: &Value, subject: &Subject, now: Now, cost: &mut Cost<'_>) -> Outcome {
+fn validate(probe: &Probe<'_>, config: &Value, subject: &Subject, now: Now, cost: &mut Cost<'_>) -> RequestOutcome {
     let plugin = match probe.load(config) {
         Ok(plugin) => plugin,
         Err(error) => {
@@ -194,7 +194,7 @@ impl JsonCall {
 // === impl Comparison ===
 
 impl Comparison {
-    fn record(&mut self, place: String, expect: &mut Option<Expected>, outcome: Outcome) {
+    fn record(&mut self, place: String, expect: &mut Option<Expected>, outcome: RequestOutcome) {
         let actual = match outcome {
             Ok(actual) => actual,
             Err(reason) => return self.mismatches.push(format!("{place}{reason}")),

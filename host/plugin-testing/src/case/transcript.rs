@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use haptic_model::{CONFIG_PATH, ports::Diagnostic};
-use haptic_protocol_v1::{Response, Verdict};
+use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
@@ -73,7 +73,7 @@ struct KnownResponse {
     #[serde(rename = "protocol_version")]
     _protocol_version: Option<IgnoredAny>,
     #[serde(rename = "result")]
-    _result: Option<Verdict>,
+    _result: Option<ResponseVerdict>,
     #[serde(rename = "warnings")]
     _warnings: Option<Vec<Diagnostic>>,
     #[serde(rename = "errors")]

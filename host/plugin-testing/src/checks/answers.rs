@@ -3,7 +3,7 @@
 use std::{thread, time::Instant};
 
 use haptic_model::ports::{Diagnostic, Now};
-use haptic_plugin_host::{ProbeResult, RawReport, Verdict};
+use haptic_plugin_host::{ProbeResult, ProbeVerdict, RawReport};
 use haptic_protocol_v1::Subject;
 
 use crate::{
@@ -22,9 +22,9 @@ pub(super) fn verdict(ctx: &Context<'_>) -> CheckOutcome {
         "derive the verdict from the errors and warnings, or build the report with the SDK",
         |report, _| {
             let expected = match (report.errors.as_slice(), report.warnings.as_slice()) {
-                ([], []) => Verdict::Valid,
-                ([], _) => Verdict::Warning,
-                _ => Verdict::Error,
+                ([], []) => ProbeVerdict::Valid,
+                ([], _) => ProbeVerdict::Warning,
+                _ => ProbeVerdict::Error,
             };
             (report.verdict != expected).then(|| {
                 format!(
@@ -261,7 +261,7 @@ mod tests {
 
     fn result(errors: Vec<Diagnostic>, failure: Option<PluginFailureKind>) -> ProbeResult {
         let plugin: Arc<str> = "p".into();
-        let raw = RawReport { verdict: Verdict::Error, warnings: Vec::new(), errors };
+        let raw = RawReport { verdict: ProbeVerdict::Error, warnings: Vec::new(), errors };
         let report = PluginReport {
             plugin: Arc::clone(&plugin),
             contract: Contract::AuxiliaryFile,

@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::{
     Frames, MAX_FRAME_BYTES, RequestError,
-    serve::{Shared, service::EncodedResponse},
+    serve::{ServerState, service::EncodedResponse},
 };
 
 /// Idle time after which a connection is closed in favor of a waiting client.
@@ -24,7 +24,7 @@ const MAX_DISCARDED_BYTES: usize = 2 * MAX_FRAME_BYTES;
 pub(super) struct Connection {
     stream: UnixStream,
     frames: Frames,
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
 }
 
 /// The next event on a connection.
@@ -54,7 +54,7 @@ enum CloseReason {
 // === impl Connection ===
 
 impl Connection {
-    pub(super) fn new(stream: UnixStream, shared: Arc<Shared>) -> Self {
+    pub(super) fn new(stream: UnixStream, shared: Arc<ServerState>) -> Self {
         shared.stats.connected();
         Self { stream, frames: Frames::default(), shared }
     }
@@ -92,7 +92,7 @@ impl Connection {
     /// Waits for a complete request, subject to the timeouts. On shutdown, returns requests that are already buffered
     /// but reads no more.
     async fn next(&mut self) -> Next {
-        let Shared { timeouts, stop, at_capacity, .. } = &*self.shared;
+        let ServerState { timeouts, stop, at_capacity, .. } = &*self.shared;
         let mut at_capacity = at_capacity.clone();
         let idle_since = Instant::now();
         let mut begun = None;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use haptic_model::ports::{PluginFailureKind, PluginReport};
 use parking_lot::Mutex;
 
-use crate::{Response, Verdict};
+use crate::{Response, ResponseVerdict};
 
 /// Counters since the server started.
 #[derive(Debug, Default)]
@@ -68,9 +68,9 @@ impl Stats {
                 counts.timeouts += u64::from(matches!(failure.kind, PluginFailureKind::Timeout { .. }));
             }
             (None, None) => counts.failed += 1,
-            (None, Some(Verdict::Valid)) => counts.valid += 1,
-            (None, Some(Verdict::Warning)) => counts.warning += 1,
-            (None, Some(Verdict::Error)) => counts.error += 1,
+            (None, Some(ResponseVerdict::Valid)) => counts.valid += 1,
+            (None, Some(ResponseVerdict::Warning)) => counts.warning += 1,
+            (None, Some(ResponseVerdict::Error)) => counts.error += 1,
         }
     }
 

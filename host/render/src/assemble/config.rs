@@ -14,7 +14,7 @@ use crate::{
     compile::Compiled,
     locate,
     records::{BackendSection, UnitOutput},
-    session::Outcome,
+    session::SessionOutput,
     sink::MARK,
 };
 
@@ -50,7 +50,7 @@ pub(super) struct CoreText {
 }
 
 /// Removes the unit markers from the main template's text and runs the checks that need the whole text.
-pub(super) fn core(compiled: &Compiled, outcome: &Outcome) -> Result<CoreText, RenderError> {
+pub(super) fn core(compiled: &Compiled, outcome: &SessionOutput) -> Result<CoreText, RenderError> {
     let mut core = CoreText { text: String::with_capacity(outcome.core.len()), spans: vec![(1, None)] };
     let mut rest = outcome.core.as_str();
     let mut line = 1;
@@ -75,7 +75,7 @@ pub(super) fn core(compiled: &Compiled, outcome: &Outcome) -> Result<CoreText, R
 
 /// Rejects `bind` lines that `bind()` did not write. Their addresses would be missing from the plan and from the test
 /// bind before a reload.
-fn check_binds(compiled: &Compiled, outcome: &Outcome, text: &str) -> Result<(), RenderError> {
+fn check_binds(compiled: &Compiled, outcome: &SessionOutput, text: &str) -> Result<(), RenderError> {
     let units = outcome.units.iter().flat_map(|unit| unit.binds.iter());
     let declared: Vec<&str> =
         outcome.records.binds.iter().chain(units).flat_map(|bind| bind.text.lines().map(str::trim)).collect();

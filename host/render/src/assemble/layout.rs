@@ -18,7 +18,7 @@ use crate::{
     align::{UnitChange, align},
     compile::Compiled,
     records::{BackendSection, ProfileSection, Records, UnitOutput},
-    session::Outcome,
+    session::SessionOutput,
 };
 
 /// Profiles by name. The name is derived from the content's digest, so equal names mean equal profiles.
@@ -75,7 +75,7 @@ struct UnitVersions<'a> {
 // === impl Layout ===
 
 impl Layout {
-    pub(super) fn new(compiled: &Compiled, outcome: Outcome) -> Result<Self, RenderError> {
+    pub(super) fn new(compiled: &Compiled, outcome: SessionOutput) -> Result<Self, RenderError> {
         let core = config::core(compiled, &outcome)?;
         let profiles = profiles(&outcome, &core);
         let (mut declared_twice, mut conflicts) = (BTreeSet::new(), Vec::new());
@@ -85,7 +85,7 @@ impl Layout {
         binds.sort();
         binds.dedup();
         let config_text = config::write(&core, &profiles, &backends, &outcome.units);
-        let Outcome { core, records, units, .. } = outcome;
+        let SessionOutput { core, records, units, .. } = outcome;
         let with_findings =
             units.iter().filter_map(with_findings).map(|(key, unit)| (Arc::clone(key), Arc::clone(unit))).collect();
         Ok(Self {
@@ -114,9 +114,9 @@ impl Layout {
     /// Patches the layout and returns it with the changed backends. Gives the outcome back if anything else changed.
     pub(super) fn patch(
         mut self,
-        outcome: Outcome,
+        outcome: SessionOutput,
         steps: &[UnitChange],
-    ) -> Result<(Self, ChangedBackends), Box<Outcome>> {
+    ) -> Result<(Self, ChangedBackends), Box<SessionOutput>> {
         let Some(edits) = self.edits(&outcome, steps) else { return Err(Box::new(outcome)) };
         self.count_profiles(&outcome.units, steps);
         if self.profiles.values().any(|used| used.uses == 0) {
@@ -151,7 +151,7 @@ impl Layout {
     }
 
     /// Returns the backend edits sorted by name, or `None` if anything other than backends changed.
-    fn edits(&self, outcome: &Outcome, steps: &[UnitChange]) -> Option<Vec<Edit>> {
+    fn edits(&self, outcome: &SessionOutput, steps: &[UnitChange]) -> Option<Vec<Edit>> {
         if self.core != outcome.core || !self.records.same_configuration(&outcome.records) {
             return None;
         }
@@ -314,7 +314,7 @@ fn with_findings(unit: &Arc<UnitOutput>) -> Option<(&Arc<str>, &Arc<UnitOutput>)
     unit.origin.unit.as_ref().filter(|_| with_findings).map(|key| (key, unit))
 }
 
-fn profiles(outcome: &Outcome, core: &config::CoreText) -> Profiles {
+fn profiles(outcome: &SessionOutput, core: &config::CoreText) -> Profiles {
     let defaults = config::server_lines(core);
     let complete = |section: &Arc<ProfileSection>| {
         let mut section = Arc::clone(section);
@@ -340,7 +340,11 @@ fn profiles(outcome: &Outcome, core: &config::CoreText) -> Profiles {
     profiles
 }
 
-fn backends(outcome: &Outcome, declared_twice: &mut BTreeSet<Arc<str>>, conflicts: &mut Vec<Finding>) -> Backends {
+fn backends(
+    outcome: &SessionOutput,
+    declared_twice: &mut BTreeSet<Arc<str>>,
+    conflicts: &mut Vec<Finding>,
+) -> Backends {
     let mut backends: Backends = BTreeMap::new();
     for section in &outcome.records.backends {
         backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), None));

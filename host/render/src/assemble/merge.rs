@@ -22,7 +22,7 @@ use crate::{
     compile::FileSource,
     map_entry::MapClaim,
     records::{CrtListClaim, MapDeclaration, Precedence, UnitOutput},
-    session::Outcome,
+    session::SessionOutput,
     sink,
 };
 use keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines};
@@ -317,7 +317,7 @@ impl Line<'_> {
 // === impl TopLevel ===
 
 impl TopLevel {
-    pub(super) fn new(outcome: &Outcome, quarantined: &Quarantined) -> Self {
+    pub(super) fn new(outcome: &SessionOutput, quarantined: &Quarantined) -> Self {
         let records = &outcome.records;
         let mut maps = records.maps.clone();
         for (source, _) in &outcome.files {

@@ -5,14 +5,14 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 use haptic_model::{Finding, FindingCode};
 
 use super::describe;
-use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput, session::Outcome, sink::MARK};
+use crate::{RenderError, bind::BindLine, compile::Compiled, records::UnitOutput, session::SessionOutput, sink::MARK};
 
 /// The bind lines by claim, each with its unit, or `None` for the configuration itself.
 type Holders<'a> = BTreeMap<String, Vec<(&'a BindLine, Option<&'a Arc<UnitOutput>>)>>;
 
 /// Fails if two frontends of the configuration itself share a socket. One frontend may bind a port several times, for
 /// example once for each thread group.
-pub(super) fn reject_shared(compiled: &Compiled, outcome: &Outcome) -> Result<(), RenderError> {
+pub(super) fn reject_shared(compiled: &Compiled, outcome: &SessionOutput) -> Result<(), RenderError> {
     let binds = &outcome.records.binds;
     // A template may call `bind` without printing the result.
     let is_open = |bind: &BindLine| !bind.is_confined() && outcome.core.contains(&bind.text);
@@ -49,7 +49,7 @@ fn shared_socket(compiled: &Compiled, claim: &str, first: &BindLine, second: &Bi
 }
 
 /// Excludes every unit that binds a port already used by the configuration itself or by an older object.
-pub(super) fn exclude_conflicts(outcome: &mut Outcome) {
+pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
     // A bind line is text, so only the few units that print text need to be checked.
     let printing = pieces(&outcome.core).filter_map(|(_, unit)| unit);
     let mut binding: Vec<(usize, Arc<UnitOutput>)> = printing

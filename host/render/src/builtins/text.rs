@@ -34,21 +34,6 @@ pub(super) fn url_encode(text: &str, safe: Option<&str>, kwargs: Kwargs) -> Resu
     Ok(encoded)
 }
 
-pub(super) fn html_escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            '\'' => escaped.push_str("&#39;"),
-            c => escaped.push(c),
-        }
-    }
-    escaped
-}
-
 pub(super) fn md5(text: &str) -> String {
     hex::encode(Md5::digest(text))
 }

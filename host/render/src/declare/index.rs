@@ -15,7 +15,7 @@ use crate::{
     align::UnitChange,
     records::{Precedence, UnitOutput},
     sensitive::SensitivePaths,
-    session::Outcome,
+    session::SessionOutput,
 };
 
 /// The key that stands for the templates outside of units.
@@ -63,7 +63,7 @@ impl DeclarationIndex {
     /// `dropped` are the units that are not skipped but lost a part of their output in the merge.
     pub(crate) fn update<'a>(
         self,
-        outcome: &Outcome,
+        outcome: &SessionOutput,
         steps: Option<&[UnitChange]>,
         dropped: impl Iterator<Item = (&'a Arc<str>, &'a Finding)>,
         sensitive: &SensitivePaths,

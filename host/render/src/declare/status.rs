@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use haptic_model::{ObjectKey, ObjectRef, StatusLayer, StatusPhase, StatusSubject};
 use haptic_store::Object;
+use haptic_util::truncate;
 use minijinja::{Error, Value, value::Kwargs};
 use serde_json::{Map, Value as Json};
 
@@ -56,7 +57,7 @@ pub(super) fn with_default_message(layer: &StatusLayer, message: &str) -> Status
     let mut fields = (*layer.fields).clone();
     let filled = for_each_condition(&mut fields, &mut |condition| {
         if condition.get("message").and_then(Json::as_str).is_none_or(str::is_empty) {
-            condition.insert("message".to_owned(), truncated(message).into());
+            condition.insert("message".to_owned(), truncate(message, MAX_MESSAGE_BYTES).into());
         }
         Ok(())
     });
@@ -141,7 +142,7 @@ fn complete(condition: &mut Map<String, Json>, generation: Option<i64>) -> Resul
     };
     let message = match condition.get("message") {
         None => String::new(),
-        Some(Json::String(message)) => truncated(message),
+        Some(Json::String(message)) => truncate(message, MAX_MESSAGE_BYTES),
         Some(_) => return Err(invalid(format!("the `message` of the condition `{kind}` is not a string"))),
     };
     if let Some(field) = ["observedGeneration", "lastTransitionTime"].iter().find(|name| condition.contains_key(**name))
@@ -152,11 +153,4 @@ fn complete(condition: &mut Map<String, Json>, generation: Option<i64>) -> Resul
     condition.insert("message".to_owned(), message.into());
     condition.extend(generation.map(|generation| ("observedGeneration".to_owned(), Json::from(generation))));
     Ok(())
-}
-
-fn truncated(message: &str) -> String {
-    if message.len() <= MAX_MESSAGE_BYTES {
-        return message.to_owned();
-    }
-    format!("{}…", &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES - '…'.len_utf8())])
 }

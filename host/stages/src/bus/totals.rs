@@ -17,7 +17,7 @@ use prometheus_client::{
     metrics::MetricType,
 };
 
-use crate::{bus::Shared, events::EventKind};
+use crate::{bus::BusState, events::EventKind};
 
 /// The counters of all buses created with this handle, and the mailbox depths of the live ones. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -28,13 +28,13 @@ struct Counters {
     published: [AtomicU64; EventKind::ALL.len()],
     dropped_critical: AtomicU64,
     observer_losses: AtomicU64,
-    buses: Mutex<Vec<Weak<Shared>>>,
+    buses: Mutex<Vec<Weak<BusState>>>,
 }
 
 // === impl BusTotals ===
 
 impl BusTotals {
-    pub(super) fn register(&self, bus: &Arc<Shared>) {
+    pub(super) fn register(&self, bus: &Arc<BusState>) {
         let mut buses = self.0.buses.lock();
         buses.retain(|bus| bus.strong_count() > 0);
         buses.push(Arc::downgrade(bus));

@@ -12,6 +12,7 @@ use std::{
 
 use haptic_model::{Mode, Severity};
 use haptic_pipeline::clock::{Timestamp, WallClock};
+use haptic_util::truncate;
 use parking_lot::Mutex;
 use serde::Serialize;
 
@@ -236,7 +237,7 @@ fn detail(event: &Event) -> String {
         Event::ReconciliationTriggered { trigger, .. } => trigger.to_string(),
         Event::ResourceIndexUpdated { change, .. } => change.to_string(),
         Event::TemplateRendered { render, .. } => format!("plan {}", render.plan().0.short()),
-        Event::ReconciliationFailed { error, .. } => truncate(&format!("phase {error}")),
+        Event::ReconciliationFailed { error, .. } => truncate(&format!("phase {error}"), MAX_DETAIL_BYTES),
         Event::BecameLeader { epoch, .. } => format!("epoch {epoch}"),
         Event::RenderGateCompleted { outcome, .. } => {
             format!("{} plan {}", outcome.verdict.label(), outcome.plan.0.short())
@@ -251,10 +252,6 @@ fn detail(event: &Event) -> String {
         }
         _ => String::new(),
     }
-}
-
-fn truncate(text: &str) -> String {
-    text[..text.floor_char_boundary(MAX_DETAIL_BYTES)].to_owned()
 }
 
 fn millis(duration: Duration) -> f64 {

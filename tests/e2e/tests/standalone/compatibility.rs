@@ -14,6 +14,16 @@ const FIRST_RELEASE: &str = "64ddbf7";
 const SECOND_RELEASE: &str = "735fefbb";
 const RELEASES: [&str; 2] = [FIRST_RELEASE, SECOND_RELEASE];
 
+/// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
+#[test]
+fn version_differs_from_every_release() -> anyhow::Result<()> {
+    for release in RELEASES {
+        let released = std::fs::read_to_string(fixture(release, "version"))?;
+        assert_ne!(released.trim(), env!("CARGO_PKG_VERSION"), "{release} has this version: run `make version`");
+    }
+    Ok(())
+}
+
 fn fixture(release: &str, name: &str) -> PathBuf {
     root().join("tests/compatibility").join(release).join(name)
 }

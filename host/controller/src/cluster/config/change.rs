@@ -8,17 +8,15 @@ use std::{sync::Arc, time::Duration};
 use haptic_model::Finding;
 use haptic_pipeline::clock::sleep_until_due;
 use haptic_stages::{bus::EventBus, events::Event};
+use haptic_status::config_state::{ConfigState, RejectedGeneration};
 use haptic_util::Backoff;
 use tokio::{sync::watch, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    cluster::config::{
-        load::{AcceptedSnapshot, ConfigLoader, LoadError},
-        reload_authority::ReloadAuthority,
-        watch::{ConfigUpdates, ObservedConfig},
-    },
-    status::config_state::{ConfigState, RejectedGeneration},
+use crate::cluster::config::{
+    load::{AcceptedSnapshot, ConfigLoader, LoadError},
+    reload_authority::ReloadAuthority,
+    watch::{ConfigUpdates, ObservedConfig},
 };
 
 pub(crate) struct ConfigChangeHandler {

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_model::Finding;
+use haptic_status::config_state::ConfigState;
 use haptic_store::{RawKey, RawObject};
 use tokio::{
     sync::watch,
@@ -10,12 +11,9 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    cluster::config::{
-        credentials::AgentCredentials,
-        watch::{ConfigUpdates, CredentialsSecret},
-    },
-    status::config_state::ConfigState,
+use crate::cluster::config::{
+    credentials::AgentCredentials,
+    watch::{ConfigUpdates, CredentialsSecret},
 };
 
 /// How often the certificate's expiry is checked.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use haptic_kubernetes::{Api, ApiError};
+use haptic_kubernetes::{Api, ApiError, kinds::LEASE};
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::{check::CancelOnDrop, config::Candidate, load_gate::LoadContext};
 use haptic_stages::{
@@ -22,7 +22,6 @@ use crate::cluster::{
         credentials::AgentCredentials,
         watch::{ConfigName, CredentialsSecret, ObservedConfig},
     },
-    kinds::LEASE,
     resources::versions::{Resolution, ResolveError},
 };
 

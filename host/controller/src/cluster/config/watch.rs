@@ -10,15 +10,14 @@ use std::{
 };
 
 use haptic_api as api;
-use haptic_kubernetes::{Api, Source, SourceSettings, States, Update, WatchRequest, WatchTaskFailed};
+use haptic_kubernetes::{Api, Source, SourceSettings, States, Update, WatchRequest, WatchTaskFailed, kinds::watched};
 use haptic_model::Finding;
 use haptic_pipeline::config::{ConfigObjects, decode_errors, references};
-use haptic_store::{RawChange, RawKey, RawObject, WatchedResource};
+use haptic_status::{config_state::ConfigOwner, manifests::ManifestFindings};
+use haptic_store::{RawChange, RawKey, RawObject};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-
-use crate::status::{config_state::ConfigOwner, manifests::ManifestFindings};
 
 /// All objects that make up a configuration, as observed in the API server.
 #[derive(Clone, Debug, Default)]
@@ -313,26 +312,6 @@ fn credentials_of(config: &RawObject) -> Option<RawKey> {
     let name = text("/spec/credentialsSecretRef/name")?;
     let namespace = text("/spec/credentialsSecretRef/namespace").unwrap_or(&config.namespace);
     Some(RawKey { group: "".into(), kind: "Secret".into(), namespace: namespace.into(), name: name.into() })
-}
-
-/// Builds a watch for one named object, or for all objects of the kind in the namespace.
-pub(crate) fn watched(
-    name: &str,
-    version: &str,
-    resources: &str,
-    kind: &str,
-    namespace: &str,
-    object: Option<&str>,
-) -> Result<WatchedResource, Vec<Finding>> {
-    let spec = api::WatchedResource {
-        api_version: Some(version.to_owned()),
-        resources: resources.to_owned(),
-        kind: Some(kind.to_owned()),
-        namespaces: vec![namespace.to_owned()],
-        field_selector: object.map(|object| format!("metadata.name={object}")),
-        ..api::WatchedResource::default()
-    };
-    WatchedResource::new(name, &spec, &[])
 }
 
 impl std::fmt::Display for ConfigName {

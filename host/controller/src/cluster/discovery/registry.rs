@@ -14,6 +14,7 @@ use haptic_stages::{
     agent::Connect,
     pod::{Endpoint, Pod},
 };
+use haptic_status::fleet::RejectedPod;
 use haptic_store::{RawChange, RawObject};
 use thiserror::Error;
 use tokio::{
@@ -22,13 +23,10 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{
-    cluster::discovery::{
-        candidate::Candidate,
-        metrics::{DiscoveryMetrics, RejectionReason},
-        probe::{AgentInfo, AgentProbe, HaproxyVersion, ProbeError, ProbeResult},
-    },
-    fleet::RejectedPod,
+use crate::cluster::discovery::{
+    candidate::Candidate,
+    metrics::{DiscoveryMetrics, RejectionReason},
+    probe::{AgentInfo, AgentProbe, HaproxyVersion, ProbeError, ProbeResult},
 };
 
 /// How long to wait for a pod's response before adding it to the fleet without an HAProxy version.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, pin::pin, sync::mpsc};
 
 use futures_util::FutureExt as _;
-use haptic_kubernetes::{Jitter, SourceSettings};
+use haptic_kubernetes::{Jitter, SourceSettings, testing::FakeApi};
 use haptic_model::MinorVersion;
 use haptic_pipeline::{
     config::ConfigObjects,
@@ -22,10 +22,7 @@ use tokio::{task::spawn_blocking, time};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::{
-    cluster::discovery::{Discovery, DiscoveryMetrics, DiscoverySettings},
-    testing::FakeApi,
-};
+use crate::cluster::discovery::{Discovery, DiscoveryMetrics, DiscoverySettings};
 
 /// Returns a configuration that renders one unit for each of three Services.
 fn three_units() -> ActiveConfig {

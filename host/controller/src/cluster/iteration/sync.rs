@@ -2,14 +2,13 @@
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
+use haptic_admin::IterationHealth;
 use haptic_kubernetes::{ResourceState, States};
 use haptic_model::{Finding, FindingCode};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-
-use crate::admin::IterationHealth;
 
 /// How long a successor waits for watched resources whose errors need an operator.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);

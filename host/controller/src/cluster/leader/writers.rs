@@ -2,26 +2,25 @@
 
 use std::sync::Arc;
 
+use haptic_admin::IterationHealth;
 use haptic_kubernetes::{Api, Jitter, States};
 use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, plugin_loader::PluginState};
 use haptic_stages::{bus::EventBus, supervisor::Supervisor};
+use haptic_status::{
+    applier::{ClusterStatusApplier, Reporter, WriteSettings},
+    config_state::ConfigState,
+    fleet::Fleet,
+    manifests::ManifestFindings,
+    own_writes::OwnWrites,
+    publisher::{ConfigPublisher, PublisherSettings},
+    watch_errors,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    admin::IterationHealth,
-    cluster::{
-        context::Shared,
-        own_writes::OwnWrites,
-        status::{
-            applier::{ClusterStatusApplier, Reporter, WriteSettings},
-            publisher::{ConfigPublisher, PublisherSettings},
-            watch_errors,
-        },
-        term::{TermSettings, TermState, Tracker},
-    },
-    fleet::Fleet,
-    status::{config_state::ConfigState, manifests::ManifestFindings},
+use crate::cluster::{
+    context::ProcessContext,
+    term::{TermSettings, TermState, Tracker},
 };
 
 /// The dependencies from which these stages are created for each term.
@@ -43,7 +42,7 @@ pub(crate) struct Writers {
 
 impl Writers {
     pub(crate) fn of(
-        shared: &Shared,
+        shared: &ProcessContext,
         states: watch::Receiver<States>,
         term_settings: Arc<TermSettings>,
         health: IterationHealth,

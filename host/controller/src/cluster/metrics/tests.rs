@@ -9,13 +9,11 @@ use haptic_stages::{
     events::{Event, EventKind},
     telemetry::metrics::Metrics,
 };
+use haptic_status::config_state::{ActiveGeneration, ConfigState, RejectedGeneration};
 use prometheus_client::{encoding::text, registry::Registry};
 use tokio::{sync::watch, time::advance};
 
-use crate::{
-    cluster::metrics::{ClusterMetrics, ReinitResult},
-    status::config_state::{ActiveGeneration, ConfigState, RejectedGeneration},
-};
+use crate::cluster::metrics::{ClusterMetrics, ReinitResult};
 
 struct Fixture {
     registry: Registry,

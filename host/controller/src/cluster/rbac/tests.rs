@@ -2,11 +2,12 @@
 
 use std::{env, fs, path::Path};
 
+use haptic_certificates::WebhookCertificate;
+use haptic_kubernetes::kinds::to_json;
 use haptic_pipeline::testing::raw;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::cluster::{certificates::WebhookCertificate, kinds::to_json};
 
 fn names() -> AccessNames {
     let name = || "haptic".to_owned();

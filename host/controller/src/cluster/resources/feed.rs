@@ -13,11 +13,12 @@ use haptic_stages::{
     events::{Change, ChangedObject, Event, ResourceChange},
     watcher::ResourceWatcher,
 };
+use haptic_status::own_writes::OwnWrites;
 use haptic_store::{Changed, RawChange, RawKey, Store, WatchedResource};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{own_writes::OwnWrites, resources::versions::Resolution};
+use crate::cluster::resources::versions::Resolution;
 
 pub(crate) struct ResourceFeed {
     source: Source,

@@ -6,18 +6,19 @@ use std::{
 };
 
 use haptic_agent_api::BindAddress;
-use haptic_kubernetes::{Api, ApiError, Objects};
+use haptic_kubernetes::{
+    Api, ApiError, Objects,
+    kinds::{SECRET, decode, decode_metadata, to_json},
+};
 use haptic_model::{Digest, MinorVersion, PlanId};
+use haptic_status::{
+    config_state::ConfigOwner,
+    owner::{is_owned_by, owned_metadata},
+};
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    cluster::{
-        kinds::{SECRET, decode, decode_metadata, is_owned_by, owned_metadata, to_json},
-        retained::{head_name, part_name},
-    },
-    status::config_state::ConfigOwner,
-};
+use crate::cluster::retained::{head_name, part_name};
 
 /// The type of a Secret is immutable, so the API server rejects a write over an unrelated Secret of the same name.
 const SECRET_TYPE: &str = "haptic.rs/retained-config";

@@ -8,7 +8,7 @@ use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration}
 
 use futures_util::future::join_all;
 use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile, Token};
-use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another};
+use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
 use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId};
 use haptic_pipeline::{
     check::{CancelOnDrop, CheckBudget, CheckRequest, CheckResult, NameResolution},
@@ -18,6 +18,7 @@ use haptic_stages::{
     agent::{Agent, ApplyResponse, StateQuery, client},
     pod::Endpoint,
 };
+use haptic_status::config_state::ConfigOwner;
 use haptic_util::Backoff;
 use prometheus_client::{metrics::gauge::Gauge, registry::Registry};
 use thiserror::Error;
@@ -26,23 +27,19 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{
-    cluster::{
-        config::{
-            credentials::AgentCredentials,
-            watch::{ObservedConfig, default_lease_name},
-        },
-        context::Shared,
-        discovery::{agent_address, decode_pod},
-        kinds::POD,
-        retained::{
-            archive::decode,
-            head::{Checkpoint, Secrets},
-            part_name,
-            report::{Outcome, Reports},
-        },
+use crate::cluster::{
+    config::{
+        credentials::AgentCredentials,
+        watch::{ObservedConfig, default_lease_name},
     },
-    status::config_state::ConfigOwner,
+    context::ProcessContext,
+    discovery::{agent_address, decode_pod},
+    retained::{
+        archive::decode,
+        head::{Checkpoint, Secrets},
+        part_name,
+        report::{RecoveryOutcome, Reports},
+    },
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -51,7 +48,7 @@ const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(16));
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Recovery {
-    shared: Arc<Shared>,
+    shared: Arc<ProcessContext>,
     credentials: Option<AgentCredentials>,
     /// The last time that an iteration was active, or the start of the process.
     last_active: Instant,
@@ -86,7 +83,7 @@ struct PodAgent {
 }
 
 impl Recovery {
-    pub(in crate::cluster) fn new(shared: Arc<Shared>, registry: &mut Registry) -> Self {
+    pub(in crate::cluster) fn new(shared: Arc<ProcessContext>, registry: &mut Registry) -> Self {
         let active = Gauge::default();
         registry.register(
             "haptic_retained_config_active",
@@ -109,7 +106,7 @@ impl Recovery {
             let Some(observed) = self.shared.config_updates.borrow().clone() else { continue };
             let Some(owner) = &observed.owner else { continue };
             if let Err(reason) = self.recover(&observed, owner).await {
-                self.reports.send(&self.shared, owner, Outcome::Unavailable(&reason)).await;
+                self.reports.send(&self.shared, owner, RecoveryOutcome::Unavailable(&reason)).await;
                 interval = BACKOFF.after(previous);
             }
         }
@@ -163,7 +160,7 @@ impl Recovery {
                 Ok(()) => {
                     self.active.set(1);
                     self.reports
-                        .send(&self.shared, owner, Outcome::Active { pod: &pod.name, plan: checkpoint.plan })
+                        .send(&self.shared, owner, RecoveryOutcome::Active { pod: &pod.name, plan: checkpoint.plan })
                         .await;
                 }
                 Err(error) => outcome = Err(Unavailable::Apply { pod: pod.name.clone(), error }),

@@ -1,19 +1,13 @@
 //! Reports the outcome of a recovery in the log and as an Event on the configuration object.
 
+use haptic_kubernetes::kinds::{CONFIG, EVENT, to_json};
 use haptic_model::{Digest, PlanId};
+use haptic_status::{applier::Reporter, config_state::ConfigOwner, event::Warning};
 use k8s_openapi::api::core::v1::ObjectReference;
 
-use crate::{
-    cluster::{
-        context::Shared,
-        kinds::{CONFIG, EVENT, to_json},
-        retained::recovery::Unavailable,
-        status::{applier::Reporter, event::Warning},
-    },
-    status::config_state::ConfigOwner,
-};
+use crate::cluster::{context::ProcessContext, retained::recovery::Unavailable};
 
-pub(super) enum Outcome<'a> {
+pub(super) enum RecoveryOutcome<'a> {
     Active { pod: &'a str, plan: PlanId },
     Unavailable(&'a Unavailable),
 }
@@ -25,12 +19,12 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub(super) async fn send(&mut self, shared: &Shared, owner: &ConfigOwner, outcome: Outcome<'_>) {
+    pub(super) async fn send(&mut self, shared: &ProcessContext, owner: &ConfigOwner, outcome: RecoveryOutcome<'_>) {
         let (reason, summary) = match outcome {
-            Outcome::Active { pod, plan } => {
+            RecoveryOutcome::Active { pod, plan } => {
                 ("RetainedConfigActive", format!("pod {pod} runs the retained plan {}", plan.0.short()))
             }
-            Outcome::Unavailable(cause) => {
+            RecoveryOutcome::Unavailable(cause) => {
                 ("RetainedConfigUnavailable", format!("new pods cannot get the retained configuration: {cause}"))
             }
         };

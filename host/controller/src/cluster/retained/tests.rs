@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_agent_api::AgentState;
+use haptic_kubernetes::testing::FakeApi;
 use haptic_model::{Digest, File, FileKind, FilePath, FileSet};
 use haptic_pipeline::execute::{Phase, PipelineError};
 use haptic_stages::{
@@ -11,6 +12,7 @@ use haptic_stages::{
     pod::PodOutcome,
     testing::{FakeAgent, pod, pod_report, rejected_verdict, render, trigger},
 };
+use haptic_status::config_state::ConfigOwner;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -20,13 +22,9 @@ use super::{
     recovery::{Unavailable, agrees, read_files},
     *,
 };
-use crate::{
-    cluster::{
-        config::watch::ObservedConfig,
-        term::{TermSettings, TermState},
-    },
-    status::config_state::ConfigOwner,
-    testing::FakeApi,
+use crate::cluster::{
+    config::watch::ObservedConfig,
+    term::{TermSettings, TermState},
 };
 
 const SECRETS: &str = "/api/v1/namespaces/edge/secrets";

@@ -6,27 +6,27 @@
 use std::{convert::Infallible, time::Duration};
 
 use haptic_agent_api::BindAddress;
-use haptic_kubernetes::{Api, ApiError, Backoff, BackoffState, FENCING_EPOCH, Jitter};
+use haptic_kubernetes::{
+    Api, ApiError, Backoff, BackoffState, FENCING_EPOCH, Jitter,
+    kinds::{LEASE, decode_metadata},
+};
 use haptic_model::{Digest, PlanId};
 use haptic_pipeline::clock::sleep_until_due;
+use haptic_status::config_state::ConfigOwner;
 use tokio::{
     sync::watch,
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
-use crate::{
-    cluster::{
-        config::watch::ConfigUpdates,
-        kinds::{LEASE, decode_metadata},
-        retained::{
-            MAX_PARTS,
-            archive::Encoder,
-            head::{Checkpoint, Head, Secrets, StoredHead},
-        },
-        term::{Acknowledged, TermState},
+use crate::cluster::{
+    config::watch::ConfigUpdates,
+    retained::{
+        MAX_PARTS,
+        archive::Encoder,
+        head::{Checkpoint, Head, Secrets, StoredHead},
     },
-    status::config_state::ConfigOwner,
+    term::{Acknowledged, TermState},
 };
 
 /// The interval between checkpoints is this many times the duration of the last one, within the two limits.

@@ -10,14 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use haptic_admin::Health;
 use haptic_agent_api::tls::{CertificateReloader, Expiry, Reload};
 use haptic_pipeline::clock::WallClock;
 use haptic_util::ErrorChain;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-
-use crate::admin::Health;
 
 /// Polling interval for the files. A renewed Secret takes about a minute to reach its pods anyway.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

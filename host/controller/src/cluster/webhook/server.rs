@@ -8,6 +8,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{Router, extract::Request, middleware::Next};
+use haptic_admin::ServeError;
 use haptic_util::{ConnectionLimit, ConnectionSlot, accept_until, listen};
 use hyper::server::conn::http1;
 use hyper_util::{
@@ -21,7 +22,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use crate::{admin::ServeError, cluster::webhook::certificate::WebhookCertificate};
+use crate::cluster::webhook::certificate::WebhookCertificate;
 
 const MAX_CONNECTIONS: usize = 512;
 /// Timeout for the TLS handshake.

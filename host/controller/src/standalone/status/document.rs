@@ -8,9 +8,8 @@ use haptic_stages::{
     events::{Correlation, GateOutcome, GateVerdict, Render, Trigger},
     pod::PodOutcome,
 };
+use haptic_status::pod::PodStatus;
 use serde::Serialize;
-
-use crate::status::pod::PodStatus;
 
 const NOT_RENDERED: &str = "nothing has been rendered yet";
 

@@ -10,9 +10,10 @@ use haptic_stages::{
     pod::{PodOutcome, PodReport},
     testing::{pod_report, rejected_verdict, render},
 };
+use haptic_status::manifests::ManifestFindings;
 use tokio::sync::watch;
 
-use crate::{standalone::status::StatusApplier, status::manifests::ManifestFindings};
+use crate::standalone::status::StatusApplier;
 
 #[tokio::test]
 async fn writes_status_files_with_findings_and_error_timestamps() {
@@ -36,7 +37,7 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
         .about(Some(ObjectRef::new("Ingress", "shop", "web")))
         .at("shop.yaml", 7, 0)
         .hint("close the bracket");
-    manifests.send_replace(ManifestFindings::of(vec![finding]));
+    manifests.send_replace(ManifestFindings { manifests: vec![finding], own: Vec::new() });
     bus.publish(Event::TemplateRendered { correlation, render: render.clone() });
     let outcome = GateOutcome {
         seq: 1,

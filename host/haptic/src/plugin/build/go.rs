@@ -7,7 +7,7 @@ use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
 
 use crate::plugin::build::{
-    Outcome,
+    BuildOutcome,
     tool::{self, ToolError},
 };
 
@@ -21,7 +21,7 @@ const MIN_VERSION: (u32, u32) = (1, 24);
 const NO_GO: &str = "install Go 1.24 or newer, e.g. from go.dev/dl (Debian 12 ships 1.19), and try again";
 
 /// Builds the project's main package for the world in its `wit/`. The component is always pure.
-pub(super) fn build(project: &Path) -> anyhow::Result<Outcome> {
+pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["go.mod", "wit/world.wit"] {
         if !project.join(part).is_file() {
             bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
@@ -30,7 +30,7 @@ pub(super) fn build(project: &Path) -> anyhow::Result<Outcome> {
     // In the project, because `go.mod` can select a newer toolchain.
     let found = tool::run(Command::new("go").args(["env", "GOVERSION"]).current_dir(project), NO_GO)?;
     if !found.status.success() {
-        return Ok(Outcome::CompileFailed);
+        return Ok(BuildOutcome::CompileFailed);
     }
     let found = String::from_utf8_lossy(&found.stdout).trim().to_owned();
     if tool::version(&found).is_none_or(|version| version < MIN_VERSION) {
@@ -43,10 +43,10 @@ pub(super) fn build(project: &Path) -> anyhow::Result<Outcome> {
     go.args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o"]);
     go.arg(&module).current_dir(project).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
     if !tool::run(&mut go, NO_GO)?.status.success() {
-        return Ok(Outcome::CompileFailed);
+        return Ok(BuildOutcome::CompileFailed);
     }
     let module = fs::read(module).context("reading the output of go build")?;
-    encode(module, &project.join("wit")).map(Outcome::Built)
+    encode(module, &project.join("wit")).map(BuildOutcome::Built)
 }
 
 fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use crate::{
     output,
     plugin::build::{
-        Outcome,
+        BuildOutcome,
         tool::{self, ToolError},
     },
 };
@@ -31,7 +31,7 @@ const NO_PACKAGE: &str = "see the npm output above, check access to the package 
 const BROKEN: &str = "see the node output above and try again, with another Node.js version if it keeps failing";
 
 /// Builds `src/component.js` and its imports for the world in the project's `wit/`.
-pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<Outcome> {
+pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.js", "wit/world.wit"] {
         if !project.join(part).is_file() {
             bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
@@ -50,9 +50,9 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<Outcome> {
     let built = tool::run(&mut node, NO_NODE)?;
     if !built.status.success() {
         output::print_error(String::from_utf8_lossy(&built.stdout).trim_end());
-        return Ok(Outcome::CompileFailed);
+        return Ok(BuildOutcome::CompileFailed);
     }
-    fs::read(module).map(Outcome::Built).context("reading the output of componentize-js")
+    fs::read(module).map(BuildOutcome::Built).context("reading the output of componentize-js")
 }
 
 /// Installs componentize-js if necessary and returns its directory.

@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use crate::{
     output,
     plugin::build::{
-        Outcome,
+        BuildOutcome,
         tool::{self, ToolError},
     },
 };
@@ -28,7 +28,7 @@ const NO_PACKAGE: &str = "see the pip output above, check access to the package 
 const BROKEN: &str = "see the output above and try again, with another Python version if it keeps failing";
 
 /// Builds the project's `src/` for the world in its `wit/`.
-pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<Outcome> {
+pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.py", "wit/world.wit"] {
         if !project.join(part).is_file() {
             bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
@@ -45,10 +45,10 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<Outcome> {
     command.current_dir(scratch.path()).env("VIRTUAL_ENV", &environment).env_remove("PYTHONPATH");
     let built = tool::run(&mut command, "remove its installation directory and try again")?;
     if !built.status.success() {
-        return Ok(Outcome::CompileFailed);
+        return Ok(BuildOutcome::CompileFailed);
     }
     let module = scratch.path().join("built.wasm");
-    fs::read(module).map(Outcome::Built).context("reading the output of componentize-py")
+    fs::read(module).map(BuildOutcome::Built).context("reading the output of componentize-py")
 }
 
 /// Creates the virtual environment if necessary and returns its directory.

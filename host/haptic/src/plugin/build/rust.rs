@@ -11,14 +11,14 @@ use serde_json::Value;
 use wit_component::ComponentEncoder;
 
 use crate::plugin::build::{
-    Outcome,
+    BuildOutcome,
     tool::{self, ToolError},
 };
 
 const NO_RUST: &str = "install Rust with rustup, or add its bin directory to PATH, and try again";
 
 /// Builds the project's component. With `pure`, targets `wasm32-unknown-unknown` to avoid WASI imports.
-pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<Outcome> {
+pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> {
     let target = if pure { "wasm32-unknown-unknown" } else { "wasm32-wasip2" };
     let mut probe = Command::new("rustc");
     probe.args(["--print", "target-libdir", "--target", target]).current_dir(project);
@@ -34,7 +34,7 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<Outcome> {
     cargo.current_dir(project).env_remove("RUSTFLAGS").env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     let built = tool::run(&mut cargo, NO_RUST)?;
     if !built.status.success() {
-        return Ok(Outcome::CompileFailed);
+        return Ok(BuildOutcome::CompileFailed);
     }
     let module = module(&String::from_utf8_lossy(&built.stdout), project).context(
         "cargo produced no WebAssembly module for this project; add `crate-type = [\"cdylib\", \"rlib\"]` under \
@@ -42,11 +42,11 @@ pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<Outcome> {
     )?;
     let bytes = fs::read(&module).with_context(|| format!("reading {}", module.display()))?;
     if !pure {
-        return Ok(Outcome::Built(bytes));
+        return Ok(BuildOutcome::Built(bytes));
     }
     let encoder = ComponentEncoder::default().validate(true).module(&bytes);
     let component = encoder.and_then(|mut encoder| encoder.encode());
-    component.map(Outcome::Built).map_err(|error| {
+    component.map(BuildOutcome::Built).map_err(|error| {
         let action = format!("converting {} to a component: {error:#}", module.display());
         let next_step = "a pure plugin cannot use WASI; set `pure: false` in plugin.yaml if this one needs it";
         ToolError::Failed { action, next_step }.into()

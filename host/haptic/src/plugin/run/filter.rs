@@ -11,7 +11,7 @@ use haptic_model::{
 use haptic_plugin_host::LoadedPlugin;
 use serde_json::Value;
 
-use crate::plugin::run::{Outcome, failure_finding};
+use crate::plugin::run::{CallOutcome, failure_finding};
 
 #[derive(Args, Debug)]
 pub(super) struct CallOptions {
@@ -32,7 +32,7 @@ pub(super) struct CallOptions {
 // === impl CallOptions ===
 
 impl CallOptions {
-    pub(super) fn run(&self, plugin: &Arc<LoadedPlugin>, filter: &str) -> anyhow::Result<Outcome> {
+    pub(super) fn run(&self, plugin: &Arc<LoadedPlugin>, filter: &str) -> anyhow::Result<CallOutcome> {
         let name = plugin.name();
         let mut filters = plugin
             .direct_filters()
@@ -45,12 +45,12 @@ impl CallOptions {
             match filters.call(FilterCall { filter, value: &value, positional: &positional, named: &self.named }) {
                 Ok(result) => {
                     let value = serde_json::from_str(&result).context("reading the filter's result")?;
-                    return Ok(Outcome { value: Some(value), ..Outcome::default() });
+                    return Ok(CallOutcome { value: Some(value), ..CallOutcome::default() });
                 }
                 Err(FilterError::Failed(failure)) => failure_finding(&failure),
                 Err(rejected) => Finding::error(FindingCode::TemplateFailed, rejected.to_string()),
             };
-        Ok(Outcome { findings: vec![finding], ..Outcome::default() })
+        Ok(CallOutcome { findings: vec![finding], ..CallOutcome::default() })
     }
 }
 

@@ -17,7 +17,7 @@ use haptic_plugin_host::LoadedPlugin;
 use haptic_protocol_v1::Subject;
 
 use crate::plugin::{
-    run::{Outcome, failure_finding},
+    run::{CallOutcome, failure_finding},
     serve::ValidatorContract,
 };
 
@@ -47,12 +47,12 @@ impl Inputs<'_> {
         plugin: &LoadedPlugin,
         requested: Option<ValidatorContract>,
         now: Now,
-    ) -> anyhow::Result<Outcome> {
+    ) -> anyhow::Result<CallOutcome> {
         let from_stdin = self.files.iter().chain(self.data).filter(|path| *path == Path::new(STDIN));
         ensure!(from_stdin.count() <= 1, "standard input can be read only once; specify `-` once");
         let data = self.data.iter().map(|path| Input::read(path, &self.rendered_path(path)?));
         let data = data.collect::<anyhow::Result<Vec<_>>>()?;
-        let mut outcome = Outcome::default();
+        let mut outcome = CallOutcome::default();
         for path in self.files {
             let contract = contract(plugin, requested, path)?;
             let is_config = contract == Contract::RenderedOutput;

@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeSet};
 use haptic_model::FindingCode;
 
 use super::*;
-use crate::admission::verdict::{Outcome, decide};
+use crate::admission::verdict::{ReviewOutcome, decide};
 
 fn proposals(count: usize) -> Vec<Proposal> {
     (0..count).map(|number| Proposal { object: object(number), changes: Vec::new() }).collect()
@@ -33,9 +33,9 @@ fn reviews_named_proposals_alone_and_others_as_batch() {
         *attempts.borrow_mut() += 1;
         let caused: Vec<_> = batch.iter().filter(|it| bad.contains(*it)).map(|it| error(Some(*it))).collect();
         if caused.is_empty() {
-            Outcome::Accepted { warnings: Vec::new() }
+            ReviewOutcome::Accepted { warnings: Vec::new() }
         } else {
-            Outcome::Rejected { errors: caused }
+            ReviewOutcome::Rejected { errors: caused }
         }
     });
     assert_eq!(is_denied(&decisions), [3, 7]);
@@ -47,9 +47,9 @@ fn bisects_batch_when_no_proposal_is_named() {
     for bad in 0..33 {
         let decisions = decide(&proposals(33), |batch| {
             if batch.contains(&bad) {
-                Outcome::Rejected { errors: vec![error(None)] }
+                ReviewOutcome::Rejected { errors: vec![error(None)] }
             } else {
-                Outcome::Accepted { warnings: Vec::new() }
+                ReviewOutcome::Accepted { warnings: Vec::new() }
             }
         });
         assert_eq!(is_denied(&decisions), [bad]);
@@ -61,9 +61,9 @@ fn allows_proposal_named_for_error_of_another() {
     // Proposal 0 breaks proposal 1 when both are in the batch.
     let decisions = decide(&proposals(3), |batch| {
         if batch.contains(&0) && batch.contains(&1) {
-            Outcome::Rejected { errors: vec![error(Some(1))] }
+            ReviewOutcome::Rejected { errors: vec![error(Some(1))] }
         } else {
-            Outcome::Accepted { warnings: Vec::new() }
+            ReviewOutcome::Accepted { warnings: Vec::new() }
         }
     });
     assert!(is_denied(&decisions).is_empty(), "each proposal is valid on its own: {decisions:?}");
@@ -74,7 +74,7 @@ fn does_not_leak_warnings_between_proposals() {
     let warning = Finding::warning(FindingCode::TemplateWarning, "of 2").about(Some(object(99)));
     let decisions = decide(&proposals(4), |batch| {
         let warnings = if batch.contains(&2) { vec![warning.clone()] } else { Vec::new() };
-        Outcome::Accepted { warnings }
+        ReviewOutcome::Accepted { warnings }
     });
     let warning_counts: Vec<usize> = decisions.iter().map(|decision| allowed(decision).len()).collect();
     assert_eq!(warning_counts, [0, 0, 1, 0]);
@@ -82,6 +82,6 @@ fn does_not_leak_warnings_between_proposals() {
 
 #[test]
 fn undetermined_batch_allows_no_proposal() {
-    let decisions = decide(&proposals(2), |_| Outcome::Undetermined(error(None)));
+    let decisions = decide(&proposals(2), |_| ReviewOutcome::Undetermined(error(None)));
     assert!(decisions.iter().all(|decision| matches!(decision, AdmissionDecision::Undetermined(_))));
 }

@@ -2,6 +2,7 @@
 //! no matter when they are created.
 
 use haptic_model::Digest;
+use haptic_util::truncate;
 use serde_json::{Value, json};
 
 use crate::events::Correlation;
@@ -64,7 +65,7 @@ impl TraceId {
 
 impl Attribute {
     pub(super) fn text(text: impl ToString) -> Self {
-        Self::Text(truncate(&text.to_string()))
+        Self::Text(truncate(&text.to_string(), MAX_TEXT_BYTES))
     }
 
     fn json(&self) -> Value {
@@ -94,7 +95,7 @@ impl Span {
             span["parentSpanId"] = hex(&parent.0).into();
         }
         if let Some(error) = &self.error {
-            span["status"] = json!({ "code": 2, "message": truncate(error) });
+            span["status"] = json!({ "code": 2, "message": truncate(error, MAX_TEXT_BYTES) });
         }
         span
     }
@@ -128,8 +129,4 @@ fn prefix<const N: usize>(bytes: &[u8; 32]) -> [u8; N] {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn truncate(text: &str) -> String {
-    text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned()
 }

@@ -1,7 +1,7 @@
 //! Malformed frames and requests get an error and do not affect other clients.
 
 use anyhow::{Context, Result, ensure};
-use haptic_protocol_v1::{Client, MAX_FRAME_BYTES, Response, Verdict, frame};
+use haptic_protocol_v1::{Client, MAX_FRAME_BYTES, Response, ResponseVerdict, frame};
 use serde_json::{Value, json};
 
 use super::server::{LIMITS, Server, first_path, general_errors, plugin, request};
@@ -36,7 +36,7 @@ async fn invalid_json_returns_an_error_and_closes_the_connection() -> Result<()>
     let not_utf8 = b"{\"protocol_version\":1,\"files\":[{\"path\":\"a\",\"content\":\"\xff\"}]}";
     for body in [&b""[..], b"not json", b"{\"protocol_version\":1", b"{} {}", not_utf8, b"[1]"] {
         let (response, client) = exchange(&served, &frame(body)?).await?;
-        ensure!(response.result == Verdict::Error && response.errors.len() == 1, "{response:?}");
+        ensure!(response.result == ResponseVerdict::Error && response.errors.len() == 1, "{response:?}");
         let messages = general_errors(&response);
         ensure!(messages[0].starts_with("request body is not valid JSON: "), "{messages:?}");
         is_closed(client).await?;

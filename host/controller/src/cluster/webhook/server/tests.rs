@@ -3,6 +3,7 @@
 use std::{fs, path::Path};
 
 use axum::routing::get;
+use haptic_admin::Health;
 use haptic_pipeline::clock::WallClock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::{
@@ -12,7 +13,6 @@ use tokio_rustls::{
 };
 
 use super::*;
-use crate::admin::Health;
 
 const NAME: &str = "haptic-webhook.haptic.svc";
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -223,9 +223,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   module:
     builtin:
@@ -240,9 +240,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller:
     ingressStatus:
@@ -327,8 +327,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway
   namespace: edge
 spec: see charts/libraries
@@ -341,8 +341,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway-listeners
   namespace: edge
 spec: see charts/libraries
@@ -355,8 +355,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway-routes
   namespace: edge
 spec: see charts/libraries
@@ -369,8 +369,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: haproxy-ingress
   namespace: edge
 spec: see charts/libraries
@@ -383,8 +383,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: haproxytech
   namespace: edge
 spec: see charts/libraries
@@ -397,8 +397,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: ingress-nginx
   namespace: edge
 spec: see charts/libraries
@@ -412,9 +412,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   secretName: haptic-agent
   duration: 2160h
@@ -37,9 +37,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   secretName: haptic-authority
   isCA: true
@@ -62,9 +62,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   secretName: haptic-controller
   duration: 2160h
@@ -91,9 +91,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   secretName: haptic-webhook
   duration: 2160h
@@ -120,9 +120,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - apiextensions.k8s.io
@@ -192,9 +192,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -242,7 +242,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.1.0
+        image: haptic:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -331,9 +331,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   ca:
     secretName: haptic-authority
@@ -347,9 +347,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   selfSigned: {}
 ---
@@ -362,9 +362,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -537,9 +537,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
   annotations:
     admissions.enforcer/disabled: 'true'
     cert-manager.io/inject-ca-from: edge/haptic-webhook

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -90,9 +90,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -114,9 +114,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     of: workload
     team: edge
   annotations:
@@ -294,9 +294,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     of: workload
     team: edge
   annotations:
@@ -471,9 +471,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -491,9 +491,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -555,8 +555,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: annotation-routes
   namespace: edge
@@ -572,8 +572,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: annotations
   namespace: edge
@@ -589,8 +589,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: base
   namespace: edge
@@ -606,8 +606,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: ingress
   namespace: edge
@@ -623,8 +623,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: metrics
   namespace: edge
@@ -640,8 +640,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: route-access
   namespace: edge
@@ -657,8 +657,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: route-policies
   namespace: edge
@@ -674,8 +674,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: route-rules
   namespace: edge
@@ -691,8 +691,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: routing
   namespace: edge
@@ -708,8 +708,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   name: ssl
   namespace: edge
@@ -723,9 +723,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -743,9 +743,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -759,9 +759,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -808,9 +808,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1022,9 +1022,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1046,9 +1046,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1063,9 +1063,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1080,9 +1080,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1097,9 +1097,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1114,9 +1114,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1147,9 +1147,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1174,9 +1174,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1199,9 +1199,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1215,9 +1215,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1231,9 +1231,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     team: edge
   annotations:
     admissions.enforcer/disabled: 'true'

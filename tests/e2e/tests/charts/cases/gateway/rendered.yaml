@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -226,9 +226,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller:
     ingressStatus:
@@ -311,8 +311,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway
   namespace: edge
 spec: see charts/libraries
@@ -325,8 +325,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway-listeners
   namespace: edge
 spec: see charts/libraries
@@ -339,8 +339,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: gateway-routes
   namespace: edge
 spec: see charts/libraries

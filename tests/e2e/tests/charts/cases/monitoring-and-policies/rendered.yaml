@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     grafana_dashboard: '1'
 data: see charts/haptic/dashboards
 ---
@@ -23,9 +23,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     grafana_dashboard: '1'
 data: see charts/haptic/dashboards
 ---
@@ -38,9 +38,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -88,7 +88,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.1.0
+        image: haptic:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -187,9 +187,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -238,7 +238,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.1.0-3.4
+        image: haptic-haproxy:0.2.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -332,9 +332,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller:
     ingressStatus:
@@ -392,9 +392,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -457,9 +457,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -506,9 +506,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     release: prometheus
 spec:
   selector:
@@ -532,9 +532,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     release: prometheus
 spec: see charts/haptic/alerts
 ---
@@ -547,9 +547,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -571,9 +571,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
     release: prometheus
 spec:
   selector:

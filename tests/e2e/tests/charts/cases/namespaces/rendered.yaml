@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -94,9 +94,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -115,9 +115,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -165,7 +165,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.1.0
+        image: haptic:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -263,9 +263,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -314,7 +314,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.1.0-3.4
+        image: haptic-haproxy:0.2.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -408,9 +408,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   module:
     builtin:
@@ -425,9 +425,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller:
     ingressStatus:
@@ -559,8 +559,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: annotation-routes
   namespace: edge
 spec: see charts/libraries
@@ -573,8 +573,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: annotations
   namespace: edge
 spec: see charts/libraries
@@ -587,8 +587,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: base
   namespace: edge
 spec: see charts/libraries
@@ -601,8 +601,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: ingress
   namespace: edge
 spec: see charts/libraries
@@ -615,8 +615,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: metrics
   namespace: edge
 spec: see charts/libraries
@@ -629,8 +629,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: route-access
   namespace: edge
 spec: see charts/libraries
@@ -643,8 +643,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: route-policies
   namespace: edge
 spec: see charts/libraries
@@ -657,8 +657,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: route-rules
   namespace: edge
 spec: see charts/libraries
@@ -671,8 +671,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: routing
   namespace: edge
 spec: see charts/libraries
@@ -685,8 +685,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: ssl
   namespace: edge
 spec: see charts/libraries
@@ -699,9 +699,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller: haptic.rs/front
 ---
@@ -714,9 +714,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 ---
 apiVersion: v1
 kind: Pod
@@ -727,9 +727,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -745,7 +745,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.1.0
+    image: haptic:0.2.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -772,9 +772,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -793,9 +793,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -814,9 +814,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -856,9 +856,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1083,9 +1083,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - ''
@@ -1105,9 +1105,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -1179,9 +1179,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1200,9 +1200,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1221,9 +1221,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1242,9 +1242,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1263,9 +1263,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1277,9 +1277,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1291,9 +1291,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1305,9 +1305,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1319,9 +1319,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   type: LoadBalancer
   selector:
@@ -1345,9 +1345,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1369,9 +1369,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   selector:
     app.kubernetes.io/name: door
@@ -1391,9 +1391,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1404,9 +1404,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -59,7 +59,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.1.0-3.4
+        image: haptic-haproxy:0.2.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -166,9 +166,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   controller:
     ingressStatus:
@@ -242,8 +242,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.1.0
-    helm.sh/chart: haptic-0.1.0
+    app.kubernetes.io/version: 0.2.0
+    helm.sh/chart: haptic-0.2.0
   name: tcp
   namespace: edge
 spec: see charts/libraries
@@ -257,9 +257,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -315,9 +315,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -365,9 +365,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.1.0
+    helm.sh/chart: haptic-0.2.0
 spec:
   type: LoadBalancer
   selector:

@@ -1,0 +1,193 @@
+//! The process overview: which configuration is active on which pods, recent activity, and errors by object.
+//!
+//! There is one overview per process. Each iteration registers itself, and an observer on its bus records events. The
+//! overview is passive and keeps only scalars, short strings and the newest renders, which the stages hold anyway.
+//! Documents are built on request and are bounded in size. They contain no secrets: findings and reports carry none,
+//! and search results are redacted (see [`haptic_pipeline::explain`]).
+//!
+//! ```text
+//! buses ─▶ Observer ─▶ Overview ─▶ document()  the status page, /debug/status
+//! iterations ─────────────┘  └───▶ explained() searches, /debug/explain
+//! ```
+
+mod document;
+mod record;
+
+use std::{fmt, sync::Arc};
+
+pub use document::StatusDocument;
+use haptic_kubernetes::{Leadership, States};
+use haptic_model::Finding;
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, explain::Explainer, plugin_loader::PluginState};
+use haptic_stages::{
+    bus::{EventBus, Subscription},
+    events::{Event, EventKind, Render},
+};
+use haptic_status::{config_state::ConfigState, fleet::Fleet, manifests::ManifestFindings, plugins::PluginStatuses};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::watch;
+
+use crate::{
+    HealthReport,
+    overview::record::{ConfigRecord, Record},
+};
+
+/// The current state of this process. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Overview(Arc<Inner>);
+
+/// Information that lasts as long as the process.
+pub struct ProcessInfo {
+    /// The display name: `standalone`, or this replica's Lease identity.
+    pub identity: Arc<str>,
+    pub clock: WallClock,
+    pub manifests: watch::Receiver<ManifestFindings>,
+    pub plugins: watch::Receiver<Arc<Vec<PluginState>>>,
+    /// `None` in standalone mode, where the configuration's state comes from events.
+    pub config_state: Option<watch::Receiver<Arc<ConfigState>>>,
+}
+
+/// Information about the active iteration.
+pub struct IterationInfo {
+    pub number: u64,
+    pub compiled: ActiveConfig,
+    pub cluster: Option<ClusterInfo>,
+}
+
+/// Information that exists only in cluster mode.
+pub struct ClusterInfo {
+    pub leadership: watch::Receiver<Leadership>,
+    pub fleet: Fleet,
+    /// The states of the resource watches.
+    pub states: watch::Receiver<States>,
+}
+
+/// A task that records the events of one bus in the overview.
+pub struct Observer {
+    events: Subscription,
+    clock: WallClock,
+    overview: Overview,
+}
+
+#[derive(Default)]
+struct Inner {
+    process: RwLock<Option<Arc<ProcessInfo>>>,
+    iteration: RwLock<Option<Arc<IterationInfo>>>,
+    record: Mutex<Record>,
+    plugins: Mutex<PluginStatuses>,
+}
+
+// === impl Overview ===
+
+impl Overview {
+    /// Initializes the overview. Call it before any other update.
+    pub fn init(&self, info: ProcessInfo) {
+        self.0.record.lock().started = Some(info.clock.timestamp());
+        *self.0.process.write() = Some(Arc::new(info));
+    }
+
+    /// Makes this iteration the active one.
+    pub fn set_active(&self, info: IterationInfo) {
+        // Its configuration was accepted, so clear earlier errors. A later rejection is reported again.
+        self.0.record.lock().config = ConfigRecord::default();
+        *self.0.iteration.write() = Some(Arc::new(info));
+    }
+
+    /// Clears the active iteration, unless a later one has replaced it.
+    pub fn clear_active(&self, number: u64) {
+        self.0.iteration.write().take_if(|info| info.number == number);
+    }
+
+    /// Records that the first configuration was rejected, which happens before the bus starts.
+    pub fn record_initial_rejection(&self, findings: &[Finding]) {
+        let Some(process) = self.0.process.read().clone() else { return };
+        self.0.record.lock().config.reject(findings.into(), process.clock.timestamp());
+    }
+
+    /// Records a follower's render. It is not deployed, but it can be searched.
+    pub fn record_warm_render(&self, render: Arc<Render>) {
+        let mut record = self.0.record.lock();
+        (record.newest, record.deployed) = (None, None);
+        record.warm = Some(render);
+    }
+
+    /// Subscribes an observer to `bus`. Call it before the bus starts.
+    pub fn observe(&self, bus: &EventBus, clock: WallClock) -> Observer {
+        let kinds = [
+            EventKind::ConfigValidated,
+            EventKind::ConfigInvalid,
+            EventKind::BecameLeader,
+            EventKind::HAProxyPodsDiscovered,
+            EventKind::TemplateRendered,
+            EventKind::ReconciliationFailed,
+            EventKind::RenderGateCompleted,
+            EventKind::DeploymentCompleted,
+            EventKind::ReconciliationCompleted,
+        ];
+        Observer { events: bus.observe("Overview", &kinds), clock, overview: self.clone() }
+    }
+
+    /// Builds the current status document. `health` is the `/healthz` report.
+    pub fn document(&self, health: HealthReport) -> StatusDocument {
+        let process = self.0.process.read().clone();
+        let iteration = self.0.iteration.read().clone();
+        let mut record = self.0.record.lock().clone();
+        // Deployment state from an earlier term is stale.
+        if !is_leader(iteration.as_deref()) {
+            record.clear_deployments();
+        }
+        let plugins = process.as_deref().map(|process| {
+            let compiled = iteration.as_deref().map(|iteration| iteration.compiled.get());
+            let states = process.plugins.borrow().clone();
+            let active = compiled.as_ref().map(|compiled| &*compiled.plugins);
+            self.0.plugins.lock().list(&states, active, process.clock.timestamp())
+        });
+        StatusDocument::new(health, process.as_deref(), iteration.as_deref(), &record, plugins.unwrap_or_default())
+    }
+
+    /// Runs `query` on the deployed render, or else on the newest one. Returns `None` if nothing has been rendered yet.
+    /// This can be slow for a large configuration.
+    pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>) -> T) -> Option<T> {
+        let iteration = self.0.iteration.read().clone()?;
+        let render = self.0.record.lock().searchable_render(is_leader(Some(&iteration)))?;
+        let compiled = iteration.compiled.get();
+        Some(query(Explainer {
+            rendered: &render.output.rendered,
+            snapshot: &render.snapshot,
+            renderer: &compiled.pipeline.renderer,
+            sources: &compiled.sources,
+        }))
+    }
+
+    fn record_event(&self, event: Event, clock: &WallClock) {
+        self.0.record.lock().apply(event, clock.timestamp());
+    }
+}
+
+impl fmt::Debug for Overview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Overview")
+    }
+}
+
+// === impl Observer ===
+
+impl Observer {
+    /// Runs until the bus is closed.
+    pub async fn run(mut self) {
+        while let Some(event) = self.events.next().await {
+            self.overview.record_event(event, &self.clock);
+        }
+    }
+}
+
+/// Returns whether this process deploys to the pods.
+fn is_leader(iteration: Option<&IterationInfo>) -> bool {
+    match iteration.and_then(|iteration| iteration.cluster.as_ref()) {
+        Some(cluster) => matches!(*cluster.leadership.borrow(), Leadership::Leader { .. }),
+        None => true,
+    }
+}
+
+#[cfg(test)]
+mod tests;

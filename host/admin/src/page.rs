@@ -1,0 +1,169 @@
+//! The status page: one templated HTML document whose forms work without JavaScript, and the same data as JSON.
+//!
+//! All output is HTML-escaped. The page loads no external resources, and its Content Security Policy forbids them. Its
+//! script only refreshes the page and displays relative times.
+
+use std::sync::LazyLock;
+
+use axum::{
+    Json, Router,
+    extract::{Query, State},
+    http::{HeaderName, StatusCode, header},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use haptic_pipeline::explain::{Explainer, LineResult, RouteQuery, RouteResult};
+use minijinja::{Environment, Value, context, value::Serde};
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+
+use crate::{Health, overview::Overview};
+
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// Maximum length of a search field, in characters. Longer input is truncated.
+const MAX_SEARCH_CHARS: usize = 2_000;
+
+static PAGES: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut pages = Environment::new();
+    // Templates whose names end in .html are auto-escaped.
+    pages.add_template("page.html", include_str!("page/page.html")).expect("the template is a constant");
+    pages.add_template("answers.html", include_str!("page/answers.html")).expect("the template is a constant");
+    pages.add_filter("short", |digest: &str| digest.chars().take(12).collect::<String>());
+    pages.add_filter("bytes", bytes);
+    pages
+});
+
+#[derive(Clone)]
+struct PageState {
+    health: Health,
+    overview: Overview,
+}
+
+/// The search form's fields. Empty fields are ignored.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+struct Search {
+    #[serde(default)]
+    line: String,
+    #[serde(default)]
+    host: String,
+    #[serde(default)]
+    path: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SearchResults {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lines: Option<LineResult>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    route: Option<RouteResult>,
+}
+
+/// Builds the read-only routes. Methods other than GET and HEAD are rejected.
+pub(crate) fn router(health: Health, overview: Overview) -> Router {
+    Router::new()
+        .route("/", get(page))
+        .route("/status.css", get(|| async { asset("text/css; charset=utf-8", include_str!("page/status.css")) }))
+        .route("/status.js", get(|| async { asset("text/javascript; charset=utf-8", include_str!("page/status.js")) }))
+        .route("/icon.svg", get(|| async { asset("image/svg+xml", include_str!("page/icon.svg")) }))
+        .route("/debug/status", get(status))
+        .route("/debug/explain", get(explain))
+        .with_state(PageState { health, overview })
+}
+
+async fn page(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
+    let query = search.clone();
+    let html = spawn_blocking(move || {
+        let status = state.overview.document(state.health.healthz());
+        let answers = query.answers(&state.overview);
+        let template = PAGES.get_template("page.html")?;
+        template.render(context! {
+            status => Value::from(Serde(&status)),
+            search => Value::from(Serde(query.truncated())),
+            answers => Value::from(Serde(&answers)),
+        })
+    })
+    .await;
+    match html {
+        Ok(Ok(html)) => {
+            let policy = HeaderName::from_static("content-security-policy");
+            ([(header::CONTENT_TYPE, "text/html; charset=utf-8"), (policy, POLICY)], html).into_response()
+        }
+        Ok(Err(error)) => internal_error(&error),
+        Err(error) => internal_error(&error),
+    }
+}
+
+async fn status(State(state): State<PageState>) -> Response {
+    match spawn_blocking(move || state.overview.document(state.health.healthz())).await {
+        Ok(document) => Json(document).into_response(),
+        Err(error) => internal_error(&error),
+    }
+}
+
+async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
+    if search.is_empty() {
+        const USAGE: &str = "specify what to explain: ?line=NUMBER, ?line=TEXT, or ?host=HOST&path=PATH\n";
+        return (StatusCode::BAD_REQUEST, USAGE).into_response();
+    }
+    let answers = spawn_blocking(move || search.answers(&state.overview)).await;
+    match answers {
+        Ok(Some(answers)) => Json(answers).into_response(),
+        Ok(None) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "nothing has been rendered yet; try again when a configuration is active\n",
+        )
+            .into_response(),
+        Err(error) => internal_error(&error),
+    }
+}
+
+// === impl Search ===
+
+impl Search {
+    fn is_empty(&self) -> bool {
+        [&self.line, &self.host, &self.path].iter().all(|field| field.trim().is_empty())
+    }
+
+    /// Truncates each field to a length that no real line, host or path exceeds.
+    fn truncated(&self) -> Self {
+        let cut = |text: &str| text.chars().take(MAX_SEARCH_CHARS).collect();
+        Self { line: cut(&self.line), host: cut(&self.host), path: cut(&self.path) }
+    }
+
+    /// Runs the search. Returns `None` if it is empty or nothing has been rendered yet.
+    fn answers(&self, overview: &Overview) -> Option<SearchResults> {
+        if self.is_empty() {
+            return None;
+        }
+        let search = self.truncated();
+        let search_line = !search.line.trim().is_empty();
+        let search_route = !search.host.trim().is_empty() || !search.path.trim().is_empty();
+        overview.explain(|explained: Explainer<'_>| SearchResults {
+            lines: search_line.then(|| explained.lines(&search.line)),
+            route: search_route.then(|| explained.route(&RouteQuery::new(&search.host, &search.path))),
+        })
+    }
+}
+
+fn asset(kind: &'static str, text: &'static str) -> Response {
+    ([(header::CONTENT_TYPE, kind)], text).into_response()
+}
+
+fn internal_error(error: &(dyn std::error::Error + 'static)) -> Response {
+    tracing::error!(error, "failed to render the status page");
+    (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to render the status page: {error}\n")).into_response()
+}
+
+#[allow(clippy::cast_precision_loss, reason = "the size is displayed with one decimal place")]
+fn bytes(size: u64) -> String {
+    match size {
+        0..1_000 => format!("{size} B"),
+        1_000..1_000_000 => format!("{:.1} kB", size as f64 / 1e3),
+        _ => format!("{:.1} MB", size as f64 / 1e6),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,143 @@
+//! Writes the status of the `HAProxyTemplateConfig`.
+
+use std::{sync::Arc, time::Duration};
+
+use haptic_api::{ConfigConditionType, HAProxyTemplateConfigStatus};
+use haptic_kubernetes::{
+    Api, ApiError, Objects,
+    kinds::{CONFIG, StatusObject, decode},
+};
+use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig};
+
+use crate::{
+    applier::{
+        conditions::{Gate, accepted, degraded, deployed, deployed_without_leader, validated},
+        inputs::StatusInputs,
+        pass::Pass,
+    },
+    condition::{ConditionDraft, merged},
+    config_state::ConfigOwner,
+    own_writes::OwnWrites,
+    update::update_status,
+};
+
+type ConfigObject = StatusObject<HAProxyTemplateConfigStatus>;
+
+pub(super) struct ConfigPass {
+    api: Api,
+    /// `None` while no iteration is active. Only `Accepted` is reported then.
+    compiled: Option<ActiveConfig>,
+    own_writes: OwnWrites,
+    clock: WallClock,
+    grace: Duration,
+    last_written: Option<LastWritten>,
+}
+
+/// The conditions as they were last read or written.
+#[derive(PartialEq, Eq)]
+struct LastWritten {
+    uid: Arc<str>,
+    drafts: Vec<ConditionDraft>,
+    resync_count: u64,
+}
+
+// === impl ConfigPass ===
+
+impl ConfigPass {
+    pub(super) fn new(
+        api: Api,
+        compiled: ActiveConfig,
+        own_writes: OwnWrites,
+        clock: WallClock,
+        grace: Duration,
+    ) -> Self {
+        Self { api, compiled: Some(compiled), own_writes, clock, grace, last_written: None }
+    }
+
+    pub(super) fn without_iteration(api: Api, own_writes: OwnWrites, clock: WallClock) -> Self {
+        Self { api, compiled: None, own_writes, clock, grace: Duration::ZERO, last_written: None }
+    }
+
+    /// Returns the desired conditions, and the time after which they may change by themselves.
+    fn drafts(&self, inputs: &StatusInputs) -> (Vec<ConditionDraft>, Option<Duration>) {
+        let config_state = &inputs.config_state;
+        let mut drafts = vec![accepted(config_state)];
+        let Some(compiled) = &self.compiled else { return (drafts, None) };
+        let generation = config_state.active.as_ref().map(|serving| serving.generation);
+        let gate = if compiled.get().settings.gate_enabled { Gate::On } else { Gate::Off };
+        drafts.push(validated(inputs, gate, generation));
+        let (is_deployed, recheck_after) = self.apply_grace(inputs, deployed(inputs, generation));
+        drafts.extend(is_deployed);
+        drafts.push(degraded(inputs, generation));
+        (drafts, recheck_after)
+    }
+
+    /// Keeps the previous `Deployed` condition during the grace period, so that a normal rollout causes no write.
+    fn apply_grace(&self, inputs: &StatusInputs, draft: ConditionDraft) -> (Option<ConditionDraft>, Option<Duration>) {
+        let transient = [haptic_api::ConfigReason::Deploying, haptic_api::ConfigReason::ReloadScheduled];
+        let waited = inputs.behind_since().map_or(Duration::MAX, |since| since.elapsed());
+        if waited >= self.grace || transient.iter().all(|reason| reason.to_string() != draft.reason) {
+            return (Some(draft), None);
+        }
+        let previous = self.last_written.as_ref().and_then(|last_written| {
+            last_written.drafts.iter().find(|known| known.kind == ConfigConditionType::Deployed.to_string()).cloned()
+        });
+        (previous, Some(self.grace.saturating_sub(waited)))
+    }
+}
+
+impl Pass for ConfigPass {
+    const WRITES: &'static str = "HAProxyTemplateConfig.status";
+
+    async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
+        let Some(owner) = &inputs.config_state.owner else { return Ok(None) };
+        let (drafts, recheck_after) = self.drafts(inputs);
+        let last_written = LastWritten { uid: owner.uid.clone(), drafts, resync_count: inputs.resync_count };
+        if self.last_written.as_ref() == Some(&last_written) {
+            return Ok(recheck_after);
+        }
+        let now = self.clock.timestamp();
+        let objects = CONFIG.objects(&self.api, &owner.namespace);
+        let generation = last_written.drafts.iter().filter_map(|draft| draft.generation).max();
+        let desired = |object: &ConfigObject| {
+            let current = &object.status;
+            let mut drafts = last_written.drafts.clone();
+            if self.compiled.is_none() && inputs.config_state.rejected.is_some() {
+                let retraction = deployed_without_leader();
+                if current.conditions.iter().any(|known| known.type_ == retraction.kind && known.status == "True") {
+                    drafts.push(retraction);
+                }
+            }
+            Some(HAProxyTemplateConfigStatus {
+                conditions: merged(&current.conditions, &drafts, now)?,
+                observed_generation: current.observed_generation.max(generation),
+                ..current.clone()
+            })
+        };
+        update_status(&objects, &owner.name, Some(&owner.uid), &self.own_writes, desired).await?;
+        self.last_written = Some(last_written);
+        Ok(recheck_after)
+    }
+}
+
+/// Reads the addresses that this or a previous leader may have written to the status of Ingresses.
+pub(super) async fn read_own_addresses(objects: &Objects, owner: &ConfigOwner) -> Result<Vec<String>, ApiError> {
+    let Some(object) = objects.get(&owner.name).await? else { return Ok(Vec::new()) };
+    Ok(decode::<ConfigObject>(&object)?.status.ingress_addresses)
+}
+
+/// Stores these addresses for later leaders.
+pub(super) async fn store_own_addresses(
+    objects: &Objects,
+    owner: &ConfigOwner,
+    addresses: &[String],
+    own_writes: &OwnWrites,
+) -> Result<(), ApiError> {
+    let desired = |object: &ConfigObject| {
+        Some(HAProxyTemplateConfigStatus { ingress_addresses: addresses.to_vec(), ..object.status.clone() })
+    };
+    update_status(objects, &owner.name, Some(&owner.uid), own_writes, desired).await
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,21 @@
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use haptic_kubernetes::kinds::to_json;
+use serde_json::json;
+
+use super::*;
+
+#[test]
+fn ips_and_hostnames_use_separate_fields() {
+    assert_eq!(to_json(&LoadBalancerEntry::new("2001:db8::1")), json!({ "ip": "2001:db8::1" }));
+    assert_eq!(to_json(&LoadBalancerEntry::new("lb.example.com")), json!({ "hostname": "lb.example.com" }));
+    for text in ["192.0.2.1", "lb.example.com"] {
+        assert_eq!(LoadBalancerEntry::new(text).address().as_deref(), Some(text));
+    }
+}
+
+#[test]
+fn unknown_fields_survive_a_round_trip() {
+    let entry = json!({ "ip": "192.0.2.1", "future": 1, "ports": [{ "port": 80, "future": 2 }] });
+    assert_eq!(to_json(&LoadBalancerEntry::deserialize(&entry).unwrap()), entry);
+}
