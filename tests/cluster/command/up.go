@@ -152,6 +152,8 @@ func upForeground(cfg supervisor.Config) int {
 		return cannotRun(err)
 	}
 	cmd := exec.Command(cfg.Pod, "first", strconv.Itoa(supervisor.Descriptors), cfg.Program, "inside", string(encoded))
+	// The components inherit this. With the default, garbage collection takes a large part of their CPU time.
+	cmd.Env = append(os.Environ(), "GOGC=400", "GOMEMLIMIT=1GiB")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.ExtraFiles = files
 	cmd.SysProcAttr = &syscall.SysProcAttr{

@@ -22,6 +22,8 @@ type Image struct {
 	Root string `json:"root"`
 	// Binds maps container paths to host files and directories, which are mounted read-only.
 	Binds map[string]string `json:"binds"`
+	// Caches is like Binds, but for writable directories that all containers of the image share.
+	Caches map[string]string `json:"caches"`
 	// User and Group apply unless the pod sets its own. Group defaults to the same number as User.
 	User       int    `json:"user"`
 	Group      *int   `json:"group"`
@@ -84,7 +86,11 @@ func check(image Image) error {
 			return fmt.Errorf("root %q must be the absolute path of a directory", image.Root)
 		}
 	}
-	for target, source := range image.Binds {
+	return errors.Join(checkBinds(image.Binds), checkBinds(image.Caches))
+}
+
+func checkBinds(binds map[string]string) error {
+	for target, source := range binds {
 		if !filepath.IsAbs(target) || !filepath.IsAbs(source) {
 			return fmt.Errorf("bind %q: %q: both paths must be absolute", target, source)
 		}

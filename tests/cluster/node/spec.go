@@ -53,6 +53,9 @@ func (c *podContainer) mounts(img image.Image, variables map[string]string) ([]c
 	for target, source := range img.Binds {
 		mounts = append(mounts, container.Mount{Source: source, Target: target, ReadOnly: true})
 	}
+	for target, source := range img.Caches {
+		mounts = append(mounts, container.Mount{Source: source, Target: target})
+	}
 	mounted := map[string]bool{}
 	for _, mount := range c.spec.VolumeMounts {
 		source, err := c.volumeSource(mount, variables)

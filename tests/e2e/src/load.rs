@@ -19,8 +19,8 @@ use crate::{
     http::{Persistence, request_text},
 };
 
-/// 40 keep-alive clients and 20 that open a connection per request send up to 480 requests per second. Tests require
-/// 300, which leaves headroom for a busy machine.
+/// 40 keep-alive clients and 20 that open a connection per request send up to 480 requests per second. A steady load has
+/// at least 300.
 const KEEP_ALIVE: (u32, Duration) = (40, Duration::from_millis(100));
 const SINGLE: (u32, Duration) = (20, Duration::from_millis(250));
 const MIN_RATE: f64 = 300.0;
@@ -103,9 +103,13 @@ impl Load {
 // === impl LoadReport ===
 
 impl LoadReport {
-    /// Panics if any request failed or the request rate was too low.
+    /// Panics if any request failed.
     pub fn assert_clean(&self) {
         assert_eq!(self.failed, 0, "{} of {} requests failed: {:#?}", self.failed, self.requests, self.samples);
+    }
+
+    /// Panics if the request rate was too low. This depends on the CPU, so it is only for tests that run alone.
+    pub fn assert_steady(&self) {
         #[allow(clippy::cast_precision_loss, reason = "the request count is far below 2^52")]
         let rate = self.requests as f64 / self.elapsed.as_secs_f64();
         assert!(rate >= MIN_RATE, "only {rate:.0} requests per second; expected at least {MIN_RATE}");

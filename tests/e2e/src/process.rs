@@ -153,6 +153,20 @@ impl Haptic {
         serde_norway::from_str(&self.status_text(name)).with_context(|| format!("parse the status file {name}"))
     }
 
+    /// Returns the plan of the newest render, if the status reports that HAProxy runs it.
+    pub fn deployed_plan(&self) -> Option<String> {
+        let (config, pods) = (self.status("config").ok()?, self.status("pods").ok()?);
+        let (pod, plan) = (&pods["local"], &config["observedPlan"]);
+        let is_deployed = pod["outcome"] == "serving" && pod["appliedPlan"] == *plan && pod["runningPlan"] == *plan;
+        plan.as_str().filter(|_| is_deployed).map(str::to_owned)
+    }
+
+    /// Waits until HAProxy runs the newest render, and returns its plan. `previous` is the plan before a change.
+    pub async fn wait_until_deployed(&self, previous: Option<&str>) -> String {
+        let is_new = |plan: &String| Some(plan.as_str()) != previous;
+        eventually("the newest render to be deployed", async || self.deployed_plan().filter(is_new)).await
+    }
+
     /// Returns every file of the set that HAProxy loads, by path.
     pub fn file_set(&self) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
         let base = self.state.join("haproxy");

@@ -2,6 +2,7 @@
 
 use std::{
     env, fs,
+    os::unix::fs::chown,
     path::{Path, PathBuf},
 };
 
@@ -13,6 +14,8 @@ use crate::{HaproxyBuild, binary, builds, cluster::tool};
 /// The HAProxy versions that validate renders. They are also the tags of the HAProxy image.
 pub(super) const VERSIONS: [&str; 3] = ["3.0", "3.2", "3.4"];
 
+const USER: u32 = 65532;
+
 /// Writes the image table. `haptic` is the controller, with every HAProxy build under /opt/haproxy.
 /// `haptic-haproxy:VERSION` is the same binary with that HAProxy in its `PATH`. `demo` is built in. If the
 /// previous release has been built, its images have the same names with the prefix `previous/`.
@@ -20,6 +23,10 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     let haptic = fs::canonicalize(binary())
         .with_context(|| format!("{} is missing: run `cargo build --workspace --all-targets`", binary().display()))?;
     let mut images = images_of(&haptic)?;
+    // Only the first controller of a cluster compiles the plugins, which costs more CPU time than the rest of a start.
+    let cache = path.with_file_name("plugin-cache");
+    fs::create_dir(&cache).and_then(|()| chown(&cache, Some(USER), Some(USER))).context("create the plugin cache")?;
+    images["haptic"]["caches"] = json!({ "/state/plugin-cache": cache });
     images.extend(further);
     let previous = previous_release().join("haptic");
     if previous.exists() {
@@ -28,7 +35,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     let binds = json!({ "/haptic-traffic": tool("haptic-traffic")? });
     images.insert(
         "haptic-traffic".to_owned(),
-        json!({ "entrypoint": ["/haptic-traffic"], "user": 65532, "binds": binds }),
+        json!({ "entrypoint": ["/haptic-traffic"], "user": USER, "binds": binds }),
     );
     fs::write(path, Value::Object(images).to_string()).with_context(|| format!("write {}", path.display()))
 }
@@ -54,7 +61,7 @@ pub fn images_of(haptic: &Path) -> Result<Map<String, Value>> {
         images.insert(
             format!("haptic-haproxy:{}", build.version),
             json!({
-                "entrypoint": ["/haptic"], "args": ["agent"], "user": 65532,
+                "entrypoint": ["/haptic"], "args": ["agent"], "user": USER,
                 "env": { "PATH": "/opt/haproxy:/usr/local/bin:/usr/bin:/bin" },
                 "binds": { "/haptic": haptic, "/opt/haproxy": home, &host_path: home },
             }),
@@ -62,7 +69,7 @@ pub fn images_of(haptic: &Path) -> Result<Map<String, Value>> {
     }
     let newest = images.get(&format!("haptic-haproxy:{}", VERSIONS[2])).cloned();
     images.insert("haptic-haproxy".to_owned(), newest.unwrap_or_default());
-    images.insert("haptic".to_owned(), json!({ "entrypoint": ["/haptic"], "user": 65532, "binds": binds }));
+    images.insert("haptic".to_owned(), json!({ "entrypoint": ["/haptic"], "user": USER, "binds": binds }));
     Ok(images)
 }
 

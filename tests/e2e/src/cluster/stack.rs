@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use crate::{
     Certificate, HttpResponse, Target, binary,
-    cluster::{Credentials, LeaseHistory, PodState, TEMPLATE_CONFIG, TestEnv, Tunnel, condition, condition_summary},
+    cluster::{
+        Credentials, DEPLOYMENT, LeaseHistory, PodState, TEMPLATE_CONFIG, TestEnv, Tunnel, condition, condition_summary,
+    },
     eventually, get, ingress, tls,
 };
 
@@ -90,8 +92,7 @@ impl Stack {
     /// Applies the rest of the example after [`Self::prepare`], with the controllers last.
     pub async fn finish(&self, change: Change<'_>) -> Result<()> {
         let env = &self.env;
-        let example = |path: &str| -> Result<Vec<Value>> {
-            let mut objects = env.example(path)?;
+        let changed = |mut objects: Vec<Value>| {
             for object in &mut objects {
                 if object["kind"] == "HAProxyTemplateConfig" {
                     object["spec"]["controller"]["leaderElection"] = json!({
@@ -102,15 +103,13 @@ impl Stack {
                 }
                 change(object);
             }
-            Ok(objects)
+            objects
         };
         env.apply_text(&self.certificate.manifest("shop-tls")).await?;
         for (name, host) in [("api-tls", HOSTS[1].0), ("default-tls", "default.shop.localhost")] {
             env.apply_text(&Certificate::issue(host)?.manifest(name)).await?;
         }
-        for part in CONFIGURATION {
-            env.apply(&example(part)?).await?;
-        }
+        env.apply(&without_unused_libraries(changed(self.configuration.clone()))).await?;
         permit(env, &self.configuration).await?;
         for part in [
             "common/services.yaml",
@@ -119,15 +118,17 @@ impl Stack {
             "cluster/haproxy.yaml",
             "cluster/controller.yaml",
         ] {
-            env.apply(&example(part)?).await.with_context(|| format!("apply {part}"))?;
+            env.apply(&changed(env.example(part)?)).await.with_context(|| format!("apply {part}"))?;
         }
         Ok(())
     }
 
-    /// Waits until both controllers and both HAProxy pods are ready.
+    /// Waits until all controllers and HAProxy pods are ready.
     pub async fn ready(&self) -> Result<()> {
-        self.env.ready_pods(HAPTIC, 2).await?;
-        self.env.ready_pods(HAPROXY, 2).await?;
+        for (name, labels) in [("haptic", HAPTIC), ("haproxy", HAPROXY)] {
+            let deployment = self.env.objects.get(DEPLOYMENT, self.env.system(), name).await?;
+            self.env.ready_pods(labels, usize::deserialize(&deployment["spec"]["replicas"])?).await?;
+        }
         Ok(())
     }
 
@@ -203,6 +204,18 @@ impl Stack {
         self.env.objects.until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, verdict).await
     }
 
+    /// Waits until this generation of the configuration is accepted and runs in every HAProxy pod.
+    pub async fn wait_until_deployed(&self, generation: i64) -> Result<()> {
+        let verdict = self.wait_for_verdict(generation).await?;
+        ensure!(verdict.starts_with("True "), "generation {generation} was rejected: {verdict}");
+        let is_deployed = |config: &Value| {
+            let deployed = condition(config, "Deployed")?;
+            (deployed["observedGeneration"] == generation && deployed["status"] == "True").then_some(())
+        };
+        let description = format!("generation {generation} of the configuration to be deployed");
+        self.env.objects.until((TEMPLATE_CONFIG, self.env.system(), "shop"), &description, is_deployed).await
+    }
+
     /// Checks that every HAProxy pod serves the first host.
     pub async fn check_web(&self) -> Result<()> {
         for (pod, tunnel) in self.tunnels(HTTP).await? {
@@ -255,6 +268,21 @@ impl Stack {
         let holder = lease.until("a leader", |state| state.holder.clone()).await?;
         Ok(self.env.log(&holder, "haptic"))
     }
+}
+
+/// Scales the controllers to one, for a test in which a follower plays no part. Use it in a [`Change`].
+pub fn one_controller(object: &mut Value) {
+    if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
+        object["spec"]["replicas"] = 1.into();
+    }
+}
+
+/// Removes the libraries that the configuration does not refer to. Storing and watching them is a test's largest cost.
+fn without_unused_libraries(mut objects: Vec<Value>) -> Vec<Value> {
+    let references = objects.iter().filter_map(|object| object["spec"]["libraryRefs"].as_array()).flatten();
+    let used: Vec<Value> = references.map(|reference| reference["name"].clone()).collect();
+    objects.retain(|object| object["kind"] != "HAProxyTemplateLibrary" || used.contains(&object["metadata"]["name"]));
+    objects
 }
 
 /// Applies the output of `haptic rbac` for these objects.

@@ -9,7 +9,7 @@ use haptic_e2e::{
         AuditedRequest, CUSTOM_RESOURCE_DEFINITION, INGRESS, LEASE, LeaseState, Permission, SECRET, TEMPLATE_CONFIG,
         condition, gadgets,
     },
-    eventually, exclusive, ingress, within,
+    eventually, ingress, within,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -90,7 +90,6 @@ fn error_page(text: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rbac_allows_every_request_and_has_no_unused_permission() -> Result<()> {
-    let _guard = exclusive().await;
     let mut release = Release::prepare(Helm::three()?, "asked").await?;
     let values = values(&release);
     release.set(&values);

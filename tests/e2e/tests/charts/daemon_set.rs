@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     cluster::{NAMESPACE, NODE, POD, stack::HOSTS},
-    exclusive, get, within,
+    get, within,
 };
 use serde_json::{Value, json};
 
@@ -21,15 +21,14 @@ const HTTP: u16 = 8080;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
-    let _guard = exclusive().await;
     let mut release = Release::prepare(Helm::four()?, "daemons").await?;
-    release.set(&json!({ "haproxy": { "kind": "DaemonSet" } }));
+    release.set(&json!({ "haproxy": { "kind": "DaemonSet", "preStopSeconds": 0 }, "controller": { "replicas": 1 } }));
     let nodes = node_addresses(&release).await?;
     assert_eq!(nodes.len(), 2, "this test needs two nodes");
 
     // The namespace enforces the `restricted` Pod Security Standard, which these pods meet.
     release.deploy(&chart("haptic"), &json!({}))?;
-    release.all_ready().await?;
+    release.env.ready_pods(HAPROXIES, 2).await?;
     assert_eq!(hosts(&release).await?, nodes, "each node has one pod");
     release.check_routes().await?;
 
@@ -37,7 +36,7 @@ async fn runs_one_pod_per_node_and_serves_on_host_ports() -> Result<()> {
     let label = json!({ "metadata": { "labels": { "pod-security.kubernetes.io/enforce": "privileged" } } });
     release.env.objects.merge(NAMESPACE, "", release.env.system(), &label).await?;
     release.deploy(&chart("haptic"), &json!({ "haproxy": { "hostPorts": { "http": HOST_PORT } } }))?;
-    release.all_ready().await?;
+    release.env.ready_pods(HAPROXIES, 2).await?;
     for node in &nodes {
         wait_for_routes(&release, &format!("{node}:{HOST_PORT}")).await?;
     }

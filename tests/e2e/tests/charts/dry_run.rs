@@ -2,12 +2,13 @@
 //! Security.
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::cluster::{SERVICE_ACCOUNT, TestEnv};
+use haptic_e2e::cluster::SERVICE_ACCOUNT;
 use serde_json::{Value, json};
 
 use crate::{
     cases::Case,
-    helm::{Helm, NAMESPACE, chart, identity, install_crds},
+    helm::{Helm, NAMESPACE, identity},
+    release::shared_env,
 };
 
 /// Third-party kinds that the test cluster lacks, with the fields that each object must have.
@@ -24,10 +25,8 @@ const PRIVILEGED: [(&str, &str); 2] = [("daemon-set", "hostNetwork"), ("ports", 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn api_server_accepts_every_object_and_pods_are_restricted() -> Result<()> {
-    let _guard = haptic_e2e::exclusive().await;
-    let env = TestEnv::open_bare("dry-run").await?;
+    let env = shared_env("dry-run").await?;
     let helm = Helm::three()?.with_cluster(env.cluster().kubeconfig());
-    install_crds(&helm, &env, &chart("haptic-crds")).await?;
     for namespace in [NAMESPACE, "blog", "network"] {
         let labels = json!({ "pod-security.kubernetes.io/enforce": "restricted" });
         let object = json!({ "apiVersion": "v1", "kind": "Namespace",

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     cluster::{Kind, SERVICE, TEMPLATE_CONFIG, TestEnv, condition, tool},
-    exclusive, within,
+    within,
 };
 use serde_json::{Value, json};
 
@@ -22,7 +22,6 @@ const OWNED: &str = "haptic.rs/owner";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled() -> Result<()> {
-    let _guard = exclusive().await;
     let release = install().await?;
     let (env, chart) = (&release.env, chart("haptic"));
     for name in ["deleted", "edge", "moved", "renamed"] {

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load, Scrape,
     cluster::{INGRESS, SECRET, TEMPLATE_CONFIG, condition_summary},
-    exclusive, get, ingress, within,
+    get, ingress, within,
 };
 use serde_json::{Value, json};
 
@@ -24,16 +24,14 @@ fn revision(name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_3_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
-    let _guard = exclusive().await;
-    run_lifecycle(Release::prepare(Helm::three()?, "helm3").await?, async |_| Ok(())).await
+    run_lifecycle(Release::prepare_isolated(Helm::three()?, "helm3").await?, async |_| Ok(())).await
 }
 
 /// Watches specific namespaces, so that the chart creates Roles. Has a default certificate and the library
 /// `ingress-nginx`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
-    let _guard = exclusive().await;
-    let mut release = Release::prepare(Helm::four()?, "helm4").await?;
+    let mut release = Release::prepare_isolated(Helm::four()?, "helm4").await?;
     let watched = |resource: &str, version: &str, second: &str| {
         json!({ "apiVersion": version, "resources": resource, "indexBy": ["metadata.namespace", second],
                 "namespaces": [release.env.shop()] })

@@ -2,15 +2,12 @@
 //! system and the runtime's default seccomp profile. A checked configuration must have no access to the pod.
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{
-    cluster::{TEMPLATE_CONFIG, condition, condition_summary},
-    exclusive,
-};
+use haptic_e2e::cluster::{TEMPLATE_CONFIG, condition, condition_summary};
 use serde_json::{Value, json};
 
 use crate::{
     helm::{Helm, chart},
-    release::Release,
+    release::{CONTROLLERS, Release},
 };
 
 /// A Lua script that reports its results in an error, so that HAProxy rejects the file and the status shows them. Each
@@ -76,12 +73,12 @@ async fn patch_config(release: &Release, patch: &Value) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn checked_configuration_cannot_access_the_controller_pod() -> Result<()> {
-    let _guard = exclusive().await;
-    let release = Release::prepare(Helm::three()?, "jail").await?;
+    let mut release = Release::prepare(Helm::three()?, "jail").await?;
+    release.set(&json!({ "controller": { "replicas": 1 }, "haproxy": { "preStopSeconds": 0 } }));
     // Add an SPOE engine, whose file HAProxy must find both in the jail and in its pod.
     let engine = json!({ "config": ENGINE, "agents": ["127.0.0.1:1"] });
     release.deploy(&chart("haptic"), &json!({ "spoe": { "engines": { "audit": engine } } }))?;
-    release.all_ready().await?;
+    release.env.ready_pods(CONTROLLERS, 1).await?;
     release.check_routes().await?;
 
     let mut lua = snippet("global", "tune.lua.bool-sample-conversion normal\nlua-load general/attack.lua\n");

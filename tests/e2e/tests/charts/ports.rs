@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     cluster::{SERVICE, stack::HOSTS},
-    exclusive, get, within,
+    get, within,
 };
 use serde_json::json;
 
@@ -19,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_3_adds_http3_and_a_tcp_service_without_losing_https() -> Result<()> {
-    let _guard = exclusive().await;
     let mut release = Release::prepare(Helm::three()?, "ports").await?;
     deploy_backend(&release).await?;
     release.set(&json!({ "controller": { "replicas": 1 }, "haproxy": { "replicas": 1, "preStopSeconds": 0 } }));

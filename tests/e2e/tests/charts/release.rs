@@ -10,7 +10,7 @@ use haptic_e2e::{
 };
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
-use tokio::task::block_in_place;
+use tokio::{sync::OnceCell, task::block_in_place};
 
 use crate::helm::{Helm, chart, install_crds};
 
@@ -34,13 +34,23 @@ impl Release {
     /// Deploys the shop without its IngressClass, which the chart creates, and prepares the values for the test's
     /// namespaces.
     pub(crate) async fn prepare(helm: Helm, name: &str) -> Result<Self> {
-        Self::prepare_in(TestEnv::open_bare(name).await?, helm, &chart("haptic-crds")).await
+        Self::with_shop(shared_env(name).await?, helm).await
+    }
+
+    /// Like [`Self::prepare`], in a cluster of its own, for a test that changes or lists cluster-wide objects.
+    pub(crate) async fn prepare_isolated(helm: Helm, name: &str) -> Result<Self> {
+        Self::prepare_in(TestEnv::open_isolated_bare(name).await?, helm, &chart("haptic-crds")).await
     }
 
     /// Like [`Self::prepare`], with the given environment and CRD chart.
     pub(crate) async fn prepare_in(env: TestEnv, helm: Helm, crd_chart: &str) -> Result<Self> {
         let helm = helm.with_cluster(env.cluster().kubeconfig());
         install_crds(&helm, &env, crd_chart).await?;
+        Self::with_shop(env, helm).await
+    }
+
+    async fn with_shop(env: TestEnv, helm: Helm) -> Result<Self> {
+        let helm = helm.with_cluster(env.cluster().kubeconfig());
         let restricted = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": {
             "name": env.system(), "labels": { "pod-security.kubernetes.io/enforce": "restricted" } } });
         env.objects.apply(&restricted).await?;
@@ -147,6 +157,15 @@ impl Release {
     pub(crate) fn targets() -> [Target; 2] {
         HOSTS.map(|(host, served_by)| Target { host: host.to_owned(), served_by: served_by.to_owned() })
     }
+}
+
+/// Opens namespaces in the shared cluster, in which the CRD chart is installed once.
+pub(crate) async fn shared_env(name: &str) -> Result<TestEnv> {
+    static INSTALLED: OnceCell<()> = OnceCell::const_new();
+    let env = TestEnv::open_bare(name).await?;
+    let helm = Helm::three()?.with_cluster(env.cluster().kubeconfig());
+    INSTALLED.get_or_try_init(async || install_crds(&helm, &env, &chart("haptic-crds")).await).await?;
+    Ok(env)
 }
 
 /// Lists the kind, namespace and name of every object in the cluster, except for Events and pod metrics, which expire.

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{cluster::TestEnv, exclusive, within};
+use haptic_e2e::{cluster::TestEnv, within};
 use serde_json::{Value, json};
 
-use crate::helm::{Helm, chart, install_crds};
+use crate::{
+    helm::{Helm, chart},
+    release::shared_env,
+};
 
 /// The `spec.ingressClassName` and the class annotation of an Ingress.
 #[derive(Clone, Copy, Debug)]
@@ -39,27 +42,29 @@ enum Write {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum Admission {
     Admitted,
     Blocked,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Result<()> {
-    use Outcome::{Admitted, Blocked};
+    use Admission::{Admitted, Blocked};
     use Write::{Create, Delete, Update};
 
-    let _guard = exclusive().await;
-    let env = TestEnv::open_bare("classes").await?;
+    let env = shared_env("classes").await?;
     let helm = Helm::four()?.with_cluster(env.cluster().kubeconfig());
-    install_crds(&helm, &env, &chart("haptic-crds")).await?;
     for (name, class) in EXISTING {
         env.objects.apply(&ingress(&env, name, class)).await?;
     }
     env.objects.apply(&ingress(&env, "overridden", OURS_OVERRIDDEN)).await?;
+    // Without this, the webhook would block the Ingresses of other tests.
+    let only = json!([{ "key": "kubernetes.io/metadata.name", "operator": "In", "values": [env.shop()] }]);
+    let only = format!("--set-json=webhook.namespaceExpressions={only}");
     let deploy = |values: &str| {
         let down = "--set=controller.replicas=0,haproxy.replicas=0,ingressClass.name=ours";
-        let arguments = ["upgrade", "--install", "haptic", &chart("haptic"), "--namespace", env.system(), down, values];
+        let arguments =
+            ["upgrade", "--install", "haptic", &chart("haptic"), "--namespace", env.system(), down, &only, values];
         tokio::task::block_in_place(|| helm.run(&arguments))
     };
 
@@ -105,7 +110,7 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
 }
 
 /// Checks the outcome of each write. The first one must show that the API server has loaded the webhook configuration.
-async fn check(env: &TestEnv, expected: &[(Write, Outcome)]) -> Result<()> {
+async fn check(env: &TestEnv, expected: &[(Write, Admission)]) -> Result<()> {
     let &(first, outcome) = expected.first().context("no writes")?;
     within(Duration::from_mins(2), &format!("{first:?} to be {outcome:?}"), async || {
         attempt(env, first).await.ok().filter(|found| *found == outcome)
@@ -118,7 +123,7 @@ async fn check(env: &TestEnv, expected: &[(Write, Outcome)]) -> Result<()> {
 }
 
 /// Submits a write as a dry run.
-async fn attempt(env: &TestEnv, write: Write) -> Result<Outcome> {
+async fn attempt(env: &TestEnv, write: Write) -> Result<Admission> {
     let result = match write {
         Write::Create(class) => env.objects.dry_run(&ingress(env, "new", class)).await.map(drop),
         Write::Update(name, class) => {
@@ -131,10 +136,10 @@ async fn attempt(env: &TestEnv, write: Write) -> Result<Outcome> {
             env.cluster().kubectl(&arguments).await.map(drop)
         }
     };
-    let Err(error) = result else { return Ok(Outcome::Admitted) };
+    let Err(error) = result else { return Ok(Admission::Admitted) };
     // An expression that fails to evaluate also denies the write, with a different message.
     ensure!(format!("{error:#}").contains("failed calling webhook"), "{write:?}: {error:#}");
-    Ok(Outcome::Blocked)
+    Ok(Admission::Blocked)
 }
 
 fn ingress(env: &TestEnv, name: &str, Class(field, annotation): Class) -> Value {

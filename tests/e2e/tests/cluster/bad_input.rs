@@ -2,12 +2,13 @@
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    cluster::{CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, HAPROXY_PLUGIN, TestEnv, condition_summary},
+    cluster::{
+        CUSTOM_RESOURCE_DEFINITION, DEPLOYMENT, HAPROXY_PLUGIN, TestEnv, condition_summary,
+        stack::{HTTP, LEASE_NAME, Stack, one_controller},
+    },
     eventually, get, ingress,
 };
 use serde_json::{Value, json};
-
-use haptic_e2e::cluster::stack::{HTTP, LEASE_NAME, Stack};
 
 /// RBAC that lets the controllers read widgets.
 const WIDGETS: &str = "apiVersion: rbac.authorization.k8s.io/v1
@@ -35,6 +36,7 @@ async fn wait_for_event(env: &TestEnv, kind: &str, name: &str, needles: &[&str])
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_is_reported_and_affects_nothing_else() -> Result<()> {
     let widgets = |object: &mut Value| {
+        one_controller(object);
         if object["kind"] == "HAProxyTemplateConfig" {
             object["spec"]["watchedResources"]["widgets"] = json!({
                 "apiVersion": "bad-input.example.com/v1", "resources": "widgets", "indexBy": ["metadata.name"],

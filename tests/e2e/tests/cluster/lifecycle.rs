@@ -5,7 +5,7 @@ use haptic_e2e::{
     Load,
     cluster::{
         CUSTOM_RESOURCE_DEFINITION, LEASE, SECRET, TEMPLATE_CONFIG, TestEnv, condition, condition_summary,
-        stack::{DEBUG, HAPROXY, HAPTIC, LEASE_NAME, Stack},
+        stack::{DEBUG, HAPROXY, HAPTIC, LEASE_NAME, Stack, one_controller},
     },
     eventually, get,
 };
@@ -113,8 +113,7 @@ async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
     let load = Load::start(service.address(), &Stack::targets());
     load.wait_for_requests(100).await;
 
-    let verdict = stack.wait_for_verdict(stack.configure(&version("one")).await?).await?;
-    assert!(verdict.starts_with("True "), "{verdict}");
+    stack.wait_until_deployed(stack.configure(&version("one")).await?).await?;
     stack.wait_for_header("x-version", "one").await?;
     let log = stack.env.log(&holder, "haptic");
     assert!(log.contains("iteration failed after the hand-over: the HandOverFault stage exited unexpectedly"), "{log}");
@@ -143,8 +142,7 @@ async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result
 
     // After an accepted change, the successor takes over the Lease with a higher epoch.
     let before = lease.until("an epoch", |state| Some(state.epoch)).await?;
-    let verdict = stack.wait_for_verdict(stack.configure(&version("one")).await?).await?;
-    assert!(verdict.starts_with("True "), "{verdict}");
+    stack.wait_until_deployed(stack.configure(&version("one")).await?).await?;
     stack.wait_for_header("x-version", "one").await?;
     let one = lease.until("a higher epoch", |state| (state.epoch > before).then_some(state.epoch)).await?;
 
@@ -253,9 +251,7 @@ async fn changes_during_iteration_startup_are_not_lost() -> Result<()> {
             object["spec"]["watchedResources"]["quotas"] = json!({ "apiVersion": "v1", "resources": "resourcequotas", "kind": "ResourceQuota", "indexBy": ["metadata.name"] });
             object["spec"]["templateSnippets"]["frontend/80-widget"]["template"] = SHOWS_WIDGET.into();
         }
-        if object["kind"] == "Deployment" && object["metadata"]["name"] == "haptic" {
-            object["spec"]["replicas"] = 1.into();
-        }
+        one_controller(object);
     };
     // Another test creates and deletes the same CRD in the shared cluster.
     let stack = Stack::prepare_in(TestEnv::open_isolated("meanwhile").await?).await?;

@@ -5,7 +5,7 @@ use haptic_e2e::{
     Certificate,
     cluster::{
         INGRESS,
-        stack::{HAPTIC, HOSTS, HTTPS, Stack},
+        stack::{HAPTIC, HOSTS, HTTPS, Stack, one_controller},
     },
     eventually,
     tls::{self, Sni},
@@ -17,6 +17,7 @@ const ADDRESS: &str = "192.0.2.7";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
     let on_demand = |object: &mut Value| {
+        one_controller(object);
         if let Some(secrets) = object.pointer_mut("/spec/watchedResources/secrets") {
             secrets["store"] = "on-demand".into();
         }

@@ -5,7 +5,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
-    cluster::{POD, Tunnel},
+    cluster::{
+        POD, Tunnel,
+        stack::{HAPROXY, HOSTS, HTTP, Stack, one_controller},
+    },
     get,
 };
 use serde_json::Value;
@@ -14,11 +17,9 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use haptic_e2e::cluster::stack::{HAPROXY, HOSTS, HTTP, Stack};
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_pod_serves_all_routes_when_ready_and_scale_down_loses_no_request() -> Result<()> {
-    let stack = Stack::start("scale", &|_| {}).await?;
+    let stack = Stack::start("scale", &one_controller).await?;
     let env = &stack.env;
     stack.add_route("third", "third.localhost").await?;
     let service = env.service("haproxy", 80).await?;

@@ -38,7 +38,7 @@ async fn no_output_contains_a_secret() -> Result<()> {
     .await;
     let broken = stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
     assert!(stack.wait_for_verdict(broken).await?.starts_with("False "));
-    stack.configure(&json!({ "spec": { "haproxyConfig": null } })).await?;
+    stack.wait_until_deployed(stack.configure(&json!({ "spec": { "haproxyConfig": null } })).await?).await?;
     stack.add_route("after", "after.localhost").await?;
 
     for word in ["userlist staff", "HAProxyCfg", "Warning"] {

@@ -14,6 +14,7 @@ use haptic_e2e::cluster::stack::{HAPROXY, HAPTIC, HOSTS, HTTP, HTTPS, Stack};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -> Result<()> {
     let stack = Stack::start("serving", &|_| {}).await?;
+    stack.env.apply(&stack.env.example("common/libraries")?).await?;
     stack.check_routes().await?;
     for (pod, tunnel) in stack.tunnels(HTTPS).await? {
         let (host, served_by) = HOSTS[0];
@@ -33,8 +34,7 @@ async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -
     stack.check_routes().await?;
     stack.add_route("meanwhile", "meanwhile.localhost").await?;
     let good = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 7\r\n\r\nclosed\n";
-    let accepted = stack.wait_for_verdict(stack.configure(&file(good)).await?).await?;
-    assert!(accepted.starts_with("True "), "{accepted}");
+    stack.wait_until_deployed(stack.configure(&file(good)).await?).await?;
     stack.check_routes().await?;
 
     let plugin = stack.env.objects.get(HAPROXY_PLUGIN, stack.env.system(), "error-file").await?;

@@ -3,12 +3,13 @@
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
-    cluster::{DEPLOYMENT, POD, PodState},
+    cluster::{
+        DEPLOYMENT, POD, PodState,
+        stack::{HAPROXY, Stack, one_controller},
+    },
     eventually,
 };
 use serde_json::{Value, json};
-
-use haptic_e2e::cluster::stack::{HAPROXY, Stack};
 
 const OLD: &str = "haptic-haproxy:3.0";
 const NEW: &str = "haptic-haproxy:3.4";
@@ -18,6 +19,7 @@ const NEW: &str = "haptic-haproxy:3.4";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
     let old_image = |object: &mut Value| {
+        one_controller(object);
         if object["kind"] == "Deployment" && object["metadata"]["name"] == "haproxy" {
             object["spec"]["template"]["spec"]["containers"][0]["image"] = OLD.into();
         }
@@ -55,7 +57,7 @@ async fn mixed_fleet_updates_each_pod_according_to_its_version() -> Result<()> {
     let newer = snippet(json!({ "template": "http-request pause 1ms if { path /slow }\n" }));
     let verdict = stack.wait_for_verdict(stack.configure(&newer).await?).await?;
     assert!(verdict.starts_with("False HAProxyValidationFailed"), "{verdict}");
-    stack.wait_for_verdict(stack.configure(&snippet(Value::Null)).await?).await?;
+    stack.wait_until_deployed(stack.configure(&snippet(Value::Null)).await?).await?;
 
     let service = env.service("haproxy", 80).await?;
     let load = Load::start(service.address(), &Stack::targets());

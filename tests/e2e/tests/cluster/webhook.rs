@@ -7,7 +7,7 @@ use haptic_e2e::{
     Certificate,
     cluster::{
         CUSTOM_RESOURCE_DEFINITION, INGRESS, TestEnv, VALIDATING_WEBHOOK_CONFIGURATION, gadgets,
-        stack::{HAPTIC, Stack, route},
+        stack::{Change, HAPTIC, Stack, one_controller, route},
         webhook::{Webhook, WriteResult, enable_webhook},
     },
     eventually, get, ingress,
@@ -62,10 +62,10 @@ fn configured(object: &mut Value) {
 
 /// Starts the example with the webhook enabled, and waits until it is ready.
 async fn start(name: &str) -> Result<Stack> {
-    start_in(TestEnv::open(name).await?).await
+    start_in(TestEnv::open(name).await?, &configured).await
 }
 
-async fn start_in(env: TestEnv) -> Result<Stack> {
+async fn start_in(env: TestEnv, change: Change<'_>) -> Result<Stack> {
     let stack = Stack::prepare_in(env).await?;
     stack.env.apply_text(MAY_WATCH_GADGETS).await?;
     stack
@@ -76,7 +76,7 @@ async fn start_in(env: TestEnv) -> Result<Stack> {
         )
         .await?;
     Webhook::prepare(&stack).await?.renew().await?;
-    stack.finish(&configured).await?;
+    stack.finish(change).await?;
     stack.ready().await?;
     Ok(stack)
 }
@@ -266,7 +266,12 @@ async fn check_metrics(stack: &Stack) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reviews_every_served_version_of_a_kind() -> Result<()> {
     // The controllers of the other webhook tests would react to the CRD that this test creates.
-    let stack = start_in(TestEnv::open_isolated("admission-versions").await?).await?;
+    let env = TestEnv::open_isolated("admission-versions").await?;
+    let stack = start_in(env, &|object| {
+        configured(object);
+        one_controller(object);
+    })
+    .await?;
     let webhook = Webhook::prepare(&stack).await?;
     stack.env.objects.apply(&gadgets("webhook.example.com")).await?;
     let shop = stack.env.shop();

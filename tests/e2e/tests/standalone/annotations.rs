@@ -32,14 +32,12 @@ const PARALLEL_GROUPS: usize = 2;
 
 on_haproxy!(cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
 
-/// A module of its own, so that `make check` can skip it.
 mod oauth2_proxy {
     use super::oauth2_proxy_signs_in;
 
     haptic_e2e::on_haproxy!(oauth2_proxy_signs_in: signs_in_on_3_0 = "3.0", signs_in_on_3_4 = "3.4");
 }
 
-/// A module of its own, so that `make check` can skip it. The client is a Go program.
 mod http3 {
     use haptic_e2e::{builds, is_long_run};
 

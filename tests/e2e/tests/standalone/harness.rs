@@ -20,6 +20,7 @@ async fn load_is_clean_and_fast_enough_on_a_good_backend() -> Result<()> {
     load.wait_for_requests(900).await;
     let report = load.finish().await;
     report.assert_clean();
+    report.assert_steady();
     assert_eq!(echo.served(), report.requests + 1);
     Ok(())
 }

@@ -44,8 +44,7 @@ async fn killed_at(haproxy: &HaproxyBuild, victim: Victim, step: &str, change: C
     // The next process diffs against the agent's stored plan. Without that plan, the change would not reach the step
     // under test.
     eventually("the stored plan", async || {
-        let mut plans = std::fs::read_dir(shop.state().join("agent/plans")).ok()?.flatten();
-        plans.any(|plan| plan.path().extension().is_some_and(|ending| ending == "json")).then_some(())
+        shop.state().join(format!("agent/plans/{}.json", first.deployed_plan()?)).exists().then_some(())
     })
     .await;
     let before = first.processes()?;

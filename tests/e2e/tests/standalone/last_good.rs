@@ -12,6 +12,7 @@ const BASE: &str = "common/libraries/base.yaml";
 /// are applied again.
 async fn assert_rejected(shop: &Shop, haptic: &Haptic, path: &str, broken: &str, expected: &[&str]) -> Result<()> {
     let good = shop.read(path)?;
+    haptic.wait_until_deployed(None).await;
     let before = haptic.file_set()?;
     let processes = haptic.processes()?;
     let printed = haptic.lines().len();

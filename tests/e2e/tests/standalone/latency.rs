@@ -49,7 +49,9 @@ async fn endpoint_change(haproxy: HaproxyBuild) -> Result<()> {
         .await;
 
     load.wait_for_requests(100).await;
-    load.finish().await.assert_clean();
+    let report = load.finish().await;
+    report.assert_clean();
+    report.assert_steady();
     assert_eq!(haptic.processes()?, before, "an endpoint change must not cause a reload");
     Ok(())
 }

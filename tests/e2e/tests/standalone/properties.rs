@@ -88,14 +88,9 @@ impl Stage {
         }
         self.shop.apply("tenants", &objects)?;
         let deployed = async || {
-            let (config, pods) = (self.haptic.status("config").ok()?, self.haptic.status("pods").ok()?);
-            let (plan, pod) = (&config["observedPlan"], &pods["local"]);
-            let is_reported = *plan != self.plan
-                && pod["outcome"] == "serving"
-                && pod["appliedPlan"] == *plan
-                && pod["runningPlan"] == *plan
-                && self.haptic.status_text("objects").contains(&name);
-            (is_reported && get(self.shop.http(), &host, "/").await.ok()?.status == 200).then(|| plan.clone())
+            let plan = Value::from(self.haptic.deployed_plan()?);
+            let is_reported = plan != self.plan && self.haptic.status_text("objects").contains(&name);
+            (is_reported && get(self.shop.http(), &host, "/").await.ok()?.status == 200).then_some(plan)
         };
         self.plan = within(DEPLOY_TIMEOUT, &format!("the deployment of {name}"), deployed).await.0;
         Ok(())

@@ -132,6 +132,26 @@ on_haproxy!(stopped_worker:
     a_stopped_worker_is_reported_and_replaced_on_3_4 = "3.4",
 );
 
+/// A worker that gets no CPU time for several seconds looks the same to the agent.
+async fn paused_worker(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    let plan = haptic.wait_until_deployed(None).await;
+    let before = haptic.processes()?;
+    signal(before.worker, Signal::STOP)?;
+    haptic.wait_for_message(0, &["the pod's worker changed"]).await;
+    add_host(&shop, "meanwhile")?;
+    signal(before.worker, Signal::CONT)?;
+    haptic.wait_until_deployed(Some(&plan)).await;
+    wait_for_status(&shop, "meanwhile", 200).await;
+    haptic.wait_for_message(0, &["the running configuration is unknown"]).await;
+    let after = haptic.processes()?;
+    assert!(after.master == before.master && after.reloads > before.reloads, "{before:?} became {after:?}");
+    Ok(())
+}
+
+on_haproxy!(paused_worker: a_worker_that_missed_its_probes_is_reloaded_on_3_4 = "3.4");
+
 async fn crash_under_steady_change(haproxy: HaproxyBuild) -> Result<()> {
     let shop = Shop::open().await?;
     add_host(&shop, "deleted")?;

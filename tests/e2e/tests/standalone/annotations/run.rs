@@ -184,13 +184,11 @@ impl Run<'_> {
         loop {
             ticks.tick().await;
             let (config, pods) = (self.haptic.status("config")?, self.haptic.status("pods")?);
-            let (plan, pod) = (&config["observedPlan"], &pods["local"]);
+            let plan = &config["observedPlan"];
             let short_plan: String = text(plan).chars().take(12).collect();
             let validated = &config["validated"];
             if *plan != self.plan
-                && pod["outcome"] == "serving"
-                && pod["appliedPlan"] == *plan
-                && pod["runningPlan"] == *plan
+                && self.haptic.deployed_plan().is_some_and(|deployed| *plan == deployed)
                 && validated["status"] == "True"
                 && text(&validated["message"]).contains(&short_plan)
                 && self.haptic.status_text("objects").contains(&step.marker())

@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use haptic_agent_api::{AgentClient, ApplyResult, WorkerIdentity};
-use haptic_e2e::{Haptic, Shop, eventually};
+use haptic_e2e::{Shop, eventually};
 
 use super::{
     Run,
@@ -60,14 +60,6 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
     bail!("changes did not arrive: {missing:#?}\nlast skipped comparison: {skipped:?}\n{status}")
 }
 
-/// Returns the plan that the status files report as deployed.
-pub(crate) fn reported_plan(haptic: &Haptic) -> Option<String> {
-    let (config, pods) = (haptic.status("config").ok()?, haptic.status("pods").ok()?);
-    let (pod, plan) = (&pods["local"], &config["observedPlan"]);
-    let deployed = pod["outcome"] == "serving" && pod["appliedPlan"] == *plan && pod["runningPlan"] == *plan;
-    plan.as_str().filter(|_| deployed).map(str::to_owned)
-}
-
 pub(crate) fn live_instance(shop: &Shop) -> Instance {
     Instance { http: shop.http(), https: shop.https(), socket: shop.state().join("run/worker.sock") }
 }
@@ -87,7 +79,7 @@ async fn snapshot(run: &Run, probes: &Probes, compared: Option<&Deployment>) -> 
 
 /// The status files lag by 100 ms, so the agent has to confirm that no newer apply has begun.
 async fn deployment(run: &Run) -> Result<Deployment> {
-    let plan = reported_plan(run.haptic()).context("the status does not report a deployed plan")?;
+    let plan = run.haptic().deployed_plan().context("the status does not report a deployed plan")?;
     let state = AgentClient::unix(&run.shop.state().join("run/agent.sock")).state(false).await?;
     let has_plan =
         [state.applied_plan, state.running_plan].iter().all(|id| id.is_some_and(|id| id.to_string() == plan));

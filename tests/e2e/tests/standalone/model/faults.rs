@@ -9,7 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
     Run,
-    deployed::{converge, live_instance, reported_plan},
+    deployed::{converge, live_instance},
     view::loaded_files,
     world::GateUnit,
 };
@@ -121,7 +121,7 @@ impl Fault {
             Self::StallWorker => {
                 eventually("the status to report the stalled worker", async || {
                     let failed = run.haptic().status("pods").ok()?["local"]["outcome"] == "failed";
-                    ((failed && reported_plan(run.haptic()).is_none()) || is_replaced(run)).then_some(())
+                    ((failed && run.haptic().deployed_plan().is_none()) || is_replaced(run)).then_some(())
                 })
                 .await;
                 signal(worker, Signal::CONT);
