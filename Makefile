@@ -114,7 +114,7 @@ haproxies: ## Install HAProxy 3.0, 3.2 and 3.4 side by side for the tests
 	tests/tools/install-haproxies.sh $(patsubst %/bin,%,$(HAPTIC_HAPROXY_DIR))
 
 .PHONY: registry-tools
-registry-tools: ## Build an OCI registry and cosign for the tests
+registry-tools: ## Install an OCI registry and cosign for the tests
 	tests/tools/install-registry-tools.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: oauth2-proxy
@@ -122,7 +122,7 @@ oauth2-proxy: ## Install oauth2-proxy for the tests of external authentication
 	tests/tools/install-oauth2-proxy.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: cluster-tools
-cluster-tools: ## Build the test cluster from the Kubernetes Go modules
+cluster-tools: ## Build the test cluster and install Kubernetes
 	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: browser
@@ -169,9 +169,14 @@ test: test-tools build-debug authors-tools test-side ## Run every test (needs ro
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py $(FILTER:%=--filter %) $(SUITES)
 
 .PHONY: test-long
-test-long: ## Like test, but with the tests that wait or repeat at full length, and test-upgrade
+test-long: ## Like test, but on every HAProxy version and at full length; then test-cluster and test-upgrade
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
+	$(MAKE) test-cluster
 	$(MAKE) test-upgrade
+
+.PHONY: test-cluster
+test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)
+	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)) test
 
 .PHONY: previous-release
 previous-release: build-debug ## Build the previous release from git history for the upgrade test
@@ -221,6 +226,10 @@ lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luach
 	  (cd $$side && $(CARGO) clippy --workspace --all-targets -- -D warnings); done
 	@for side in $(filter tests/guests,$(SIDE_WORKSPACES)); do \
 	  (cd $$side && $(CARGO) clippy --workspace --target wasm32-wasip2 -- -D warnings); done
+
+.PHONY: vet
+vet: ## Run go vet on the test cluster
+	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)) vet
 
 .PHONY: deny
 deny: toolchain ## Check the licences, bans and sources of all Rust dependencies

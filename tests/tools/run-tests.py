@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the test suites of the main workspace, two at a time, and prints how long each took.
+"""Runs the test suites of the main workspace, two at a time, and records how long each test took.
 
 `cargo test` runs one binary after another, which leaves the CPU idle while its tests wait. cargo-nextest starts
 a process per test, so tests could not share a cluster or compiled plugins. Run this through `make check` or
@@ -7,185 +7,157 @@ a process per test, so tests could not share a cluster or compiled plugins. Run 
 """
 
 import argparse
-import json
+import contextlib
 import os
 import re
+import shutil
+import signal
 import subprocess
 import sys
+import tempfile
 import time
-from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-CARGO = os.environ.get("CARGO", "cargo")
+from test_plan import ROOT, Lane, Suite, Tier, plan
+
 LOGS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-logs"
-
-# Test targets that need root, Go, plugin toolchains or a browser. `make check` runs all others.
-EXTERNAL_TARGETS = re.compile(r"cluster.*|charts|api|tools|fetching")
-# The longest suites start first, so that the short ones fill the gaps at the end.
-LONGEST_FIRST = ["tools", "standalone", "charts", "go", "api", "cluster_status", "host", "conformance"]
-# The cluster tests spend part of their time waiting, so three of them keep two cores busy.
-CLUSTER_THREADS = max(3, os.cpu_count() or 1)
-PROGRESS_SECONDS = 60
-# One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
-GATEWAY_TESTS = [
-    "GatewayStaticAddresses",
-    "GRPCExactMethodMatching",
-    "HTTPRouteSimpleSameNamespace",
-    "TCPRouteReferenceGrant",
-    "TLSRouteSimpleSameNamespace",
-]
+RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED) <([\d.]+)s>$", re.MULTILINE)
+PROGRESS_SECONDS = 120
+SUITE_TIMEOUT_SECONDS = 30 * 60
+# On a full disk, a test cluster does not start and every test waits for it.
+MIN_FREE_BYTES = 2 << 30
+SLOWEST_SHOWN = 10
 
 
 @dataclass(frozen=True)
-class Suite:
-    """One test process."""
-
-    package: str
-    target: str
-    command: list[str]
-    directory: Path = ROOT
-    module: str = ""
-    external: bool = False
-    alone: bool = False
-
-    @property
-    def name(self) -> str:
-        return "/".join(filter(None, [self.package, self.target, self.module]))
-
-    @property
-    def log(self) -> Path:
-        return LOGS / (self.name.replace("/", "-") + ".log")
-
-    def split(self, module: str, **changes: Any) -> list["Suite"]:
-        """Returns this suite without the tests of `module`, and a suite of only those tests."""
-        rest = replace(self, command=[*self.command, "--skip", f"{module}::"])
-        return [rest, replace(self, command=[*self.command, f"{module}::"], module=module, **changes)]
-
-
-@dataclass(frozen=True)
-class Outcome:
-    suite: Suite
+class TestResult:
+    suite: str
+    name: str
     passed: bool
     seconds: float
 
-    def __str__(self) -> str:
-        return f"{self.seconds:6.0f} s  {'ok' if self.passed else 'FAILED':6}  {self.suite.name}"
+
+class Process:
+    """A suite that has been started."""
+
+    def __init__(self, suite: Suite, arguments: list[str]) -> None:
+        self.suite = suite
+        self.log = LOGS / (suite.label.replace("/", "-") + ".log")
+        self.started = time.monotonic()
+        # The test harness accepts --report-time if the variable is set. Its value unlocks nothing in the compiler.
+        environment = {**os.environ, "RUSTC_BOOTSTRAP": "no_crate"}
+        with self.log.open("w") as log:
+            self.child = subprocess.Popen(
+                suite.command + (arguments if "--exact" in suite.command else []),
+                cwd=suite.directory,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self.started
+
+    def stop(self, reason: str) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.child.pid, signal.SIGTERM)
+        self.child.wait()
+        with self.log.open("a") as log:
+            log.write(f"\nerror: {reason}\n")
+
+    def results(self) -> list[TestResult]:
+        """Returns the result of each test. A failure that names no test, or a script's result, has an empty name."""
+        lines = RESULT.findall(self.log.read_text(errors="replace"))
+        tests = [TestResult(self.suite.name, name, result == "ok", float(seconds)) for name, result, seconds in lines]
+        passed = self.child.returncode == 0
+        if not tests or passed != all(test.passed for test in tests):
+            tests.append(TestResult(self.suite.name, "", passed, self.seconds))
+        return tests
 
 
-def build_suites() -> list[Suite]:
-    """Builds the test binaries and returns every suite."""
-    command = [CARGO, "test", "--workspace", "--no-run", "--quiet", "--message-format=json-render-diagnostics"]
-    build = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
-    if build.returncode != 0:
-        sys.exit("error: cannot build the tests")
-    suites: list[Suite] = []
-    for artifact in map(json.loads, build.stdout.splitlines()):
-        if artifact.get("executable") and artifact["profile"]["test"]:
-            suites += suites_of(artifact)
-    if not suites:
-        sys.exit("error: cargo reported no test binaries")
-    go_root = Path(os.environ["HAPTIC_REGISTRY_TOOLS_DIR"]).parent
-    suites.append(Suite("cluster", "go", ["tests/tools/install-cluster.sh", str(go_root), "test"], external=True))
-    suites.append(Suite("gateway", "conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS], external=True))
-    suites.append(Suite("workspace", "doc", [CARGO, "test", "--workspace", "--doc"]))
-    rank = {target: index for index, target in enumerate(LONGEST_FIRST)}
-    return sorted(suites, key=lambda suite: (rank.get(suite.target, len(rank)), suite.name))
+def take_next(queue: list[Suite], running: list[Process]) -> Suite | None:
+    """Removes and returns the suite that may start now. It prefers a lane that is idle."""
+    busy = [process.suite.lane for process in running]
+    shared = [suite for suite in queue if suite.lane != Lane.ALONE]
+    if Lane.ALONE in busy or len(running) >= 2:
+        return None
+    candidates = sorted(shared, key=lambda suite: suite.lane in busy) or ([] if running else queue)
+    return queue.pop(queue.index(candidates[0])) if candidates else None
 
 
-def suites_of(artifact: dict[str, Any]) -> list[Suite]:
-    directory = Path(artifact["manifest_path"]).parent
-    target = artifact["target"]["name"] if artifact["target"]["kind"] == ["test"] else artifact["target"]["kind"][0]
-    command = [artifact["executable"]]
-    suite = Suite(directory.name, target, command, directory, external=bool(EXTERNAL_TARGETS.fullmatch(target)))
-    if suite.name == "e2e/cluster":
-        # Leases and request rates have deadlines that a second suite could make these tests miss.
-        return [replace(suite, command=[*command, f"--test-threads={CLUSTER_THREADS}"], alone=True)]
-    if suite.name == "e2e/standalone":
-        rest, latency = suite.split("latency", alone=True)
-        rest, http3 = rest.split("annotations::http3", external=True)
-        return [*rest.split("oauth2_proxy", external=True), http3, latency]
-    if suite.name == "e2e/charts":
-        # These need more builds, so only `make test-upgrade` and `make test-images` select them.
-        return suite.split("previous_release")[0].split("published")[:1]
-    if suite.name == "e2e/tools":
-        # These build haptic or its plugins again, so only `make test-install` selects them.
-        return suite.split("from_source")[:1]
-    if suite.name == "plugins/host":
-        # These tests check that large inputs fit into the default timeout of a plugin call.
-        return suite.split("first_party", alone=True)
-    if suite.name == "modules/fetching":
-        return suite.split("web", external=False)
-    return [suite]
-
-
-def run(suite: Suite) -> Outcome:
-    started = time.monotonic()
-    with suite.log.open("w") as log:
-        process = subprocess.run(
-            suite.command, cwd=suite.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False
-        )
-    passed = process.returncode == 0
-    if suite.module and "running 0 tests" in suite.log.read_text(errors="replace"):
-        suite.log.write_text(f"no test is in module `{suite.module}`: update {Path(__file__).name}\n")
-        passed = False
-    return Outcome(suite, passed, time.monotonic() - started)
-
-
-def run_all(suites: list[Suite], jobs: int) -> list[Outcome]:
-    outcomes: list[Outcome] = []
-    pool = ThreadPoolExecutor(jobs)
+def run(queue: list[Suite], arguments: list[str], timeout: float) -> list[tuple[Process, list[TestResult]]]:
+    running: list[Process] = []
+    finished = []
+    printed = time.monotonic()
     try:
-        pending = {pool.submit(run, suite): suite for suite in suites}
-        while pending:
-            done, _ = wait(pending, timeout=PROGRESS_SECONDS, return_when=FIRST_COMPLETED)
-            for future in done:
-                del pending[future]
-                outcomes.append(future.result())
-                print(outcomes[-1], flush=True)
-            if not done:
-                running = [suite.name for future, suite in pending.items() if future.running()]
-                print(f"{'':18}running {', '.join(running)}", flush=True)
+        while queue or running:
+            while suite := take_next(queue, running):
+                running.append(Process(suite, arguments))
+            time.sleep(0.05)
+            for process in list(running):
+                if process.seconds > timeout:
+                    process.stop(f"the suite was stopped after {timeout:.0f} s")
+                if process.child.poll() is not None:
+                    running.remove(process)
+                    finished.append((process, process.results()))
+                    status = "ok" if process.child.returncode == 0 else "FAILED"
+                    print(f"{process.seconds:6.0f} s  {status:6}  {process.suite.label}", flush=True)
+                    printed = time.monotonic()
+            if time.monotonic() - printed > PROGRESS_SECONDS:
+                print(f"{'':18}running {', '.join(process.suite.label for process in running)}", flush=True)
+                printed = time.monotonic()
     finally:
-        pool.shutdown(cancel_futures=True)
-    return outcomes
+        for process in running:
+            process.stop("the run was interrupted")
+    return finished
+
+
+def report_times(tests: list[TestResult]) -> None:
+    rows = [f"{it.seconds:.3f}\t{it.suite}\t{it.name}" for it in sorted(tests, key=lambda it: -it.seconds)]
+    (LOGS / "times.tsv").write_text("".join(f"{row}\n" for row in rows))
+    print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--local", action="store_true", help="skip suites that need root, Go, Node.js or a browser")
-    parser.add_argument("--jobs", type=int, default=2, help="number of suites to run at once (default: 2)")
+    parser.add_argument("--local", action="store_true", help="run only the tests of `make check`")
     parser.add_argument("--filter", action="append", default=[], help="run only tests whose name contains this")
-    parser.add_argument("--show-output", action="store_true", help="also print the output of suites that pass")
+    parser.add_argument("--show-output", action="store_true", help="also print the output of tests that pass")
     parser.add_argument("prefixes", nargs="*", metavar="SUITE", help="run only suites whose name starts with this")
     options = parser.parse_args()
-
-    suites = [suite for suite in build_suites() if not (options.local and suite.external)]
-    for prefix in options.prefixes:
-        if not any(suite.name.startswith(prefix) for suite in suites):
-            sys.exit(f"error: no suite matches `{prefix}`; choose from {', '.join(suite.name for suite in suites)}")
-    suites = [suite for suite in suites if suite.name.startswith(tuple(options.prefixes or [""]))]
-    if options.filter:
-        # One process per test binary: a filter replaces the split into modules.
-        binaries = {it.command[0]: it for it in suites if not it.module and Path(it.command[0]).is_absolute()}
-        suites = [replace(suite, command=[path, "--nocapture", *options.filter]) for path, suite in binaries.items()]
+    is_long = os.environ.get("HAPTIC_LONG_TESTS") == "1"
+    suites = plan(Tier.CHECK if options.local else Tier.LONG if is_long else Tier.TEST, options.prefixes, options.filter)
     LOGS.mkdir(parents=True, exist_ok=True)
+    for directory in (LOGS, tempfile.gettempdir()):
+        if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
+            sys.exit(f"error: the tests need {MIN_FREE_BYTES >> 30} GiB of free space in {directory}: try `make clean`")
     print(f"running {len(suites)} suites; their output is in {LOGS}", flush=True)
 
     started = time.monotonic()
-    outcomes = run_all([suite for suite in suites if not suite.alone], options.jobs)
-    outcomes += run_all([suite for suite in suites if suite.alone], 1)
-    failures = [outcome.suite for outcome in outcomes if not outcome.passed]
-    for suite in suites if options.show_output else failures:
-        print(f"\n--- output of {suite.name}\n{suite.log.read_text(errors='replace')}", flush=True)
-    if failures:
-        sys.exit(f"error: failed suites: {', '.join(suite.name for suite in failures)}")
-    print(f"all {len(outcomes)} suites passed in {time.monotonic() - started:.0f} s")
+    timeout = float("inf") if is_long or options.filter else SUITE_TIMEOUT_SECONDS
+    finished = run(suites, ["--show-output"] if options.show_output else [], timeout)
+    tests = [test for _, results in finished for test in results]
+    report_times(tests)
+    for process, _ in finished:
+        if options.show_output or process.child.returncode != 0:
+            lines = process.log.read_text(errors="replace").splitlines()
+            print(f"\n--- output of {process.suite.label}", *(it for it in lines if " ... ok <" not in it), sep="\n")
+    make = f"{'HAPTIC_LONG_TESTS=1 ' if is_long else ''}make {'check' if options.local else 'test'}"
+    failures = [(process, test) for process, results in finished for test in results if not test.passed]
+    for process, test in failures:
+        print(f"\nFAILED {test.suite} {test.name}\n  log:   {process.log}")
+        print(f"  rerun: {make} SUITES={test.suite}" + (f" FILTER={test.name}" if test.name else ""))
+    print(f"\nthe tests took {time.monotonic() - started:.0f} s")
+    print(f"{len(tests) - len(failures)} passed, {len(failures)} failed", flush=True)
+    sys.exit(1 if failures else 0)
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         main()
     except KeyboardInterrupt:

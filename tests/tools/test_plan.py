@@ -1,0 +1,143 @@
+"""Decides which tests each make target runs, and how they are grouped into processes."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from dataclasses import dataclass
+from enum import Enum, IntEnum
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+CARGO = os.environ.get("CARGO", "cargo")
+
+
+class Tier(IntEnum):
+    """The first make target that runs a test. Each includes the earlier ones."""
+
+    CHECK = 0
+    TEST = 1
+    LONG = 2
+    # Runs only if a filter selects it, as in `make test-upgrade`, `make test-images` and `make test-install`.
+    SELECTED = 3
+
+
+class Lane(Enum):
+    """A queue of suites. Those with a cluster mostly wait, so each runs beside one that keeps the CPU busy."""
+
+    CLUSTER = "cluster"
+    LOCAL = "local"
+    # Deadlines are the subject of these tests, so nothing runs beside them.
+    ALONE = "alone"
+
+
+# Each pattern is matched against the start of "SUITE TEST", and the first match counts.
+TIERS = [
+    (r"e2e/charts (previous_release|published)::|e2e/tools from_source::", Tier.SELECTED),
+    # A test of the harness, and the repeat of a scenario with Helm 3.
+    (r"e2e/standalone harness::|e2e/charts install::helm_3", Tier.LONG),
+    # These need root, Go, plugin toolchains or a browser.
+    (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
+    (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
+    # These take too long for every edit.
+    (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|latency|model|properties)", Tier.TEST),
+    (r"e2e/standalone (recovery|tenants::limits)::", Tier.TEST),
+]
+# A test that has a twin on HAProxy 3.4 is a repeat, unless it covers how changes reach a version without dynamic backends.
+OLDER_HAPROXY = re.compile(r"_on_3_[02]$")
+KEPT_ON_OLDER_HAPROXY = re.compile(r"e2e/standalone (serve::|(changes::|guard_entries::|model::a_deployed).*_on_3_0$)")
+LANES = [
+    (r"e2e/cluster leader::|e2e/standalone (latency|harness)::|plugin-host/host first_party::", Lane.ALONE),
+    (r"\S+/(cluster\w*|charts|api) ", Lane.CLUSTER),
+]
+# The longest suites start first, so that the short ones fill the gaps at the end.
+LONGEST_FIRST = ["e2e/cluster", "e2e/charts", "e2e/standalone", "e2e/tools", "agent/it", "plugin-host/host"]
+# These tests spend part of their time waiting, so more of them than there are cores can run at once.
+WAITING = re.compile(r"e2e/(cluster|charts|standalone)|agent/it|\S+/(api|cluster_status)")
+# One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
+GATEWAY_TESTS = [
+    "GatewayStaticAddresses",
+    "GRPCExactMethodMatching",
+    "HTTPRouteSimpleSameNamespace",
+    "TCPRouteReferenceGrant",
+    "TLSRouteSimpleSameNamespace",
+]
+
+
+@dataclass(frozen=True)
+class Suite:
+    """One test process. Its name is DIRECTORY/TARGET."""
+
+    name: str
+    command: list[str]
+    lane: Lane
+    directory: Path = ROOT
+
+    @property
+    def label(self) -> str:
+        return f"{self.name}/alone" if self.lane == Lane.ALONE else self.name
+
+
+@dataclass(frozen=True)
+class Binary:
+    name: str
+    path: str
+    directory: Path
+
+    def tests(self) -> list[str]:
+        listed = subprocess.check_output([self.path, "--list", "--format=terse"], cwd=self.directory, text=True)
+        return [line.removesuffix(": test") for line in listed.splitlines() if line.endswith(": test")]
+
+
+def plan(tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
+    """Builds the tests and returns the suites whose name has one of the prefixes. Filters select tests of any tier."""
+    binaries = build()
+    others = [
+        (Tier.TEST, Suite("gateway/conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS], Lane.CLUSTER)),
+        (Tier.LONG, Suite("workspace/doc", [CARGO, "test", "--workspace", "--doc"], Lane.LOCAL)),
+    ]
+    names = sorted([binary.name for binary in binaries] + [suite.name for _, suite in others])
+    for prefix in prefixes:
+        if not any(name.startswith(prefix) for name in names):
+            sys.exit(f"error: no suite matches `{prefix}`; choose from {', '.join(names)}")
+    wanted = tuple(prefixes or [""])
+    suites = [suite for it in binaries if it.name.startswith(wanted) for suite in suites_of(it, tier, filters)]
+    suites += [suite for first, suite in others if first <= tier and suite.name.startswith(wanted) and not filters]
+    if not suites:
+        sys.exit("error: no test is selected: check SUITES and FILTER")
+    rank = {name: index for index, name in enumerate(LONGEST_FIRST)}
+    return sorted(suites, key=lambda suite: (rank.get(suite.name, len(rank)), suite.name))
+
+
+def build() -> list[Binary]:
+    command = [CARGO, "test", "--workspace", "--no-run", "--quiet", "--message-format=json-render-diagnostics"]
+    built = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if built.returncode != 0:
+        sys.exit("error: cannot build the tests")
+    binaries = []
+    for artifact in map(json.loads, built.stdout.splitlines()):
+        if artifact.get("executable") and artifact["profile"]["test"]:
+            directory, target = Path(artifact["manifest_path"]).parent, artifact["target"]
+            name = target["name"] if target["kind"] == ["test"] else target["kind"][0]
+            binaries.append(Binary(f"{directory.name}/{name}", artifact["executable"], directory))
+    return binaries
+
+
+def suites_of(binary: Binary, tier: Tier, filters: list[str]) -> list[Suite]:
+    tests = binary.tests()
+    lanes: dict[Lane, list[str]] = {}
+    for test in tests:
+        if any(text in test for text in filters) if filters else tier_of(binary.name, test, tests) <= tier:
+            lane = next((lane for pattern, lane in LANES if re.match(pattern, f"{binary.name} {test}")), Lane.LOCAL)
+            lanes.setdefault(lane, []).append(test)
+    threads = (os.cpu_count() or 1) + bool(WAITING.fullmatch(binary.name))
+    command = [binary.path, "-Zunstable-options", "--report-time", f"--test-threads={threads}", "--exact"]
+    return [Suite(binary.name, command + selected, lane, binary.directory) for lane, selected in lanes.items()]
+
+
+def tier_of(suite: str, test: str, tests: list[str]) -> Tier:
+    name, twin = f"{suite} {test}", OLDER_HAPROXY.sub("_on_3_4", test)
+    tier = next((tier for pattern, tier in TIERS if re.match(pattern, name)), Tier.CHECK)
+    is_repeat = twin != test and twin in tests and not KEPT_ON_OLDER_HAPROXY.match(name)
+    return max(tier, Tier.LONG) if is_repeat else tier
