@@ -23,6 +23,7 @@ pub mod usage;
 
 mod authority;
 mod browser;
+mod command;
 mod curl;
 mod echo;
 mod fault;
@@ -42,6 +43,7 @@ mod wait;
 
 pub use authority::{Authority, Issued, SecretVolume, Subject, Validity};
 pub use browser::{Browser, ColorScheme, Scripts};
+pub use command::CommandOutput;
 pub use curl::Curl;
 pub use echo::Echo;
 pub use fault::{STEPS, Victim};

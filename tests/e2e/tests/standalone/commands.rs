@@ -5,28 +5,20 @@ use std::{
     fs,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Command,
 };
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{CONFIG, Shop, binary, builds};
+use haptic_e2e::{CONFIG, CommandOutput, Shop, binary, builds};
 
-struct Outcome {
-    code: i32,
-    out: String,
-    err: String,
-}
-
-fn haptic(arguments: &[&str]) -> Result<Outcome> {
+fn haptic(arguments: &[&str]) -> Result<CommandOutput> {
     let newest = builds(&["3.4"]).remove(0);
     let mut command = Command::new(binary());
     command.args(arguments);
     if matches!(arguments[0], "validate" | "render" | "diff" | "explain" | "preflight") {
         command.arg("--haproxy").arg(newest.path);
     }
-    let Output { status, stdout, stderr } = command.output().with_context(|| format!("run haptic {arguments:?}"))?;
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Outcome { code: status.code().context("killed by a signal")?, out: text(stdout), err: text(stderr) })
+    CommandOutput::of(&mut command)
 }
 
 fn directories(shop: &Shop) -> Vec<String> {

@@ -7,16 +7,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use anyhow::{Context as _, Result};
-use haptic_e2e::{Echo, Network, binary, builds, eventually, get, stop_processes_of};
+use anyhow::Result;
+use haptic_e2e::{CommandOutput, Echo, Network, binary, builds, eventually, get, stop_processes_of};
 use serde_json::Value;
 use tempfile::TempDir;
-
-struct Outcome {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
 
 /// An empty working directory. Dropping it stops the processes whose command line names it.
 struct Directory(TempDir);
@@ -39,16 +33,14 @@ impl Directory {
         Ok(command)
     }
 
-    fn run(&self, script: &str) -> Result<Outcome> {
-        let output = self.shell(script)?.output().with_context(|| format!("run {script}"))?;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok(Outcome { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) })
+    fn run(&self, script: &str) -> Result<CommandOutput> {
+        CommandOutput::of(&mut self.shell(script)?)
     }
 
     /// Runs a command line that must succeed without printing to standard error.
     fn ok(&self, script: &str) -> Result<String> {
         let outcome = self.run(script)?;
-        assert_eq!((outcome.code, &*outcome.err), (Some(0), ""), "{script}: {}", outcome.out);
+        assert_eq!((outcome.code, &*outcome.err), (0, ""), "{script}: {}", outcome.out);
         Ok(outcome.out)
     }
 
@@ -124,7 +116,7 @@ fn every_kind_of_input_renders_the_same() -> Result<()> {
         ),
     ] {
         let outcome = directory.run(script)?;
-        assert!(outcome.code == Some(code) && outcome.err.contains(message), "{script}: {}", outcome.err);
+        assert!(outcome.code == code && outcome.err.contains(message), "{script}: {}", outcome.err);
     }
     Ok(())
 }
@@ -145,7 +137,7 @@ fn library_prints_the_charts_files_and_nothing_is_overwritten() -> Result<()> {
         ("haptic library show ssl --snippet x", "use one of frontends/50-https"),
     ] {
         let outcome = directory.run(script)?;
-        assert!(outcome.code == Some(2) && outcome.err.contains(message), "{script}: {}", outcome.err);
+        assert!(outcome.code == 2 && outcome.err.contains(message), "{script}: {}", outcome.err);
     }
     assert_eq!(directory.ok("ls; cat *")?, "example.yaml\nssl.yaml\nmine\nmine\n");
     Ok(())
@@ -167,7 +159,7 @@ error: Ingress default/app: unknown field `hosts` in spec.rules[0]: did you mean
   |
   = next step: correct the field
 ";
-    assert!(outcome.code == Some(1) && outcome.err.contains(expected), "{}", outcome.err);
+    assert!(outcome.code == 1 && outcome.err.contains(expected), "{}", outcome.err);
     assert!(outcome.err.contains("m/secret.yaml:5") && !outcome.err.contains("hunter2"), "{}", outcome.err);
     let piped = directory.run("haptic render --standalone m/config.yaml --standalone - <m/example.yaml")?;
     assert!(piped.err.contains(&expected.replace("m/example.yaml", "<stdin>")), "{}", piped.err);
@@ -191,12 +183,12 @@ fn doctor_reports_the_machine_and_how_to_install_haproxy() -> Result<()> {
     let without_haproxy = format!("PATH=/nowhere HAPTIC_HAPROXY_DIR=/nowhere {}", binary().display());
     let outcome = directory.run(&format!("{without_haproxy} doctor --json"))?;
     let check = &serde_json::from_str::<Value>(&outcome.out)?["checks"][0];
-    assert_eq!((outcome.code, check["status"].as_str()), (Some(1), Some("failed")));
+    assert_eq!((outcome.code, check["status"].as_str()), (1, Some("failed")));
     assert!(check["nextStep"].as_str().is_some_and(|step| step.contains("apt-get install haproxy")), "{check}");
     let outcome = directory.run(&format!("{without_haproxy} run --standalone ."))?;
-    assert!(outcome.code == Some(2) && outcome.err.contains("apt-get install haproxy"), "{}", outcome.err);
+    assert!(outcome.code == 2 && outcome.err.contains("apt-get install haproxy"), "{}", outcome.err);
 
     let outcome = directory.run("haptic doctor --kubeconfig missing")?;
-    assert!(outcome.code == Some(1) && outcome.out.starts_with("FAIL API server: "), "{}", outcome.out);
+    assert!(outcome.code == 1 && outcome.out.starts_with("FAIL API server: "), "{}", outcome.out);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::{HaproxyBuild, Haptic, Shop, binary, builds, eventually, get, ingress, on_haproxy};
+use haptic_e2e::{CommandOutput, HaproxyBuild, Haptic, Shop, binary, builds, eventually, get, ingress, on_haproxy};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -49,13 +49,6 @@ spec:
 /// Two directories of manifests: `old` stays valid and `new` is edited.
 struct Project(TempDir);
 
-#[derive(Debug)]
-struct Outcome {
-    code: i32,
-    out: String,
-    err: String,
-}
-
 impl Project {
     fn new() -> Result<Self> {
         let project = Self(tempfile::tempdir()?);
@@ -79,12 +72,10 @@ impl Project {
     }
 
     /// Runs a command on `new`.
-    fn run(&self, arguments: &[&str]) -> Result<Outcome> {
+    fn run(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
         command.current_dir(self.0.path()).args(arguments).args(["--standalone", "new", "--haproxy"]);
-        let output = command.arg(builds(&["3.4"]).remove(0).path).output()?;
-        let (out, err) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
-        Ok(Outcome { code: output.status.code().context("killed by a signal")?, out, err })
+        CommandOutput::of(command.arg(builds(&["3.4"]).remove(0).path))
     }
 
     /// Returns the exit code of `validate` and its first finding that contains `words`.

@@ -5,21 +5,15 @@ mod haproxy;
 use std::{fs, process::Command};
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Certificate, binary};
+use haptic_e2e::{Certificate, CommandOutput, binary};
 use serde_json::{Value, json};
 
 const NGINX: &str = "nginx.ingress.kubernetes.io/";
 
 type Annotations<'a> = &'a [(&'a str, &'a str)];
 
-struct Outcome {
-    code: Option<i32>,
-    out: String,
-    err: String,
-}
-
 /// Runs the command without an HAProxy, on one `kubectl get` list for each file.
-fn run(files: &[&[Value]], arguments: &[&str]) -> Result<Outcome> {
+fn run(files: &[&[Value]], arguments: &[&str]) -> Result<CommandOutput> {
     let directory = tempfile::tempdir()?;
     for (number, items) in files.iter().enumerate() {
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": items });
@@ -27,15 +21,13 @@ fn run(files: &[&[Value]], arguments: &[&str]) -> Result<Outcome> {
     }
     let mut command = Command::new(binary());
     command.args(["migrate", "--resources"]).arg(directory.path()).args(arguments);
-    let output = command.env("PATH", "").env("HAPTIC_HAPROXY_DIR", directory.path()).output()?;
-    let (out, err) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
-    Ok(Outcome { code: output.status.code(), out, err })
+    CommandOutput::of(command.env("PATH", "").env("HAPTIC_HAPROXY_DIR", directory.path()))
 }
 
 /// Returns the JSON report, after checking the exit code.
 fn report(objects: &[Value], arguments: &[&str], code: i32) -> Result<Value> {
     let outcome = run(&[objects], &[arguments, &["--output", "json"]].concat())?;
-    assert_eq!(outcome.code, Some(code), "{}{}", outcome.out, outcome.err);
+    assert_eq!(outcome.code, code, "{}{}", outcome.out, outcome.err);
     serde_json::from_str(&outcome.out).context("parse the report")
 }
 
@@ -335,7 +327,7 @@ fn selects_the_ingresses_and_the_installation_by_class() -> Result<()> {
         (&["--configmap", "settings"], "NAMESPACE/NAME"),
     ] {
         let outcome = run(&[&objects], arguments)?;
-        assert!(outcome.code == Some(2) && outcome.err.contains(next_step), "{arguments:?}: {}", outcome.err);
+        assert!(outcome.code == 2 && outcome.err.contains(next_step), "{arguments:?}: {}", outcome.err);
     }
     Ok(())
 }
@@ -349,7 +341,7 @@ fn fails_if_an_ingress_of_the_dump_was_not_checked() -> Result<()> {
     for (name, other) in [("web", on_own_host("web", &[])), ("invalid", invalid), ("outdated", outdated)] {
         let outcome = run(&[&[on_own_host("web", &[])], &[other]], &[])?;
         let is_named = outcome.out.contains(&format!("Ingress shop/{name}: ")) && outcome.out.contains("  error ");
-        assert!(outcome.code == Some(1) && is_named, "{name}: {}{}", outcome.out, outcome.err);
+        assert!(outcome.code == 1 && is_named, "{name}: {}{}", outcome.out, outcome.err);
     }
     Ok(())
 }
@@ -364,8 +356,8 @@ fn no_format_prints_control_characters() -> Result<()> {
     let objects = [web, workload("edge", &["--configmap=edge/settings", &format!("--{hostile}")])];
     let objects = [&objects[..], &[config_map("edge", "settings", data)]].concat();
     for format in ["text", "json", "values"] {
-        let Outcome { code, out, err } = run(&[&objects], &["--output", format])?;
-        assert_eq!(code, Some(1), "{out}{err}");
+        let CommandOutput { code, out, err } = run(&[&objects], &["--output", format])?;
+        assert_eq!(code, 1, "{out}{err}");
         let all = format!("{out}{err}");
         assert!(
             !all.contains(['\u{1b}', '\u{9b}', '\u{202e}', '\r']) && !all.contains("\nIngress shop/forged"),

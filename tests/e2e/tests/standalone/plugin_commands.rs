@@ -5,28 +5,19 @@ mod run;
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Command,
 };
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::binary;
+use haptic_e2e::{CommandOutput, binary};
 use serde_json::Value;
 use tempfile::TempDir;
 
-struct Outcome {
-    code: i32,
-    out: String,
-    err: String,
-}
-
 /// Runs `haptic plugin …` in `directory`, which also holds the cache.
-fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<Outcome> {
+fn plugin(directory: &TempDir, arguments: &[&str]) -> Result<CommandOutput> {
     let mut command = Command::new(binary());
     command.arg("plugin").args(arguments).current_dir(directory).env("XDG_CACHE_HOME", directory.path().join("cache"));
-    let Output { status, stdout, stderr } =
-        command.output().with_context(|| format!("run haptic plugin {arguments:?}"))?;
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Outcome { code: status.code().context("killed by a signal")?, out: text(stdout), err: text(stderr) })
+    CommandOutput::of(&mut command)
 }
 
 fn module() -> Result<String> {

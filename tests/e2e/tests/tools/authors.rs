@@ -10,24 +10,19 @@ use std::{
     env, fs,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
-    process::{Command, Output},
+    process::Command,
 };
 
 use anyhow::{Context, Result, ensure};
 use guide::Guide;
 use haptic_e2e::{
-    Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config, stop_processes_of,
+    CommandOutput, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
+    stop_processes_of,
 };
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 const PORT: u16 = 5000;
-
-struct Outcome {
-    code: i32,
-    out: String,
-    err: String,
-}
 
 /// A plugin author's machine: an empty working directory and a tool cache that test runs share.
 struct Author {
@@ -69,13 +64,13 @@ impl Author {
         command
     }
 
-    fn run(&self, arguments: &[&str]) -> Result<Outcome> {
+    fn run(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let mut command = Command::new(binary());
-        outcome(self.configure(command.arg("plugin").args(arguments)), arguments)
+        CommandOutput::of(self.configure(command.arg("plugin").args(arguments)))
     }
 
     /// Runs a command that must succeed.
-    fn run_ok(&self, arguments: &[&str]) -> Result<Outcome> {
+    fn run_ok(&self, arguments: &[&str]) -> Result<CommandOutput> {
         let outcome = self.run(arguments)?;
         ensure!(
             outcome.code == 0,
@@ -86,12 +81,6 @@ impl Author {
         );
         Ok(outcome)
     }
-}
-
-fn outcome(command: &mut Command, arguments: &[&str]) -> Result<Outcome> {
-    let Output { status, stdout, stderr } = command.output().with_context(|| format!("run haptic {arguments:?}"))?;
-    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    Ok(Outcome { code: status.code().context("killed by a signal")?, out: text(stdout), err: text(stderr) })
 }
 
 fn sha256(path: &Path) -> Result<String> {
@@ -142,7 +131,7 @@ fn other_contracts(language: &str, native_test: &[&str]) -> Result<()> {
         let author = Author::new()?;
         author.run_ok(&["new", "my-check", "--language", language, "--contract", contract, "."])?;
         if let [program, arguments @ ..] = native_test {
-            let native = outcome(author.configure(Command::new(program).args(arguments)), native_test)?;
+            let native = CommandOutput::of(author.configure(Command::new(program).args(arguments)))?;
             ensure!(native.code == 0, "{native_test:?} exited with {}:\n{}{}", native.code, native.out, native.err);
         }
         let built = author.run_ok(&["build"])?;
@@ -336,7 +325,7 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
         let mut command = Command::new(binary());
         let arguments = ["plugin", "push", &module, &image, "--username", USER];
         author.configure(command.args(arguments)).env("HAPTIC_REGISTRY_PASSWORD", password);
-        let pushed = outcome(&mut command, &arguments)?;
+        let pushed = CommandOutput::of(&mut command)?;
         ensure!(pushed.code == code, "{}{}", pushed.out, pushed.err);
         ensure!(!format!("{}{}", pushed.out, pushed.err).contains(password), "the output contains the password");
     }

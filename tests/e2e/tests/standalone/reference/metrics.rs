@@ -15,12 +15,12 @@ use crate::product::listeners::all_metrics;
 struct Section {
     /// The Markdown before the table.
     text: String,
-    metrics: Vec<Entry>,
+    metrics: Vec<MetricRow>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Entry {
+struct MetricRow {
     name: String,
     /// Facts in addition to the metric's help text.
     #[serde(default)]
@@ -45,7 +45,7 @@ async fn page_matches_the_exported_metrics() -> Result<()> {
     expect_page("metrics.md", "Metrics", &parts.join("\n"))
 }
 
-fn row(entry: &Entry, metric: &Metric) -> Result<[String; 4]> {
+fn row(entry: &MetricRow, metric: &Metric) -> Result<[String; 4]> {
     let name = &entry.name;
     let labels = if metric.samples.is_empty() {
         entry.labels.clone().with_context(|| format!("{name} has no sample: list its labels in metrics.yaml"))?
