@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the test suites of the main workspace, two at a time, and records how long each test took.
+"""Runs the test suites of the main workspace, and records how long each test took.
 
 `cargo test` runs one binary after another, which leaves the CPU idle while its tests wait. cargo-nextest starts
 a process per test, so tests could not share a cluster or compiled plugins. Run this through `make check` or
@@ -19,10 +19,10 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from test_plan import ROOT, Lane, Suite, Tier, plan
+from test_plan import CORES, ROOT, Suite, Tier, plan
 
 LOGS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-logs"
-RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED) <([\d.]+)s>$", re.MULTILINE)
+RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED)$", re.MULTILINE)
 PROGRESS_SECONDS = 120
 SUITE_TIMEOUT_SECONDS = 30 * 60
 # On a full disk, a test cluster does not start and every test waits for it.
@@ -45,22 +45,45 @@ class Process:
         self.suite = suite
         self.log = LOGS / (suite.label.replace("/", "-") + ".log")
         self.started = time.monotonic()
-        # The test harness accepts --report-time if the variable is set. Its value unlocks nothing in the compiler.
-        environment = {**os.environ, "RUSTC_BOOTSTRAP": "no_crate"}
+        self.tests: list[TestResult] = []
+        # The test harness starts the tests in order, each as soon as a thread is free. It reports no times itself.
+        self.starts = [self.started] * suite.threads
+        self.unread = b""
         with self.log.open("w") as log:
             self.child = subprocess.Popen(
-                suite.command + (arguments if "--exact" in suite.command else []),
+                suite.command + (arguments if suite.tests else []),
                 cwd=suite.directory,
-                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
+        self.output = self.log.open("rb")
 
     @property
     def seconds(self) -> float:
         return time.monotonic() - self.started
+
+    @property
+    def active_tests(self) -> int:
+        return min(self.suite.threads, len(self.suite.tests) - len(self.tests)) if self.suite.tests else CORES
+
+    def poll(self) -> bool:
+        """Records the tests that have finished, and returns whether the suite has."""
+        has_exited, now = self.child.poll() is not None, time.monotonic()
+        lines, _, self.unread = (self.unread + self.output.read()).rpartition(b"\n")
+        for name, result in RESULT.findall(lines.decode(errors="replace")):
+            if name in self.suite.tests:
+                self.starts.append(now)
+                seconds = now - self.starts[self.suite.tests.index(name)]
+                self.tests.append(TestResult(self.suite.name, name, result == "ok", seconds))
+        if has_exited:
+            self.output.close()
+            passed = self.child.returncode == 0
+            # A script, or a failure that names no test, gets a result without a name.
+            if not self.tests or passed != all(test.passed for test in self.tests):
+                self.tests.append(TestResult(self.suite.name, "", passed, self.seconds))
+        return has_exited
 
     def stop(self, reason: str) -> None:
         with contextlib.suppress(ProcessLookupError):
@@ -69,41 +92,29 @@ class Process:
         with self.log.open("a") as log:
             log.write(f"\nerror: {reason}\n")
 
-    def results(self) -> list[TestResult]:
-        """Returns the result of each test. A failure that names no test, or a script's result, has an empty name."""
-        lines = RESULT.findall(self.log.read_text(errors="replace"))
-        tests = [TestResult(self.suite.name, name, result == "ok", float(seconds)) for name, result, seconds in lines]
-        passed = self.child.returncode == 0
-        if not tests or passed != all(test.passed for test in tests):
-            tests.append(TestResult(self.suite.name, "", passed, self.seconds))
-        return tests
+
+def may_start(suite: Suite, running: list[Process]) -> bool:
+    """Returns whether a core may be idle. Beside a busier suite, tests would get too little CPU time to be reliable."""
+    if any(it.alone for it in [suite, *(process.suite for process in running)]):
+        return not running
+    return sum(process.active_tests for process in running) <= CORES
 
 
-def take_next(queue: list[Suite], running: list[Process]) -> Suite | None:
-    """Removes and returns the suite that may start now. It prefers a lane that is idle."""
-    busy = [process.suite.lane for process in running]
-    shared = [suite for suite in queue if suite.lane != Lane.ALONE]
-    if Lane.ALONE in busy or len(running) >= 2:
-        return None
-    candidates = sorted(shared, key=lambda suite: suite.lane in busy) or ([] if running else queue)
-    return queue.pop(queue.index(candidates[0])) if candidates else None
-
-
-def run(queue: list[Suite], arguments: list[str], timeout: float) -> list[tuple[Process, list[TestResult]]]:
+def run(queue: list[Suite], arguments: list[str], timeout: float) -> list[Process]:
     running: list[Process] = []
     finished = []
     printed = time.monotonic()
     try:
         while queue or running:
-            while suite := take_next(queue, running):
-                running.append(Process(suite, arguments))
+            while queue and may_start(queue[0], running):
+                running.append(Process(queue.pop(0), arguments))
             time.sleep(0.05)
             for process in list(running):
                 if process.seconds > timeout:
                     process.stop(f"the suite was stopped after {timeout:.0f} s")
-                if process.child.poll() is not None:
+                if process.poll():
                     running.remove(process)
-                    finished.append((process, process.results()))
+                    finished.append(process)
                     status = "ok" if process.child.returncode == 0 else "FAILED"
                     print(f"{process.seconds:6.0f} s  {status:6}  {process.suite.label}", flush=True)
                     printed = time.monotonic()
@@ -117,7 +128,7 @@ def run(queue: list[Suite], arguments: list[str], timeout: float) -> list[tuple[
 
 
 def report_times(tests: list[TestResult]) -> None:
-    rows = [f"{it.seconds:.3f}\t{it.suite}\t{it.name}" for it in sorted(tests, key=lambda it: -it.seconds)]
+    rows = [f"{it.seconds:.1f}\t{it.suite}\t{it.name}" for it in sorted(tests, key=lambda it: -it.seconds)]
     (LOGS / "times.tsv").write_text("".join(f"{row}\n" for row in rows))
     print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
 
@@ -140,14 +151,14 @@ def main() -> None:
     started = time.monotonic()
     timeout = float("inf") if is_long or options.filter else SUITE_TIMEOUT_SECONDS
     finished = run(suites, ["--show-output"] if options.show_output else [], timeout)
-    tests = [test for _, results in finished for test in results]
+    tests = [test for process in finished for test in process.tests]
     report_times(tests)
-    for process, _ in finished:
+    for process in finished:
         if options.show_output or process.child.returncode != 0:
             lines = process.log.read_text(errors="replace").splitlines()
-            print(f"\n--- output of {process.suite.label}", *(it for it in lines if " ... ok <" not in it), sep="\n")
+            print(f"\n--- output of {process.suite.label}", *(it for it in lines if not it.endswith(" ok")), sep="\n")
     make = f"{'HAPTIC_LONG_TESTS=1 ' if is_long else ''}make {'check' if options.local else 'test'}"
-    failures = [(process, test) for process, results in finished for test in results if not test.passed]
+    failures = [(process, test) for process in finished for test in process.tests if not test.passed]
     for process, test in failures:
         print(f"\nFAILED {test.suite} {test.name}\n  log:   {process.log}")
         print(f"  rerun: {make} SUITES={test.suite}" + (f" FILTER={test.name}" if test.name else ""))

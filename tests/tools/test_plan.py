@@ -6,11 +6,12 @@ import re
 import subprocess
 import sys
 from dataclasses import dataclass
-from enum import Enum, IntEnum
+from enum import IntEnum
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CARGO = os.environ.get("CARGO", "cargo")
+CORES = os.cpu_count() or 1
 
 
 class Tier(IntEnum):
@@ -21,15 +22,6 @@ class Tier(IntEnum):
     LONG = 2
     # Runs only if a filter selects it, as in `make test-upgrade`, `make test-images` and `make test-install`.
     SELECTED = 3
-
-
-class Lane(Enum):
-    """A queue of suites. Those with a cluster mostly wait, so each runs beside one that keeps the CPU busy."""
-
-    CLUSTER = "cluster"
-    LOCAL = "local"
-    # Deadlines are the subject of these tests, so nothing runs beside them.
-    ALONE = "alone"
 
 
 # Each pattern is matched against the start of "SUITE TEST", and the first match counts.
@@ -47,13 +39,11 @@ TIERS = [
 # A test that has a twin on HAProxy 3.4 is a repeat, unless it covers how changes reach a version without dynamic backends.
 OLDER_HAPROXY = re.compile(r"_on_3_[02]$")
 KEPT_ON_OLDER_HAPROXY = re.compile(r"e2e/standalone (serve::|(changes::|guard_entries::|model::a_deployed).*_on_3_0$)")
-LANES = [
-    (r"e2e/cluster leader::|e2e/standalone (latency|harness)::|plugin-host/host first_party::", Lane.ALONE),
-    (r"\S+/(cluster\w*|charts|api) ", Lane.CLUSTER),
-]
+# Deadlines are the subject of these tests, so nothing runs beside them.
+ALONE = re.compile(r"e2e/cluster leader::|e2e/standalone (latency|harness)::|plugin-host/host first_party::")
 # The longest suites start first, so that the short ones fill the gaps at the end.
 LONGEST_FIRST = ["e2e/cluster", "e2e/charts", "e2e/standalone", "e2e/tools", "agent/it", "plugin-host/host"]
-# These tests spend part of their time waiting, so more of them than there are cores can run at once.
+# These tests spend part of their time waiting, so each core runs two of them.
 WAITING = re.compile(r"e2e/(cluster|charts|standalone)|agent/it|\S+/(api|cluster_status)")
 # One Gateway API conformance test for each kind of route, and one for addresses. `make conformance` runs them all.
 GATEWAY_TESTS = [
@@ -71,12 +61,15 @@ class Suite:
 
     name: str
     command: list[str]
-    lane: Lane
     directory: Path = ROOT
+    # In the order in which they start. Empty for a script.
+    tests: tuple[str, ...] = ()
+    threads: int = CORES
+    alone: bool = False
 
     @property
     def label(self) -> str:
-        return f"{self.name}/alone" if self.lane == Lane.ALONE else self.name
+        return f"{self.name}/alone" if self.alone else self.name
 
 
 @dataclass(frozen=True)
@@ -94,8 +87,8 @@ def plan(tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
     """Builds the tests and returns the suites whose name has one of the prefixes. Filters select tests of any tier."""
     binaries = build()
     others = [
-        (Tier.TEST, Suite("gateway/conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS], Lane.CLUSTER)),
-        (Tier.LONG, Suite("workspace/doc", [CARGO, "test", "--workspace", "--doc"], Lane.LOCAL)),
+        (Tier.TEST, Suite("gateway/conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS])),
+        (Tier.LONG, Suite("workspace/doc", [CARGO, "test", "--workspace", "--doc"])),
     ]
     names = sorted([binary.name for binary in binaries] + [suite.name for _, suite in others])
     for prefix in prefixes:
@@ -107,7 +100,7 @@ def plan(tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
     if not suites:
         sys.exit("error: no test is selected: check SUITES and FILTER")
     rank = {name: index for index, name in enumerate(LONGEST_FIRST)}
-    return sorted(suites, key=lambda suite: (rank.get(suite.name, len(rank)), suite.name))
+    return sorted(suites, key=lambda suite: (suite.alone, rank.get(suite.name, len(rank)), suite.name))
 
 
 def build() -> list[Binary]:
@@ -126,14 +119,16 @@ def build() -> list[Binary]:
 
 def suites_of(binary: Binary, tier: Tier, filters: list[str]) -> list[Suite]:
     tests = binary.tests()
-    lanes: dict[Lane, list[str]] = {}
+    groups: dict[bool, list[str]] = {}
     for test in tests:
         if any(text in test for text in filters) if filters else tier_of(binary.name, test, tests) <= tier:
-            lane = next((lane for pattern, lane in LANES if re.match(pattern, f"{binary.name} {test}")), Lane.LOCAL)
-            lanes.setdefault(lane, []).append(test)
-    threads = (os.cpu_count() or 1) + bool(WAITING.fullmatch(binary.name))
-    command = [binary.path, "-Zunstable-options", "--report-time", f"--test-threads={threads}", "--exact"]
-    return [Suite(binary.name, command + selected, lane, binary.directory) for lane, selected in lanes.items()]
+            groups.setdefault(bool(ALONE.match(f"{binary.name} {test}")), []).append(test)
+    threads = 2 * CORES if WAITING.fullmatch(binary.name) else CORES
+    command = [binary.path, f"--test-threads={threads}", "--exact"]
+    return [
+        Suite(binary.name, command + names, binary.directory, tuple(names), threads, alone)
+        for alone, names in groups.items()
+    ]
 
 
 def tier_of(suite: str, test: str, tests: list[str]) -> Tier:

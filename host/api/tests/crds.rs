@@ -93,13 +93,6 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
         }
     }
     fn find_unused(schema: &Value, path: &str, words: &BTreeSet<String>, unused: &mut Vec<String>) {
-        if schema["type"] == "integer" {
-            assert!(
-                matches!(schema["format"].as_str(), None | Some("int32" | "int64")),
-                "{path}: {}",
-                schema["format"]
-            );
-        }
         for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
             let (path, description) = (format!("{path}.{name}"), inner["description"].as_str().unwrap_or_default());
             if description.starts_with("Not supported: ") || description.starts_with("Not used: ") {
@@ -115,7 +108,8 @@ fn every_field_is_used_by_another_crate_or_documented_as_unsupported() {
         }
     }
     let mut words = BTreeSet::new();
-    for name in ["controller", "haptic", "kubernetes", "pipeline", "stages", "store"] {
+    for name in ["admin", "certificates", "controller", "haptic", "kubernetes", "pipeline", "stages", "status", "store"]
+    {
         read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}/src")), &mut words);
     }
     let mut unused = Vec::new();

@@ -61,6 +61,8 @@ impl Helm {
         // Never fall back to the developer's own kubeconfig.
         let missing = self.home.path().join("kubeconfig");
         command.args(arguments).env("KUBECONFIG", self.kubeconfig.as_ref().unwrap_or(&missing));
+        // Garbage collection takes a fifth of the time of a render.
+        command.env("GOGC", "400");
         for (variable, directory) in
             [("HELM_CACHE_HOME", "cache"), ("HELM_CONFIG_HOME", "config"), ("HELM_DATA_HOME", "data")]
         {

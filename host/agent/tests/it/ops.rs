@@ -54,7 +54,8 @@ async fn servers_are_added_changed_and_deleted_in_the_same_worker() {
         let weigh = Op::ServerSetWeight { backend: b.clone(), server: s.clone(), weight: 77 };
         let result = pod.run(&set.with("note.txt", FileKind::General, "changed"), vec![readdress, weigh]).await;
         assert!(result.ok && result.mode == Mode::Runtime, "{version}: {result:?}");
-        assert_eq!(pod.get("one.test").await, "four", "{version}");
+        // HAProxy changes the address in a task of its own, after it has responded to the command.
+        until(&format!("the new address on {version}"), async || pod.get("one.test").await == "four").await;
         assert!(pod.runtime_command("show servers state be_one").await.contains(" 77 "), "{version}");
 
         let ready = Op::ServerSetState { backend: b.clone(), server: name("s1"), state: ServerState::Ready };

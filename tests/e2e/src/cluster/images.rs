@@ -23,9 +23,11 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     let haptic = fs::canonicalize(binary())
         .with_context(|| format!("{} is missing: run `cargo build --workspace --all-targets`", binary().display()))?;
     let mut images = images_of(&haptic)?;
-    // Only the first controller of a cluster compiles the plugins, which costs more CPU time than the rest of a start.
-    let cache = path.with_file_name("plugin-cache");
-    fs::create_dir(&cache).and_then(|()| chown(&cache, Some(USER), Some(USER))).context("create the plugin cache")?;
+    // Compiling the plugins costs more CPU time than the rest of a controller's start, so all clusters share the result.
+    let cache = haptic.with_file_name("e2e-pod-plugin-cache");
+    fs::create_dir_all(&cache)
+        .and_then(|()| chown(&cache, Some(USER), Some(USER)))
+        .context("create the plugin cache")?;
     images["haptic"]["caches"] = json!({ "/state/plugin-cache": cache });
     images.extend(further);
     let previous = previous_release().join("haptic");

@@ -111,7 +111,8 @@ fn rendered_configuration_is_valid_on_every_haproxy_version() -> Result<()> {
     for case in Case::all()? {
         let directory = tempfile::tempdir().context("create a temporary directory")?;
         write_configuration(&helm.render(&case.values())?, directory.path())?;
-        for haproxy in builds(&["3.0", "3.2", "3.4"]) {
+        let is_repeated = case.name == "defaults" || haptic_e2e::is_long_run();
+        for haproxy in builds(if is_repeated { &["3.0", "3.2", "3.4"] } else { &["3.4"] }) {
             let mut command = Command::new(binary());
             command.args(["validate", "--standalone"]).arg(directory.path()).arg("--haproxy").arg(&haproxy.path);
             let output = command.output().context("run haptic validate")?;

@@ -4,11 +4,12 @@ use std::process::Command;
 
 use anyhow::Result;
 use haptic_e2e::{binary, cluster::TestEnv, eventually};
+use rustix::process::Signal;
 use serde_json::json;
 
 use crate::{
     helm::{Helm, chart},
-    release::Release,
+    release::{CONTROLLERS, Release},
 };
 
 fn doctor(env: &TestEnv) -> Result<(bool, String)> {
@@ -31,7 +32,8 @@ async fn wait_for_failure(env: &TestEnv, words: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn doctor_names_each_broken_part() -> Result<()> {
-    let release = Release::prepare_isolated(Helm::four()?, "doctor").await?;
+    let env = TestEnv::open_isolated_bare("doctor").await?;
+    let release = Release::prepare_in(env, Helm::four()?, &chart("haptic-crds")).await?;
     let (env, namespace) = (&release.env, release.env.system());
     wait_for_failure(env, &["has no HAProxyTemplateConfig"]).await;
 
@@ -55,6 +57,9 @@ async fn doctor_names_each_broken_part() -> Result<()> {
     wait_for_failure(env, &["Accepted=False", "spec.extraContext.hsts"]).await;
     patch("htplcfg", "haptic", replace("/spec/extraContext/hsts", json!(""))).await?;
     patch("service", "haptic-webhook", replace("/spec/ports/0/targetPort", json!(1))).await?;
+    // The API server of Kubernetes 1.34 keeps using an open connection to the previous port.
+    let controller = env.ready_pods(CONTROLLERS, 1).await?.remove(0);
+    env.signal(&controller.name, "haptic", Signal::KILL).await?;
     wait_for_failure(env, &["webhook", "failed calling"]).await;
     kubectl(&["delete", "rolebinding", "--all"]).await?;
     patch("secret", "haptic-agent", replace("/data/tls.crt", json!(""))).await?;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
-    Load, Scrape,
-    cluster::{INGRESS, SECRET, TEMPLATE_CONFIG, condition_summary},
+    Load, Scrape, binary,
+    cluster::{INGRESS, SECRET, TEMPLATE_CONFIG, TestEnv, condition_summary, images_of},
     get, ingress, within,
 };
 use serde_json::{Value, json};
@@ -24,14 +24,14 @@ fn revision(name: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_3_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
-    run_lifecycle(Release::prepare_isolated(Helm::three()?, "helm3").await?, async |_| Ok(())).await
+    run_lifecycle(prepare(Helm::three()?, "helm3").await?, async |_| Ok(())).await
 }
 
 /// Watches specific namespaces, so that the chart creates Roles. Has a default certificate and the library
 /// `ingress-nginx`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Result<()> {
-    let mut release = Release::prepare_isolated(Helm::four()?, "helm4").await?;
+    let mut release = prepare(Helm::four()?, "helm4").await?;
     let watched = |resource: &str, version: &str, second: &str| {
         json!({ "apiVersion": version, "resources": resource, "indexBy": ["metadata.namespace", second],
                 "namespaces": [release.env.shop()] })
@@ -53,6 +53,12 @@ async fn helm_4_installs_upgrades_under_load_rolls_back_and_uninstalls() -> Resu
     release.set(&json!({ "libraries": ["base", "ssl", "ingress", "ingress-nginx"] }));
     release.set(&json!({ "config": { "extraContext": defaults } }));
     run_lifecycle(release, check_nginx_snippet).await
+}
+
+/// Prepares a release in a cluster of its own, because the test lists all objects. Its controllers have no plugin cache.
+async fn prepare(helm: Helm, name: &str) -> Result<Release> {
+    let env = TestEnv::open_with_images(name, images_of(&binary())?).await?;
+    Release::prepare_in(env, helm, &chart("haptic-crds")).await
 }
 
 /// Runs the lifecycle, with `check` as a further step after the installation.

@@ -64,7 +64,7 @@ const TCP_CONFLICTS: [(&str, &[&str]); 4] = [
 
 #[test]
 fn rejects_unknown_or_invalid_values_with_their_path() -> Result<()> {
-    for helm in Helm::both()? {
+    for helm in Helm::both()?.into_iter().skip(usize::from(!haptic_e2e::is_long_run())) {
         for &(value, parts) in INVALID_VALUES {
             let chart = chart("haptic");
             let stderr =

@@ -37,11 +37,6 @@ impl Release {
         Self::with_shop(shared_env(name).await?, helm).await
     }
 
-    /// Like [`Self::prepare`], in a cluster of its own, for a test that changes or lists cluster-wide objects.
-    pub(crate) async fn prepare_isolated(helm: Helm, name: &str) -> Result<Self> {
-        Self::prepare_in(TestEnv::open_isolated_bare(name).await?, helm, &chart("haptic-crds")).await
-    }
-
     /// Like [`Self::prepare`], with the given environment and CRD chart.
     pub(crate) async fn prepare_in(env: TestEnv, helm: Helm, crd_chart: &str) -> Result<Self> {
         let helm = helm.with_cluster(env.cluster().kubeconfig());

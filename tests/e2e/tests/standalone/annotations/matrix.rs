@@ -65,14 +65,18 @@ pub(super) fn runs(source: &Source, case: &Case, variants: &[Variant]) -> Vec<Ve
         let small = variants.iter().filter(|variant| variant.bodies == Bodies::AsWritten);
         return vec![small.cycle().take(count).copied().collect()];
     }
-    let waits = ["Mock-Delay", "milliseconds"].iter().any(|word| source.mentions(word));
     let limits_bodies =
         ["body-size", "body_size", "bandwidth-limit", "limit-rate"].iter().any(|key| source.mentions(key));
     let is_wanted = |(index, variant): &(usize, &Variant)| match variant.bodies {
         Bodies::Large => !limits_bodies,
-        Bodies::AsWritten => *index < 2 || !waits || is_long_run(),
+        Bodies::AsWritten => *index < 2 || !is_timed(source) || is_long_run(),
     };
     variants.iter().enumerate().filter(is_wanted).map(|(_, variant)| vec![*variant; count]).collect()
+}
+
+/// Returns whether a case delays a response or measures its duration.
+pub(super) fn is_timed(source: &Source) -> bool {
+    ["Mock-Delay", "milliseconds"].iter().any(|word| source.mentions(word))
 }
 
 // === impl Variant ===

@@ -224,7 +224,7 @@ impl Run<'_> {
         }
         let cases = self.cases.iter().filter(|case| steps.contains(&case.step));
         let findings = &findings;
-        let checks = cases.map(|prepared| async move {
+        let check = async |prepared: &Prepared<'_>| {
             let label = prepared.source.label.as_str();
             let mut problems = check_findings(&prepared.case, findings.get(label).map_or(&[], Vec::as_slice));
             match self.check_requests(prepared).await {
@@ -232,8 +232,13 @@ impl Run<'_> {
                 Err(error) => problems.push(format!("{error:#}")),
             }
             problems.into_iter().map(|problem| format!("{label}: {problem}")).collect::<Vec<_>>()
-        });
-        failures.extend(stream::iter(checks).buffer_unordered(PARALLEL_CASES).concat().await);
+        };
+        // The cases that depend on timing run afterwards, so that the others' requests do not delay theirs.
+        let (timed, others): (Vec<_>, Vec<_>) = cases.partition(|case| matrix::is_timed(case.source));
+        for batch in [others, timed] {
+            failures
+                .extend(stream::iter(batch.into_iter().map(&check)).buffer_unordered(PARALLEL_CASES).concat().await);
+        }
         Ok(failures)
     }
 
