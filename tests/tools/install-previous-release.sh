@@ -32,12 +32,11 @@ trap 'rm -rf "$work"' EXIT
 git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$work"
 cd "$work"
 
-# The current profiles make the dependencies identical to those that are already compiled. Both versions of a haptic crate
-# have the same name and version, so a different debug level keeps cargo from taking one for the other.
+# The current profiles make the dependencies identical to those that are already compiled. haptic's own crates are not
+# optimised, which shortens their build.
 {
   sed '/^\[profile\./,$d' Cargo.toml
-  sed -n '/^\[profile\.dev\]/,/^\[profile\.release\]/p' "$REPOSITORY/Cargo.toml"
-  sed -n 's/^name = "\(haptic[a-z0-9-]*\)"$/[profile.dev.package.\1]\ndebug = false/p' Cargo.lock
+  sed -n '/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p' "$REPOSITORY/Cargo.toml"
 } >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
 

@@ -34,7 +34,9 @@ TIERS = [
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
     # These take too long for every edit.
     (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|latency|model|properties)", Tier.TEST),
-    (r"e2e/standalone (recovery|tenants::limits)::", Tier.TEST),
+    (r"e2e/standalone (fetch|gateway|plugin_commands|recovery|tenants::limits|traffic)::", Tier.TEST),
+    (r"agent/it (crash|load::thousands)|haproxy/plan_worker (tls|limits)|haproxy/check_jail memory", Tier.TEST),
+    (r"plugin-testing/conformance (first_party|fallible|outputs::bench)|plugin-host/host haproxy_verdicts", Tier.TEST),
 ]
 # A test that has a twin on HAProxy 3.4 is a repeat, unless it covers how changes reach a version without dynamic backends.
 OLDER_HAPROXY = re.compile(r"_on_3_[02]$")
