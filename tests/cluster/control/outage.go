@@ -2,6 +2,9 @@ package control
 
 import (
 	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
 	"syscall"
 	"time"
 )
@@ -13,6 +16,8 @@ const longOutage = 5 * time.Second
 
 // dnsOverlap is how long the old CoreDNS keeps serving while its replacement syncs with the API server.
 const dnsOverlap = 3 * time.Second
+
+var emptyEndpointChain = regexp.MustCompile(`chain (endpoint-\S+) \{\s*\}`)
 
 // stop stops a component. For the API server, it also records the start of the outage.
 func (p *Plane) stop(ctx context.Context, process *Process, signal syscall.Signal) {
@@ -41,10 +46,30 @@ func (p *Plane) restart(ctx context.Context, process *Process) error {
 			continue
 		}
 		client.Stop(ctx, syscall.SIGKILL)
+		if name == "kube-proxy" {
+			if err := deleteEmptyEndpointChains(ctx); err != nil {
+				return err
+			}
+		}
 		if err := client.Start(); err != nil {
 			return err
 		}
 	}
 	// DNS must stay available throughout.
 	return p.byName["coredns"].Replace(dnsOverlap)
+}
+
+// deleteEmptyEndpointChains deletes the chains that kube-proxy has flushed but not yet deleted. After a restart, version
+// 1.34 would take such a chain for a complete one, and its endpoint would be unreachable when it returns.
+func deleteEmptyEndpointChains(ctx context.Context) error {
+	rules, err := exec.CommandContext(ctx, "nft", "list", "table", "ip", "kube-proxy").Output()
+	if err != nil {
+		return fmt.Errorf("list the rules of kube-proxy: %w", err)
+	}
+	for _, match := range emptyEndpointChain.FindAllStringSubmatch(string(rules), -1) {
+		if output, err := exec.CommandContext(ctx, "nft", "delete", "chain", "ip", "kube-proxy", match[1]).CombinedOutput(); err != nil {
+			return fmt.Errorf("delete the chain %s: %w: %s", match[1], err, output)
+		}
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-//! Tests with a tight deadline. `make test` and `make check` run this module while no other test is running.
+//! Tests with a tight deadline. `make test` runs this module while no other test is running.
 
 use std::time::Duration;
 
