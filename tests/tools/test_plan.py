@@ -40,7 +40,10 @@ TIERS = [
 ]
 # A test that has a twin on HAProxy 3.4 is a repeat, unless it covers how changes reach a version without dynamic backends.
 OLDER_HAPROXY = re.compile(r"_on_3_[02]$")
-KEPT_ON_OLDER_HAPROXY = re.compile(r"e2e/standalone (serve::|(changes::|guard_entries::|model::a_deployed).*_on_3_0$)")
+# The two `kill` tests are not twins: each covers half of the steps.
+KEPT_ON_OLDER_HAPROXY = re.compile(
+    r"e2e/standalone (serve::|(changes::|guard_entries::|kill::|model::a_deployed).*_on_3_0$)"
+)
 # Deadlines are the subject of these tests, so nothing runs beside them.
 ALONE = re.compile(r"e2e/cluster leader::|e2e/standalone (latency|harness)::|plugin-host/host first_party::")
 # The longest suites start first, so that the short ones fill the gaps at the end.

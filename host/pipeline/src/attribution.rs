@@ -20,6 +20,8 @@ use crate::{
 
 /// Maximum length of a line that a finding quotes.
 const MAX_QUOTED_BYTES: usize = 200;
+/// Length of the start of a line that identifies it when findings are compared.
+const MAX_MATCHED_CHARS: usize = 200;
 
 /// The findings and affected units for a render that HAProxy rejected.
 #[derive(Clone, Debug, Default)]
@@ -214,7 +216,7 @@ impl<'a> LineSource<'a> {
 pub(crate) fn line_of(file: &str, line: u32, rendered: &Rendered) -> Option<String> {
     use haptic_model::FileKind::{Ca, Cert, Crl};
     let file = rendered.files.get(file).filter(|file| !matches!(file.kind, Cert | Ca | Crl))?;
-    Some(truncate(&text_at(file, line)?, MAX_QUOTED_BYTES))
+    Some(text_at(file, line)?.chars().take(MAX_MATCHED_CHARS).collect())
 }
 
 /// Returns the redacted line, or `None` if the file must not be displayed.
