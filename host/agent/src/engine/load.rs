@@ -42,6 +42,11 @@ impl AgentTask {
         let outcome = match self.master.reload(before.master).await {
             Ok(_) => Ok(()),
             Err(ReloadError::Rejected { output }) => Err(self.sensitive.output(&output)),
+            // HAProxy exited without reporting a result, which says nothing about the files. A start tests them.
+            Err(_) if !before.master.is_alive() => {
+                self.set_running(None);
+                return self.start().await;
+            }
             Err(error) => {
                 // The outcome is unknown, so check whether the worker was replaced.
                 let changed = self.launch.adopt().await.is_some_and(|now| now.worker != before.worker);

@@ -9,6 +9,7 @@ use haptic_agent_api::ApplyMode;
 use haptic_haproxy::process::Running;
 use haptic_model::{FileKind, Mode};
 use rustix::process::Signal;
+use tokio::{io::AsyncReadExt as _, net::UnixListener};
 
 use crate::common::{Pod, Set, backend, echo, path, until};
 
@@ -93,6 +94,27 @@ async fn a_reload_leaves_no_stopped_worker_on_the_listeners() {
         assert!(!running.worker.is_alive(), "{version}");
         assert_eq!(pod.get("two.test").await, "one", "{version}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_that_dies_during_a_reload_does_not_reject_the_files() {
+    let (mut pod, set, running) = serving("3.4", Duration::from_mins(1)).await;
+    let next = set.with("maps/hosts.map", FileKind::Map, "two.test be_one\n");
+    let (mut manifest, parts) = pod.manifest(&next, ApplyMode::Reload, Vec::new()).await;
+    manifest.reload_interval_ms = Some(0);
+    // Taking over the socket is the only way to kill the master exactly when `reload` arrives.
+    fs::remove_file(pod.launch().master_socket()).unwrap();
+    let socket = UnixListener::bind(pod.launch().master_socket()).unwrap();
+    let killer = tokio::spawn(async move {
+        let mut request = String::new();
+        socket.accept().await.unwrap().0.read_to_string(&mut request).await.unwrap();
+        running.master.signal(Signal::KILL);
+        request
+    });
+    let result = pod.client().apply(&manifest, &parts).await.unwrap();
+    assert_eq!(killer.await.unwrap(), "reload\n");
+    assert!(result.ok && result.mode == Mode::Reload, "{result:?}");
+    assert_eq!(pod.get("two.test").await, "one");
 }
 
 #[tokio::test(flavor = "multi_thread")]
