@@ -34,8 +34,9 @@ const TIME_PER_ROW: Duration = Duration::from_millis(400);
 const MIN_RUNS: usize = 5;
 const MAX_RUNS: usize = 500;
 
-/// Kept low because a large module takes seconds to compile.
 const COMPILE_RUNS: usize = 3;
+/// A larger module, such as any in Python or JavaScript, takes seconds to compile and is compiled only once.
+const LARGE_MODULE_BYTES: u64 = 4 << 20;
 
 /// Options for [`bench()`].
 #[derive(Clone, Debug)]
@@ -44,6 +45,8 @@ pub struct BenchOptions {
     pub input: Option<PathBuf>,
     /// An empty directory, used as the compilation cache when measuring load times.
     pub scratch: PathBuf,
+    /// The compilation cache for the plugin whose calls are measured.
+    pub cache_dir: Option<PathBuf>,
 }
 
 /// Benchmark results for one plugin.
@@ -104,9 +107,10 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
     let bytes = read(&project.module)?;
     let input = options.input.as_ref().map(read).transpose()?;
     let module_bytes = bytes.len() as u64;
-    let probe = Probe::new(project, bytes, None)?;
+    let probe = Probe::new(project, bytes, options.cache_dir.clone())?;
     let base = probe.base().map_err(BenchError::Load)?;
-    let mut rows = vec![compile(&probe, &base, options)?, load(&probe, &base, options)?];
+    let compilations = if module_bytes > LARGE_MODULE_BYTES { 1 } else { COMPILE_RUNS };
+    let mut rows = vec![compile(&probe, &base, options, compilations)?, load(&probe, &base, options)?];
     for contract in base.plugin.contracts() {
         let name = match contract {
             Contract::AuxiliaryFile => "start, auxiliary file",
@@ -173,14 +177,13 @@ impl Cost {
     }
 }
 
-/// Measures compilation, with a new host for each run. The last run fills the cache for [`load`].
-fn compile(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions) -> Result<Cost, BenchError> {
+/// Measures compilation, with a new host for each run. The first run fills the cache for [`load`].
+fn compile(probe: &Probe<'_>, base: &Base<'_>, options: &BenchOptions, runs: usize) -> Result<Cost, BenchError> {
     let mut times = Vec::new();
-    for run in 1..=COMPILE_RUNS {
-        let cache = (run == COMPILE_RUNS).then(|| options.scratch.clone());
-        let host = PluginHost::new(cache)?;
-        times
-            .push(probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time());
+    for run in 1..=runs {
+        let host = PluginHost::new((run == 1).then(|| options.scratch.clone()))?;
+        let time = probe.load_in(&host, base.config).map_err(|error| BenchError::Load(Arc::new(error)))?.compile_time();
+        times.push(time);
     }
     Ok(Cost::of("compile", times))
 }

@@ -8,7 +8,7 @@ use haptic_plugin_testing::{BenchOptions as Settings, Project, bench};
 
 use crate::{
     output,
-    plugin::{Output, test::open},
+    plugin::{Output, cache_dir, test::open},
 };
 
 #[derive(Args, Debug)]
@@ -36,7 +36,8 @@ impl BenchOptions {
             open(&self.plugin, self.module.as_deref())?
         };
         let scratch = tempfile::tempdir().context("creating a temporary compilation cache")?;
-        let costs = bench(&project, &Settings { input: self.input, scratch: scratch.path().to_owned() })?;
+        let settings = Settings { input: self.input, scratch: scratch.path().to_owned(), cache_dir: cache_dir() };
+        let costs = bench(&project, &settings)?;
         match self.output {
             Output::Text => output::print(&costs.text()),
             Output::Json => output::print(&format!("{}\n", serde_json::to_string_pretty(&costs)?)),

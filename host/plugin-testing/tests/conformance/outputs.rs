@@ -27,7 +27,7 @@ fn bench_measures_compile_load_start_and_calls() {
     let project_dir = root().join("plugins/error-file");
     let project = Project::open_with_module(&project_dir, &plugin("error-file")).unwrap();
     let scratch = tempfile::tempdir().unwrap();
-    let options = BenchOptions { input: None, scratch: scratch.path().to_owned() };
+    let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: None };
     let costs = bench(&project, &options).unwrap();
     let rows: Vec<&str> = costs.rows.iter().map(|row| row.what.as_str()).collect();
     let expected = [
@@ -51,7 +51,7 @@ fn bench_measures_compile_load_start_and_calls() {
     let input = scratch.path().join("input");
     fs::write(&input, "HTTP/1.0 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n").unwrap();
     let scratch = tempfile::tempdir().unwrap();
-    let options = BenchOptions { input: Some(input), scratch: scratch.path().to_owned() };
+    let options = BenchOptions { input: Some(input), scratch: scratch.path().to_owned(), cache_dir: None };
     let costs = bench(&project, &options).unwrap();
     let last = costs.rows.last().unwrap();
     assert_eq!((last.what.as_str(), last.ended.as_deref()), ("check a file, 55 B", Some("valid")));
@@ -61,7 +61,7 @@ fn bench_measures_compile_load_start_and_calls() {
 fn bench_measures_filters_uncached_and_cached() {
     let project_dir = TestProject::new(None);
     let scratch = tempfile::tempdir().unwrap();
-    let options = BenchOptions { input: None, scratch: scratch.path().to_owned() };
+    let options = BenchOptions { input: None, scratch: scratch.path().to_owned(), cache_dir: None };
     let project = Project { cases: Vec::new(), ..project_dir.project() };
     let costs = bench(&project, &options).unwrap();
     let of = |description: &str| costs.rows.iter().find(|row| row.what == description).unwrap();
@@ -74,7 +74,7 @@ fn bench_measures_filters_uncached_and_cached() {
 fn bench_input_requires_a_validator() {
     let scratch = tempfile::tempdir().unwrap();
     let project = Project::of_module(&plugin("network"));
-    let options = BenchOptions { input: Some(guest("fallible")), scratch: scratch.path().to_owned() };
+    let options = BenchOptions { input: Some(guest("fallible")), scratch: scratch.path().to_owned(), cache_dir: None };
     assert!(matches!(bench(&project, &options), Err(BenchError::NoValidator)));
 }
 
