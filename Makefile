@@ -55,6 +55,10 @@ toolchain:
 	@tests/tools/prerequisites.sh build
 	@# Installs the version and the Wasm targets of rust-toolchain.toml. Needs no network if they are present.
 	@if command -v rustup >/dev/null; then rustup toolchain install >/dev/null 2>&1 || rustup toolchain install; fi
+	@# Cargo compares modification times, so it would reuse what another checkout has built from its own sources.
+	@if [ "$$(cat $(CARGO_TARGET_DIR)/checkout 2>/dev/null)" != "$(CURDIR)" ]; then \
+	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
+	  mkdir -p $(CARGO_TARGET_DIR); echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
 
 .PHONY: run
 run: build ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
