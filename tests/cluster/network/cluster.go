@@ -84,6 +84,9 @@ func SetUp(nodes int) error {
 	if err := setUpHairpins(); err != nil {
 		return err
 	}
+	if err := setUpRetransmits(); err != nil {
+		return err
+	}
 	return setUpHostPorts()
 }
 

@@ -1,0 +1,47 @@
+package network
+
+import (
+	"net"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// Like kube-proxy's rules, but every other SYN misses the translation.
+const lossyService = `
+table ip service {
+	chain translate {
+		type nat hook output priority -100;
+		ip daddr 10.96.0.5 numgen inc mod 2 1 dnat to 10.88.0.1
+	}
+	chain refuse {
+		type filter hook output priority filter;
+		ip daddr 10.96.0.5 reject
+	}
+}
+`
+
+func TestConnectionSurvivesAMissedTranslation(t *testing.T) {
+	// The thread stays locked, so that it ends with the test.
+	runtime.LockOSThread()
+	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
+		t.Fatal(err)
+	}
+	if err := SetUp(1); err != nil {
+		t.Fatal(err)
+	}
+	if err := nft(lossyService); err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", Gateway+":80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	connection, err := net.DialTimeout("tcp", "10.96.0.5:80", time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	connection.Close()
+}
