@@ -9,6 +9,8 @@ use tokio::{sync::watch, task::JoinSet, time::interval};
 
 use haptic_e2e::cluster::stack::{HOSTS, HTTP, LEASE_NAME, Stack, header};
 
+use crate::leader::with_steady_leader;
+
 /// The validator that must reject a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Invalid {
@@ -76,7 +78,7 @@ async fn last_accepted_config_stays_active_and_lease_keeps_its_holder() -> Resul
                 "http-response set-header X-Revision %[str(revision),map({{ map_file(\"revision.map\") }})]\n".into();
         }
     };
-    let stack = Stack::start("changes", &numbered).await?;
+    let stack = Stack::start("changes", &with_steady_leader(numbered)).await?;
     stack.wait_for_header("x-revision", "0").await?;
     let tunnels = stack.tunnels(HTTP).await?;
     let lease = stack.env.watch_lease(LEASE_NAME);

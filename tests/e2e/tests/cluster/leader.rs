@@ -20,6 +20,17 @@ const SLACK: Duration = Duration::from_secs(3);
 const GRACEFUL_FAILOVER: Duration = Duration::from_secs(2);
 const ADDRESS: &str = "192.0.2.10";
 
+/// Like `change`, but with the default Lease duration. A test that expects one leader throughout needs it, because the
+/// stack's short Lease expires when the API server of a busy machine stalls for a few seconds.
+pub(crate) fn with_steady_leader(change: impl Fn(&mut Value)) -> impl Fn(&mut Value) {
+    move |object| {
+        if object["kind"] == "HAProxyTemplateConfig" {
+            object["spec"]["controller"]["leaderElection"] = json!({ "retryPeriod": format!("{RETRY_PERIOD}s") });
+        }
+        change(object);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     // Terminating endpoints keep serving until well after the next leader has seen them.

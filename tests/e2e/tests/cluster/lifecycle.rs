@@ -11,6 +11,8 @@ use haptic_e2e::{
 };
 use serde_json::{Value, json};
 
+use crate::leader::with_steady_leader;
+
 const WIDGETS: &str = "widgets.lifecycle.example.com";
 const SHOWS_WIDGET: &str = "{% for widget in resources.widgets.list() %}http-response set-header X-Widget {{ widget.apiVersion }}\n{% endfor %}";
 /// A template that passes every validator, but whose output for the live objects HAProxy rejects.
@@ -131,7 +133,7 @@ async fn failure_after_hand_over_tears_down_both_iterations() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn successor_takes_over_or_leaves_the_active_iteration_running() -> Result<()> {
-    let stack = Stack::start("successor", &watch_widgets).await?;
+    let stack = Stack::start("successor", &with_steady_leader(watch_widgets)).await?;
     stack.env.apply_text(MAY_WATCH_WIDGETS).await?;
     let (env, objects) = (&stack.env, &stack.env.objects);
     let lease = env.watch_lease(LEASE_NAME);

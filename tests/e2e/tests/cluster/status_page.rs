@@ -9,13 +9,15 @@ use haptic_e2e::{
 };
 use serde_json::Value;
 
+use crate::leader::with_steady_leader;
+
 async fn json(address: SocketAddr, path: &str) -> Option<Value> {
     serde_json::from_str(&get(address, "localhost", path).await.ok()?.body).ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_and_follower_report_status_and_answer_explain_queries() -> Result<()> {
-    let stack = Stack::start("status", &|_| {}).await?;
+    let stack = Stack::start("status", &with_steady_leader(|_| {})).await?;
     let holder = stack.env.watch_lease(LEASE_NAME).until("a leader", |state| state.holder.clone()).await?;
     let pods = stack.env.pods(HAPTIC).await?;
     let follower = pods.iter().find(|pod| pod.name != *holder).context("no follower found")?;
