@@ -345,9 +345,7 @@ async fn valid_writes_succeed_during_rotation_reconfiguration_and_restarts() -> 
         stop.store(true, Ordering::Relaxed);
         result
     };
-    let (load, disruption) = tokio::join!(load, disruption);
-    load?;
-    disruption?;
+    tokio::try_join!(load, disruption)?;
 
     // Without controllers, the failure policy decides.
     stack.env.scale("haptic", 0).await?;

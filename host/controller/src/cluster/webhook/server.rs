@@ -7,7 +7,13 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use axum::{Router, extract::Request, middleware::Next};
+use axum::{
+    Router,
+    extract::{Request, State},
+    http::{HeaderValue, header::CONNECTION},
+    middleware::{Next, map_response_with_state},
+    response::Response,
+};
 use haptic_admin::ServeError;
 use haptic_util::{ConnectionLimit, ConnectionSlot, accept_until, listen};
 use hyper::server::conn::http1;
@@ -64,6 +70,7 @@ impl Server {
     pub(super) async fn run(self, shutdown: CancellationToken) {
         let Self { listener, address, certificate, router } = self;
         tracing::info!(%address, "admission webhook listening");
+        let router = router.layer(map_response_with_state(shutdown.clone(), close_during_shutdown));
         let closed = CancellationToken::new();
         let limit = ConnectionLimit::new(MAX_CONNECTIONS);
         let handle = |stream, _| {
@@ -90,6 +97,15 @@ impl Server {
         let (mut connections, ()) = tokio::join!(accept_until(listener, stop, handle), certificate.watch(&closed));
         let _ = timeout(DRAIN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
     }
+}
+
+/// Makes an API server reconnect, which takes it to another replica. It would otherwise keep using its connection
+/// until [`LINGER`] ends, and it denies a write whose review it has sent on a closing connection.
+async fn close_during_shutdown(State(shutdown): State<CancellationToken>, mut response: Response) -> Response {
+    if shutdown.is_cancelled() {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 /// Serves one connection.

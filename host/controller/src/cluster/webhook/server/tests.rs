@@ -100,12 +100,15 @@ async fn renewed_certificate_applies_to_new_connections_and_keeps_existing_ones(
     assert!(send_request(&mut existing).await.starts_with("HTTP/1.1 200"), "the existing connection still works");
     assert!(connect(address, &first).await.is_err(), "the old certificate is no longer presented");
 
-    // Requests are still served shortly after shutdown starts.
+    // Requests are still served shortly after shutdown starts, but no connection is kept for another one.
+    assert!(!send_request(&mut existing).await.contains("connection: close"));
     shutdown.cancel();
     let mut late = connected(address, &second).await;
-    assert!(send_request(&mut late).await.starts_with("HTTP/1.1 200"));
-    assert!(send_request(&mut existing).await.starts_with("HTTP/1.1 200"));
+    for client in [&mut late, &mut existing] {
+        let response = send_request(client).await;
+        assert!(response.starts_with("HTTP/1.1 200") && response.contains("connection: close"), "{response}");
+    }
     timeout(TIMEOUT, running).await.expect("the server stops").unwrap();
     assert!(TcpStream::connect(address).await.is_err(), "the listener is closed");
-    assert_eq!(existing.read(&mut [0; 1]).await.unwrap_or(0), 0, "existing connections are closed");
+    assert_eq!(new.read(&mut [0; 1]).await.unwrap_or(0), 0, "idle connections are closed");
 }
