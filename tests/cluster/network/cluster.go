@@ -7,6 +7,7 @@ package network
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 
@@ -59,6 +60,8 @@ func SetUp(nodes int) error {
 	}
 	attributes := netlink.NewLinkAttrs()
 	attributes.Name = bridge
+	// Otherwise the bridge takes the lowest address of its ports. When that changes, pods lose packets to their gateway.
+	attributes.HardwareAddr = net.HardwareAddr{0x02, 0, 10, 88, 0, 1}
 	if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: attributes}); err != nil {
 		return fmt.Errorf("add the bridge %s: %w", bridge, err)
 	}

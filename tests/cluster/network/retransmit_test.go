@@ -2,8 +2,6 @@ package network
 
 import (
 	"net"
-	"runtime"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -23,14 +21,7 @@ table ip service {
 `
 
 func TestConnectionSurvivesAMissedTranslation(t *testing.T) {
-	// The thread stays locked, so that it ends with the test.
-	runtime.LockOSThread()
-	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
-		t.Fatal(err)
-	}
-	if err := SetUp(1); err != nil {
-		t.Fatal(err)
-	}
+	enterNewCluster(t)
 	if err := nft(lossyService); err != nil {
 		t.Fatal(err)
 	}
