@@ -182,9 +182,9 @@ cases:
       - {concurrency: 6, expect: {status: {200: [1, 3], 429: [3, 5]}}}
       - {source: 7, concurrency: 6}
   - name: limit-connections
-    annotations: {limit-connections: 1}
+    annotations: {limit-connections: 2}
     requests:
-      - {headers: {Mock-Delay: 1000}, concurrency: 2, expect: {status: {200: 1, 429: 1}}}
+      - {headers: {Mock-Delay: 1000}, concurrency: 3, expect: {status: {200: 2, 429: 1}}}
   # Backends
   - name: protocols
     ingresses:

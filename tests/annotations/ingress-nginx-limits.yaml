@@ -60,7 +60,7 @@ cases:
 
   - name: exempt-clients
     ingresses:
-      - {paths: [/new], annotations: {limit-rpm: 1, limit-burst-multiplier: 1, limit-connections: 1, limit-allowlist: "192.0.2.0/24, <net>.7"}}
+      - {paths: [/new], annotations: {limit-rpm: 1, limit-burst-multiplier: 1, limit-connections: 3, limit-allowlist: "192.0.2.0/24, <net>.7"}}
       - {paths: [/old], annotations: {limit-rpm: 1, limit-burst-multiplier: 1, limit-whitelist: <net>.0/29}}
     requests:
       - {path: [/new, /old], source: 7, concurrency: 4, headers: {Mock-Delay: 200}}

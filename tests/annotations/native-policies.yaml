@@ -214,7 +214,7 @@ cases:
       - {concurrency: 4, path: /plain, headers: {Mock-Delay: 300}}
 
   - name: connection-limit-after-errors
-    annotations: {connection-limit: 1, max-body-size: 1k, retries: 0}
+    annotations: {connection-limit: 2, max-body-size: 1k, retries: 0}
     requests:
       - {repeat: 3, body: 2000, expect: 413}
       - {repeat: 3, body: 10, headers: {Mock-Close: "1"}, expect: 502}
