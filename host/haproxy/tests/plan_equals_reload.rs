@@ -51,6 +51,17 @@ fn shapes() -> impl Strategy<Value = Shape> {
     })
 }
 
+/// Returns a shape and its successor. Half of the pairs have the same backends, because a change of backends requires a
+/// reload before HAProxy 3.4.
+fn changes() -> impl Strategy<Value = (Shape, Shape)> {
+    (shapes(), shapes(), any::<bool>()).prop_map(|(old, mut next, same_backends)| {
+        if same_backends {
+            next.backends = old.backends.keys().copied().zip(next.backends.values().cloned().cycle()).collect();
+        }
+        (old, next)
+    })
+}
+
 impl Shape {
     fn build(&self) -> Build {
         let entries = |list: &[(usize, usize)]| list.iter().map(|&(key, value)| (KEYS[key], VALUES[value])).collect();
@@ -210,7 +221,7 @@ fn operations_equal_a_load(version: MinorVersion, cases: u32) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let config = Config { cases, max_shrink_iters: 16, failure_persistence: None, ..Config::default() };
     let applied = std::cell::Cell::new(0);
-    let outcome = TestRunner::new(config).run(&(shapes(), shapes()), |(old, next)| {
+    let outcome = TestRunner::new(config).run(&changes(), |(old, next)| {
         let (old, next) = (old.build(), next.build());
         let (before, after) = (old.plan(), next.plan());
         let haproxy = version;
