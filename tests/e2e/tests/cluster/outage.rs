@@ -78,8 +78,15 @@ async fn routes_keep_working_during_api_server_outage() -> Result<()> {
     let report = load.finish().await;
     assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
 
-    let metrics = cluster.kubectl(&["get", "--raw", "/metrics"]).await?;
-    for resource in ["haproxytemplateconfigs", "ingresses", "ingressclasses"] {
+    let resources = ["haproxytemplateconfigs", "ingresses", "ingressclasses"];
+    // Each watch has its own backoff, so a deployed route does not imply that all of them have reconnected.
+    let (metrics, _) = within(CONVERGENCE_TIMEOUT, "every watch to reconnect", async || {
+        let metrics = cluster.kubectl(&["get", "--raw", "/metrics"]).await.ok()?;
+        let has_reconnected = |resource| requests(&metrics, resource).is_ok_and(|count| count >= 2);
+        resources.into_iter().all(has_reconnected).then_some(metrics)
+    })
+    .await;
+    for resource in resources {
         let count = requests(&metrics, resource)?;
         assert!((2..=MAX_REQUESTS).contains(&count), "{resource} was listed and watched {count} times");
     }
