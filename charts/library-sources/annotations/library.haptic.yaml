@@ -1,0 +1,208 @@
+# Reads the annotations of Ingresses into typed options. docs/development/annotations.md describes the tables and the options.
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: annotations
+spec:
+  revision: "1"
+  extraContext:
+    default_annotations: {}
+    shared_secrets: []
+    shared_services: []
+    annotation_forms:
+      boolean: {expected: "true or false"}
+      integer: {expected: an integer}
+      size: {expected: "a number of bytes with an optional k, m or g, such as 8m"}
+      duration: {expected: "an integer with the unit ms, s, m, h or d, such as 30s"}
+      seconds: {expected: a number of seconds without a unit}
+      haproxy-time: {expected: "an integer with the unit ms, s, m, h or d, or a number of milliseconds"}
+      haproxy-balance: {expected: "roundrobin, static-rr, leastconn, first, random, source, uri, `url_param NAME` or `hdr(NAME)`"}
+      haproxy-format: {expected: "one line of text, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
+      haproxy-headers: {expected: "lines of the form `Name value`, which may have `%[src]`, `%[path]`, `%[pathq]`, `%[query]`, `%[method]`, `%[unique-id]` and `%[req.hdr(NAME)]`, and `%%` for `%`"}
+      name: {expected: a header or cookie name}
+      names: {expected: "header or method names, separated by commas"}
+      networks: {expected: "IP addresses or networks, separated by commas"}
+      statuses: {expected: "status codes from 400 to 599, separated by commas"}
+      hosts: {expected: "DNS names, separated by commas"}
+      origins: {expected: "`*`, or origins such as `https://app.example` or `https://*.example`, separated by commas"}
+      text: {expected: one line of at most 1024 characters}
+      lines: {expected: lines of text}
+      template: {expected: one line of text with known variables}
+      url: {expected: "an http or https URL, which may have variables"}
+      location: {expected: "a URL or a path, which may have variables"}
+      regex: {expected: a regular expression of at most 512 characters}
+      replacements: {expected: "lines of the form `REGEX REPLACEMENT`, with `$1` for a group"}
+      headers: {expected: "lines of the form `Name: value`, which may have variables"}
+      rates: {expected: "rates such as `10/1s` or `100/1m burst 20`, separated by commas"}
+      conditions: {expected: "`none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504"}
+      secret: {expected: a Secret as NAME or NAMESPACE/NAME}
+      service: {expected: "a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`"}
+    annotation_vocabularies:
+      haptic:
+        rank: 0
+        prefixes: [haptic.rs/]
+        keys:
+          # The library `ingress` reads these itself and reports their errors.
+          load-balance: {basic: true, pattern: roundrobin|leastconn|random|first|source|uri, expected: "roundrobin, leastconn, random, first, source or uri", text: "Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent hashing.", reload: true}
+          timeout-server: {basic: true, pattern: &time "[0-9]{1,9}(?:us|ms|s|m|h|d)?", expected: &units "an integer with the unit us, ms, s, m, h or d", text: "Sets `timeout server` in the backend. Prefer `response-timeout`, which needs no reload.", reload: true}
+          timeout-connect: {basic: true, pattern: *time, expected: *units, text: "Sets `timeout connect` in the backend. Prefer `connect-timeout`, which needs no reload.", reload: true}
+          request-header: {basic: true, form: text, text: Sets the request header `X-Haptic-Note`., reload: true}
+          backend-snippet: {basic: true, form: lines, text: "Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.", reload: true}
+          check: {basic: true, form: boolean, text: Enables TCP health checks of the endpoints.}
+          https-redirect: {basic: true, values: {"true": true, "false": false}, text: Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.}
+          hsts: {basic: true, pattern: "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?", expected: "false, or a header value such as max-age=31536000", text: Sets `Strict-Transport-Security` on HTTPS responses. The default is the setting `hsts`.}
+          backend-protocol: {basic: true, pattern: http|https|h2c|h2|grpc|grpcs, expected: "http, https, h2c, h2, grpc or grpcs", text: Selects the protocol for the backends. The default follows `appProtocol`.}
+          backend-ca-secret: {basic: true, reload: true, pattern: &secret "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: &own a Secret in the same namespace, text: Verifies the backend's certificate and name with the Secret's `ca.crt`.}
+          backend-client-secret: {basic: true, pattern: *secret, expected: *own, text: Presents the Secret's certificate to the backend.}
+          backend-server-name: {basic: true, pattern: "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", expected: a DNS name, text: "Sets the SNI name for the backend, which is also the name to verify. The default is `SERVICE.NAMESPACE.svc`."}
+          tls-passthrough: {basic: true, reload: true, values: {"true": true, "false": false}, text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`.}
+          # Paths and hosts
+          path-type: {values: {prefix: prefix, exact: exact, begin: begin, regex: regex}, text: "Selects how `ImplementationSpecific` paths match: by whole elements (`prefix`, the default), exactly, as a string prefix (`begin`), or as a regular expression."}
+          use-regex: {form: boolean, text: "Reads every path of the Ingress as a case-insensitive regular expression, anchored at its start."}
+          rewrite-target: {form: location, text: "Replaces the whole path. `$1` to `$9` are the groups of a regex path. A URL redirects with 302."}
+          replace-prefix: {pattern: "/[A-Za-z0-9._~!()*+,=:@/%-]{0,1023}", expected: a path, text: Replaces the part of the path that the rule matched.}
+          replace-path: {form: replacements, text: "Replaces the whole path if the regular expression matches it. The lines apply one after the other."}
+          host-aliases: {form: hosts, text: Serves the rules of the first host under these names too.}
+          # Redirects
+          redirect: {form: location, text: Redirects every request.}
+          redirect-code: {values: &redirect-codes {"301": 301, "302": 302, "303": 303, "307": 307, "308": 308}, text: The status of `redirect`. The default is 302.}
+          app-root: {pattern: "/[!-#%-~]{1,1023}", expected: a path other than /, text: Redirects the path `/` to this path with 302.}
+          www-redirect: {form: boolean, text: Redirects each host's counterpart with or without `www.` to the host.}
+          redirect-from: {form: hosts, text: Redirects these hosts to the first host of the Ingress.}
+          redirect-from-code: {values: *redirect-codes, text: The status of `www-redirect` and `redirect-from`. The default is 308.}
+          https-redirect-code: {values: *redirect-codes, text: The status of the HTTPS redirect. The default is 308.}
+          https-redirect-port: {form: integer, min: 1, max: 65535, text: The port in the HTTPS redirect. The default is the setting `public_https_port`.}
+          # Headers
+          upstream-host: {form: template, text: Replaces the `Host` header for the backend.}
+          request-headers: {form: headers, text: Sets request headers.}
+          response-headers: {form: headers, text: Sets response headers.}
+          remove-request-headers: {form: names, text: Removes request headers.}
+          remove-response-headers: {form: names, text: Removes response headers.}
+          replace-location: {form: replacements, text: Rewrites the backend's `Location` and `Refresh` headers.}
+          replace-cookie-path: {form: replacements, text: Rewrites the `Path` of the backend's cookies.}
+          replace-cookie-domain: {form: replacements, text: Rewrites the `Domain` of the backend's cookies.}
+          client-address-header: {form: name, access: true, text: "Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`."}
+          access-log: {form: boolean, text: "`false` excludes the requests from the access log and the traffic metrics."}
+          # CORS
+          cors: {form: boolean, text: Answers preflight requests and sets the CORS headers.}
+          cors-origins: {form: origins, access: true, text: "The allowed origins. The default is `*`, which browsers accept only for requests without credentials."}
+          cors-origin-pattern: {form: regex, access: true, text: Allows the origins that match this expression instead.}
+          cors-methods: {form: names, text: The allowed methods. The default is all.}
+          cors-headers: {form: names, text: The allowed request headers. The default is all.}
+          cors-expose: {form: names, text: The response headers that scripts may read.}
+          cors-credentials: {form: boolean, text: Allows requests with credentials.}
+          cors-max-age: {form: duration, text: How long a browser may cache the preflight response.}
+          # Limits
+          max-body-size: {form: size, text: "Rejects larger request bodies with 413. `0` is unlimited."}
+          rate-limit: {form: rates, text: "Limits the requests of each client address, per Ingress and HAProxy pod. By default, a period's requests may all come at once."}
+          connection-limit: {form: integer, max: 1000000, text: "Limits the requests in progress of each client address, per Ingress and HAProxy pod."}
+          limit-status: {form: integer, min: 400, max: 599, text: The status for requests over a limit. The default is 429.}
+          limit-exempt: {form: networks, text: The clients to which the rate and connection limits do not apply.}
+          bandwidth-limit: {form: size, max: 1073741824, text: Limits each response to this many bytes per second.}
+          # Access control
+          allow-list: {form: networks, access: true, text: Rejects all other clients with 403.}
+          deny-list: {form: networks, access: true, text: Rejects these clients with 403.}
+          basic-auth-secret: {form: secret, access: true, text: Requires a user name and password from this Secret.}
+          basic-auth-format: {values: {htpasswd: htpasswd, map: map}, access: true, text: "`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user."}
+          basic-auth-realm: {form: text, text: The realm in the password prompt.}
+          auth-url: {form: url, access: true, text: "Sends each request's headers to this URL. 2xx allows the request, 401 and 403 deny it, and any other result gives 500."}
+          auth-method: {values: &methods {get: GET, head: HEAD, post: POST, put: PUT, patch: PATCH, delete: DELETE, options: OPTIONS}, access: true, text: The method of the authentication request. The default is GET.}
+          auth-signin: {form: location, text: Redirects to this URL after a 401 from the authentication service.}
+          auth-signin-parameter: {pattern: "[A-Za-z0-9._~-]{1,64}", expected: a query parameter name, text: The query parameter of `auth-signin` that gets the original URL. The default is `rd`.}
+          auth-request-headers: {form: headers, access: true, text: Sets headers of the authentication request.}
+          auth-response-headers: {form: names, access: true, text: Copies these headers from the authentication response to the request. The client's own are always removed.}
+          auth-always-set-cookie: {form: boolean, text: "Passes the authentication service's cookies to the client even if the backend responds with an error."}
+          default-auth: {form: boolean, access: true, text: "`false` exempts the Ingress from the `auth-url` in `default_annotations`. `true` closes it if there is none."}
+          satisfy: {values: {all: all, any: any}, access: true, text: "With `any`, one of an allowed address, a password and `auth-url` is enough."}
+          client-ca-secret: {form: secret, reload: true, access: true, text: Verifies client certificates (mTLS) with the Secret's `ca.crt`.}
+          client-certificate: {values: {required: required, optional: optional, "off": "off"}, access: true, text: "Whether a client certificate is needed. The default is `required`, and a request without one gets 400."}
+          client-subject-pattern: {form: regex, access: true, text: Rejects clients with 403 unless their certificate's subject matches this expression.}
+          client-error-page: {form: location, text: Redirects clients without a required certificate to this URL.}
+          client-pass-certificate: {form: boolean, text: "Sends the certificate to the backend as URL-encoded PEM, in `ssl-client-cert`."}
+          # Backends
+          response-timeout: {form: duration, min: 1, text: How long the backend may be silent during a request.}
+          tunnel-timeout: {form: duration, min: 1, text: How long a WebSocket may be idle.}
+          connect-timeout: {form: duration, min: 1, text: The timeout for connecting to the backend.}
+          queue-timeout: {form: duration, min: 1, text: How long a request may wait for a server that is at `server-max-connections`.}
+          retries: {form: integer, max: 100, reload: true, text: How often a failed request is repeated. The default is 3.}
+          retry-on: {form: conditions, reload: true, text: "The failures after which an idempotent request is repeated."}
+          hash-by: {form: template, text: "Selects the server by a consistent hash of this text, such as `$request_uri` or `$cookie_user`."}
+          affinity-cookie: {form: name, text: Keeps a client on one server with a cookie of this name.}
+          affinity-cookie-path: {pattern: "/[!-:<-~]{0,255}", expected: a path, text: The cookie's path. The default is `/`.}
+          affinity-cookie-domain: {pattern: "\\.?[A-Za-z0-9.-]{1,253}", expected: a DNS name, text: The cookie's domain.}
+          affinity-cookie-same-site: {values: {none: None, lax: Lax, strict: Strict}, text: The cookie's `SameSite` attribute.}
+          affinity-cookie-max-age: {form: duration, max: 315360000000, text: "The cookie's lifetime. By default, it ends with the browser session."}
+          affinity-cookie-secure: {form: boolean, text: "Sets the cookie's `Secure` attribute on HTTP too."}
+          service-upstream: {form: boolean, text: Sends requests to the Service's cluster IP instead of its endpoints.}
+          proxy-protocol: {values: {"off": "off", v1: v1, v2: v2, v2-ssl: v2-ssl, v2-ssl-cn: v2-ssl-cn}, text: Sends a PROXY protocol header to the backend.}
+          server-max-connections: {form: integer, max: 1000000, text: "Limits the requests in progress on each server, per HAProxy pod. Further requests wait."}
+          server-max-queue: {form: integer, max: 1000000, text: Limits the requests that wait for one particular server.}
+          check-path: {pattern: "/[A-Za-z0-9._~/?=&+,:@-]{0,255}", expected: a path, reload: true, text: Checks the endpoints with GET requests for this path.}
+          check-interval: {form: duration, min: 100, text: Enables health checks at this interval. The default is 2 s.}
+          check-timeout: {form: duration, min: 1, reload: true, text: The timeout for the response to a health check.}
+          check-port: {form: integer, min: 1, max: 65535, text: Enables health checks on this port.}
+          check-rise: {form: integer, min: 1, max: 1000, text: The passed checks after which a server is up. The default is 2.}
+          check-fall: {form: integer, min: 1, max: 1000, text: The failed checks after which a server is down. The default is 3.}
+          fallback-service: {form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`."}
+          error-statuses: {form: statuses, text: Replaces backend responses that have these statuses with a page from `fallback-service`.}
+          mirror-url: {form: url, text: "Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response."}
+          mirror-host: {form: template, text: The `Host` header of the copies. The default is the host of `mirror-url`.}
+          mirror-body: {form: boolean, text: "`false` sends the copies without a body."}
+          # Canaries
+          canary: {form: boolean, text: Makes this Ingress a canary for the one with the same host and path in its namespace.}
+          canary-header: {form: name, text: "Selects the canary if this header is `always`, and the main backend if it is `never`."}
+          canary-header-value: {form: text, text: Selects the canary if `canary-header` has this value instead.}
+          canary-header-pattern: {form: regex, text: Selects the canary if `canary-header` matches this expression instead.}
+          canary-cookie: {form: name, text: "Selects the canary if this cookie is `always`, and the main backend if it is `never`."}
+          canary-weight: {form: integer, max: 1000000000, text: The canary's share of the remaining requests.}
+          canary-weight-total: {form: integer, max: 1000000000, text: "The weight of all requests. The default and the minimum is 100."}
+  extraContextSchema:
+    default_annotations:
+      description: Annotations of any loaded library that apply to every Ingress, unless it sets the same option itself.
+      type: object
+      additionalProperties: {type: string}
+    shared_secrets:
+      description: The Secrets that annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
+      type: array
+      items: &shared {type: string, pattern: "^(?:\\*|[a-z0-9-]+/(?:\\*|[a-z0-9.-]+))$"}
+    shared_services:
+      description: The Services that annotations in other namespaces may use, as `NAMESPACE/NAME`, `NAMESPACE/*` or `*`.
+      type: array
+      items: *shared
+    annotation_forms:
+      description: The forms of annotation values, each with the text that errors and the reference show.
+      type: object
+      additionalProperties: {type: object, required: [expected], properties: {expected: {type: string}}}
+    annotation_vocabularies:
+      description: The tables of annotations by library. The [annotation reference](annotations.md) shows them.
+      type: object
+      additionalProperties:
+        type: object
+        required: [rank, prefixes, keys]
+        properties:
+          rank: {type: integer}
+          prefixes: {type: array, minItems: 1, items: {type: string, pattern: "/$"}}
+          fallback_prefixes: {description: "Prefixes that yield to the same name under `prefixes`. `/` stands for no prefix.", type: array, items: {type: string, pattern: "/$"}}
+          defaults: {type: object, x-kubernetes-preserve-unknown-fields: true}
+          finish: {type: string}
+          keys:
+            type: object
+            additionalProperties:
+              type: object
+              required: [text]
+              properties:
+                text: {type: string}
+                class: {type: string, enum: [supported, approximated, no-effect, unsupported]}
+                difference: {type: string}
+                option: {type: string}
+                form: {type: string}
+                values: {type: object, x-kubernetes-preserve-unknown-fields: true}
+                pattern: {type: string}
+                expected: {type: string}
+                min: {type: integer}
+                max: {type: integer}
+                harmless: {type: array, items: {type: string}}
+                access: {type: boolean}
+                basic: {type: boolean}
+                reload: {type: boolean}
+                service: {x-kubernetes-preserve-unknown-fields: true}

@@ -1,0 +1,177 @@
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: base
+spec:
+  revision: "1"
+  # Each key is a variable in every template. Override it in spec.extraContext of the HAProxyTemplateConfig.
+  extraContext:
+    bind_address: ""
+    http_port: 8080
+    max_connections: 0
+    threads: 0
+    max_header_bytes: 32768
+    hard_stop_after: 1h
+    connect_timeout: 1s
+    client_timeout: 50s
+    server_timeout: 50s
+    request_timeout: 10s
+    keep_alive_timeout: 75s
+    tunnel_timeout: 1h
+    dns_servers: []
+    normalize_paths: true
+    trusted_proxies: []
+    client_address_header: X-Forwarded-For
+    proxy_protocol_sources: []
+    health_path: /haptic/healthz
+    access_log:
+      enabled: true
+      format: json
+      fields: [time, client, method, scheme, host, path, protocol, status, bytes_sent, bytes_received, duration_ms, request_ms,
+        queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service, server, request_id]
+      request_headers: [User-Agent]
+      log_format: ""
+    https_redirect: false
+    public_https_port: 443
+    hsts: ""
+    server_header: ""
+    compression:
+      enabled: false
+      types: [text/html, text/plain, text/css, text/xml, text/javascript, application/javascript, application/json,
+        application/xml, image/svg+xml]
+    error_pages: {}
+  extraContextSchema:
+    bind_address:
+      description: The listen address. Empty means all IPv4 and IPv6 addresses.
+      type: string
+      nullable: true
+    http_port: {description: The HTTP port., type: integer, minimum: 1, maximum: 65535}
+    max_connections:
+      description: The connection limit of one HAProxy pod. With 0, the agent derives it from the memory limit.
+      x-kubernetes-int-or-string: true
+      nullable: true
+      minimum: 0
+      pattern: "^[0-9]*$"
+    threads:
+      description: The number of HAProxy threads. With 0, the agent derives it from the CPU limit.
+      type: integer
+      minimum: 0
+      maximum: 64
+    max_header_bytes:
+      description: The size of request or response headers that always passes. Each active request uses two buffers 22 KiB larger.
+      type: integer
+      minimum: 8192
+      maximum: 262144
+    hard_stop_after:
+      description: How long an old worker may keep its connections after a reload.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    connect_timeout:
+      description: The timeout for connecting to a backend.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    client_timeout:
+      description: How long a client may be silent during a request.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    server_timeout:
+      description: How long a backend may be silent during a request.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    request_timeout:
+      description: The timeout for receiving the headers of a request.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    keep_alive_timeout:
+      description: How long an idle client connection stays open. Keep it above the load balancer's idle timeout.
+      type: string
+      format: haproxy-duration
+    tunnel_timeout:
+      description: How long a WebSocket or TCP connection may be idle.
+      x-kubernetes-int-or-string: true
+      format: haproxy-duration
+    dns_servers:
+      description: The name servers for ExternalName Services, as `address:port`. Empty means those of the pod.
+      type: array
+      nullable: true
+      items: {type: string}
+    normalize_paths:
+      description: Resolves dot segments, repeated slashes and unneeded percent-escapes before routing.
+      type: boolean
+    trusted_proxies:
+      description: The networks of proxies whose forwarding headers name the client's address and scheme.
+      type: array
+      items: {type: string, format: network}
+    client_address_header:
+      description: The header in which trusted proxies send the client's address.
+      type: string
+      pattern: "^[A-Za-z][A-Za-z0-9-]{0,63}$"
+    proxy_protocol_sources:
+      description: The networks whose connections must start with a PROXY protocol header.
+      type: array
+      items: {type: string, format: network}
+    health_path:
+      description: The path that returns 200 on every host, and 503 while the pod shuts down. Empty disables it.
+      type: string
+      pattern: "^(?:/[A-Za-z0-9._~/-]*)?$"
+    access_log:
+      description: The access log.
+      type: object
+      properties:
+        enabled: {description: Writes a line for each request. The traffic metrics work without it., type: boolean}
+        format: {description: "`json`, or `text` for `key=value` pairs.", type: string, enum: [json, text]}
+        fields:
+          description: The fields of a line, in order.
+          type: array
+          minItems: 1
+          items:
+            type: string
+            enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, bytes_sent, bytes_received,
+              duration_ms, request_ms, queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service,
+              backend, server, server_address, request_id, route]
+        request_headers:
+          description: Up to four request headers to add as fields.
+          type: array
+          maxItems: 4
+          items: {type: string, pattern: "^[A-Za-z][A-Za-z0-9-]{0,63}$"}
+        log_format:
+          description: An HAProxy log format that replaces `format` and `fields`.
+          type: string
+          maxLength: 4096
+          pattern: "^[^\\x00-\\x1f]*$"
+    https_redirect: {description: Redirects HTTP requests to HTTPS with 308., type: boolean}
+    public_https_port:
+      description: The port on which clients reach HTTPS, for redirects and `Alt-Svc`.
+      type: integer
+      minimum: 1
+      maximum: 65535
+    hsts:
+      description: The `Strict-Transport-Security` header of HTTPS responses, such as `max-age=31536000; includeSubDomains`.
+      type: string
+      pattern: "^(?:max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?)?$"
+    server_header:
+      description: The `Server` header of every response. Empty leaves the backend's header unchanged.
+      type: string
+      pattern: "^(?:[A-Za-z0-9][ -~]{0,199})?$"
+    compression:
+      description: Response compression.
+      type: object
+      properties:
+        enabled: {description: Compresses responses with gzip for clients that accept it., type: boolean}
+        types:
+          description: The media types to compress.
+          type: array
+          minItems: 1
+          maxItems: 60
+          items: {type: string, pattern: "^[a-z]+/[a-z0-9.+-]+$"}
+    error_pages:
+      description: Custom error pages by status code, each with `body`, `content_type` and `replace_backend_responses`.
+      type: object
+      propertyNames: {enum: ["400", "401", "403", "404", "405", "408", "410", "413", "422", "425", "429", "500", "501", "502", "503", "504"]}
+      additionalProperties:
+        type: object
+        required: [body]
+        properties:
+          body: {type: string, minLength: 1}
+          content_type: {type: string, pattern: "^[a-z]+/[ -~]{1,100}$"}
+          replace_backend_responses: {type: boolean}

@@ -1,0 +1,157 @@
+# Gateway API. The units are in the libraries gateway-listeners and gateway-routes. Each stage emits values for later ones, so a
+# change renders only the units that read it. docs/development/routing.md lists the stages.
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: gateway
+spec:
+  revision: "1"
+  watchedResources:
+    gatewayclasses:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
+      resources: gatewayclasses
+      kind: GatewayClass
+      optional: true
+      indexBy: [metadata.name]
+      ignoreFields: [status]
+      status: {ownConditions: [Accepted]}
+    gateways:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
+      resources: gateways
+      kind: Gateway
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownConditions: [Accepted, Programmed, ResolvedRefs, Conflicted, OverlappingTLSConfig, InsecureFrontendValidationMode]
+    listenersets:
+      apiVersion: gateway.networking.k8s.io/v1
+      resources: listenersets
+      kind: ListenerSet
+      optional: true
+      ignoreFields: [status]
+      status: {ownConditions: [Accepted, Programmed, ResolvedRefs, Conflicted, OverlappingTLSConfig]}
+    httproutes:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
+      resources: httproutes
+      kind: HTTPRoute
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+    grpcroutes:
+      apiVersion: gateway.networking.k8s.io/v1
+      resources: grpcroutes
+      kind: GRPCRoute
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+    tlsroutes:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1alpha3, gateway.networking.k8s.io/v1alpha2]
+      resources: tlsroutes
+      kind: TLSRoute
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+    tcproutes:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1alpha2]
+      resources: tcproutes
+      kind: TCPRoute
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+    referencegrants:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
+      resources: referencegrants
+      kind: ReferenceGrant
+      optional: true
+    backendtlspolicies:
+      apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1alpha3]
+      resources: backendtlspolicies
+      kind: BackendTLSPolicy
+      optional: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: ancestors, field: controllerName, setting: gateway_controller}]
+        ownConditions: [Accepted, ResolvedRefs]
+    namespaces:
+      apiVersion: v1
+      resources: namespaces
+      indexBy: [metadata.name]
+    # Only CA certificates are read, so the other ConfigMaps stay out of memory.
+    configmaps:
+      apiVersion: v1
+      resources: configmaps
+      store: on-demand
+  ownedResources:
+    services: {apiVersion: v1, resources: services, scope: Namespace}
+  extraContext:
+    gateway_controller: haptic.rs/gateway
+    gateway_services:
+      enabled: false
+      type: LoadBalancer
+      selector: {}
+      labels: {}
+      annotations: {}
+      external_traffic_policy: ""
+      aliases: false
+    gateway_ports: {first: 20000, count: 1000}
+    gateway_addresses: []
+  extraContextSchema:
+    gateway_controller: {description: The `spec.controllerName` of the GatewayClasses to serve., type: string, minLength: 1}
+    gateway_services:
+      description: The Service that gives each Gateway its address.
+      type: object
+      properties:
+        enabled: {description: Creates a Service for each Gateway. Otherwise listeners bind their own ports., type: boolean}
+        type: {description: The type of the Services., type: string, enum: [LoadBalancer, NodePort, ClusterIP]}
+        selector: {description: The labels of the HAProxy pods., type: object, additionalProperties: {type: string}}
+        labels: {description: Labels that override those of `spec.infrastructure`., type: object, additionalProperties: {type: string}}
+        annotations:
+          description: Annotations that override those of `spec.infrastructure`.
+          type: object
+          additionalProperties: {type: string}
+        external_traffic_policy: {description: The `externalTrafficPolicy` of the Services., type: string, enum: ["", Cluster, Local]}
+        aliases:
+          description: Also creates an ExternalName Service in the Gateway's namespace. Needs `ownedResources.services` with the scope `Cluster`.
+          type: boolean
+    gateway_ports:
+      description: The pod ports behind the Services. Each port of each Gateway takes one.
+      type: object
+      properties:
+        first: {description: The first pod port for Gateways., type: integer, minimum: 1024, maximum: 65535}
+        count: {description: The number of pod ports for Gateways., type: integer, minimum: 1, maximum: 10000}
+    gateway_addresses:
+      description: The IP addresses or host names that Gateways without a Service report in their status.
+      type: array
+      maxItems: 16
+      items: {type: string, minLength: 1}
+  validationTests:
+    gateway-routes-need-a-grant-for-other-namespaces:
+      # Pinned, so that the operator's settings cannot fail the library's own tests.
+      extraContext: {gateway_controller: haptic.rs/gateway, gateway_services: {enabled: false}}
+      fixtures:
+        gatewayclasses: [{metadata: {name: test}, spec: {controllerName: haptic.rs/gateway}}]
+        gateways:
+          - metadata: {namespace: shop, name: edge}
+            spec: {gatewayClassName: test, listeners: [{name: http, protocol: HTTP, port: 64080}]}
+        services:
+          - {metadata: {namespace: shop, name: web}, spec: {ports: [{port: 80}]}}
+          - {metadata: {namespace: bank, name: web}, spec: {ports: [{port: 80}]}}
+        httproutes:
+          - metadata: {namespace: shop, name: web}
+            spec:
+              parentRefs: [{name: edge}]
+              rules:
+                - backendRefs: [{name: web, port: 80}]
+                - {matches: [{path: {type: Exact, value: /pay}}], backendRefs: [{namespace: bank, name: web, port: 80}]}
+      assertions:
+        - {type: contains, target: "map:routes.map", pattern: "/http\\|\\|/ shop__web_80\\|"}
+        - {type: contains, target: "map:routes.map", pattern: "/http\\|\\|/pay/\\? haptic-invalid\\|"}
+        - {type: contains, target: "status:httproutes/shop/web", pattern: "reason: RefNotPermitted"}

@@ -1,0 +1,100 @@
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: ingress
+spec:
+  revision: "1"
+  watchedResources:
+    ingresses:
+      apiVersion: networking.k8s.io/v1
+      resources: ingresses
+      indexBy: ["metadata.namespace", "metadata.name"]
+      enableValidationWebhook: true
+    ingressclasses:
+      apiVersion: networking.k8s.io/v1
+      resources: ingressclasses
+      indexBy: ["metadata.name"]
+    services:
+      apiVersion: v1
+      resources: services
+      indexBy: ["metadata.namespace", "metadata.name"]
+    endpointslices:
+      apiVersion: discovery.k8s.io/v1
+      resources: endpointslices
+      indexBy: ["metadata.namespace", "metadata.labels['kubernetes.io/service-name']"]
+      debounceInterval: "0"
+  extraContext:
+    ingress_controller: haptic.rs/ingress
+    server_weight: 100
+    unenforced_access_control: close
+    untrusted_tenants: false
+    retry_safe_requests: true
+    use_app_protocol: true
+    external_names:
+      prefer: ipv4
+      cross_namespace: false
+      cluster_domain: cluster.local
+      denied_networks: [169.254.0.0/16, "fe80::/10", "fd00:ec2::/32"]
+  extraContextSchema:
+    ingress_controller: {description: The `spec.controller` of the IngressClasses to serve., type: string}
+    server_weight: {description: The weight of every server., type: integer, minimum: 0, maximum: 256}
+    unenforced_access_control:
+      description: "`close` answers 403 on routes whose access control no library enforces, and `serve` leaves them open."
+      type: string
+      enum: [close, serve]
+    untrusted_tenants:
+      description: Gives each host name to its oldest namespace, keeps tenants' URLs out of private networks, and rejects their raw HAProxy text.
+      type: boolean
+    retry_safe_requests:
+      description: Repeats a GET, HEAD or OPTIONS request if the backend closes the connection without a response.
+      type: boolean
+    use_app_protocol: {description: Selects a backend's protocol by the `appProtocol` of its Service port., type: boolean}
+    external_names:
+      description: ExternalName Services.
+      type: object
+      properties:
+        prefer: {description: The IP family to use for a name that has both., type: string, enum: [ipv4, ipv6]}
+        cross_namespace:
+          description: Allows the names of Services and pods in other namespaces. Setting `dns_servers` also allows them.
+          type: boolean
+        cluster_domain: {description: The cluster's DNS domain., type: string, pattern: "^[a-z0-9.-]+$"}
+        denied_networks:
+          description: The networks that an ExternalName may not resolve to.
+          type: array
+          items: {type: string, format: network}
+  validationTests:
+    ingress-prefix-matches-by-element:
+      description: The prefix /foo matches /foo and /foo/x. A trailing slash in the rule is ignored.
+      # Pinned, so that the operator's settings cannot fail the library's own tests.
+      extraContext: {ingress_controller: haptic.rs/ingress, default_annotations: false}
+      fixtures: &shop
+        ingressclasses:
+          - {metadata: {name: haptic-test}, spec: {controller: haptic.rs/ingress}}
+        services:
+          - {metadata: {namespace: shop, name: web}, spec: {ports: [{name: http, port: 80}]}}
+        endpointslices:
+          - metadata: {namespace: shop, name: web-1, labels: {kubernetes.io/service-name: web}}
+            addressType: IPv4
+            ports: [{name: http, port: 8080}]
+            endpoints: [{addresses: [192.0.2.1], conditions: {ready: true}, targetRef: {kind: Pod, name: web-a}}]
+        ingresses:
+          - metadata: {namespace: shop, name: web}
+            spec:
+              ingressClassName: haptic-test
+              rules:
+                - host: test.example
+                  http:
+                    paths:
+                      - {path: /foo/, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}
+                      - {path: /bar, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}
+      assertions:
+        # The defaults of an annotation library follow the backend as filters.
+        - {type: contains, target: "map:path-prefix-exact.map", pattern: "\\Atest\\.example/foo shop_web_web_http(?:\\|.*)?\\n\\z"}
+        - {type: contains, target: "map:path-prefix.map", pattern: "\\Atest\\.example/foo/ shop_web_web_http(?:\\|.*)?\\n\\z"}
+        - {type: contains, target: "map:path-exact.map", pattern: "\\Atest\\.example/bar shop_web_web_80(?:\\|.*)?\\n\\z"}
+        - {type: match_count, pattern: "backend shop_web_web_.*\\n  server web-a 192\\.0\\.2\\.1:8080 weight", expected: "2"}
+    ingress-renders-the-same-twice:
+      extraContext: {ingress_controller: haptic.rs/ingress}
+      fixtures: *shop
+      assertions:
+        - {type: deterministic}

@@ -1,0 +1,7 @@
+# Enforces the policies of routes, which are data in their map values. docs/development/annotations.md has the formats.
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: route-policies
+spec:
+  revision: "1"

@@ -1,0 +1,7 @@
+# The part of the library `annotations` for regex paths, rewrites, redirects and locations.
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: route-rules
+spec:
+  revision: "1"

@@ -1,0 +1,23 @@
+# Exposes Services on TCP ports of their own. It uses the watches and snippets of the `ingress` library.
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata:
+  name: tcp
+spec:
+  revision: "1"
+  extraContext:
+    tcp_services: {}
+  extraContextSchema:
+    tcp_services:
+      description: TCP services by name, each with `port`, `namespace`, `service`, `service_port` and `send_proxy`.
+      type: object
+      propertyNames: {pattern: "^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$"}
+      additionalProperties:
+        type: object
+        required: [port, namespace, service, service_port]
+        properties:
+          port: {type: integer, minimum: 1, maximum: 65535}
+          namespace: {type: string, pattern: "^[a-z0-9][a-z0-9-]{0,62}$"}
+          service: {type: string, pattern: "^[a-z0-9][a-z0-9-]{0,62}$"}
+          service_port: {x-kubernetes-int-or-string: true, minimum: 1, maximum: 65535, pattern: "^[a-z0-9-]*[a-z][a-z0-9-]*$"}
+          send_proxy: {type: boolean}
