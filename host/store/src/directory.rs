@@ -24,11 +24,14 @@ use crate::{RawChange, RawKey, RawObject};
 mod documents;
 mod encoding;
 mod last_good;
+mod library;
 mod manifest;
 mod streams;
 mod tree;
 mod watch;
 
+pub use library::template_file;
+pub use tree::LIBRARY_MANIFEST;
 pub use watch::{Notified, WatchDirectoryError, Watcher};
 
 use last_good::LastGood;
@@ -113,7 +116,8 @@ pub fn parse_manifest(name: &str, text: &str) -> Vec<RawObject> {
 /// Returns the decoded text of the manifest that a finding names, for an excerpt.
 pub fn manifest_text(file: &str) -> Option<String> {
     let path = Path::new(file);
-    match (tree::is_manifest(path) || streams::content(path).is_some()).then(|| tree::read(path))? {
+    let is_snippet = path.extension().is_some_and(|extension| extension == library::SNIPPET_EXTENSION);
+    match (tree::is_manifest(path) || is_snippet || streams::content(path).is_some()).then(|| tree::read(path))? {
         Read::Text { text, .. } => Some(text),
         Read::Gone | Read::Failed { .. } => None,
     }
@@ -194,7 +198,7 @@ impl DirectorySource {
                 return self.scan();
             }
             if !below.iter().any(tree::is_skipped) {
-                locations.push(self.file_id(root, below));
+                locations.extend(self.affected_by(root, below));
             }
         }
         let mut touched = BTreeSet::new();
@@ -212,6 +216,17 @@ impl DirectorySource {
     fn locate<'a>(&self, path: &'a Path) -> Option<(usize, &'a Path)> {
         let below = |root: &PathBuf| path.strip_prefix(std::path::absolute(root).ok()?).ok();
         self.roots.iter().enumerate().find_map(|(index, root)| Some((index, below(root)?)))
+    }
+
+    /// Returns the paths to scan after a change. The files of a library directory are all part of its manifest.
+    fn affected_by(&self, root: usize, below: &Path) -> Vec<FileId> {
+        let manifest = |directory: &Path| self.file_id(root, &directory.join(LIBRARY_MANIFEST));
+        let is_library = |directory: &&Path| manifest(directory).path.exists();
+        let former = below.parent().filter(|_| below.ends_with(LIBRARY_MANIFEST));
+        match below.ancestors().filter(is_library).last().or(former) {
+            Some(directory) => vec![manifest(directory), self.file_id(root, directory)],
+            None => vec![self.file_id(root, below)],
+        }
     }
 
     fn file_id(&self, root: usize, below: &Path) -> FileId {
@@ -298,6 +313,9 @@ impl DirectorySource {
     fn read(&mut self, id: &FileId, touched: &mut BTreeSet<RawKey>) {
         let display_path: Arc<str> = id.path.to_string_lossy().into();
         let (stamp, parsed) = match tree::read(&id.path) {
+            Read::Text { stamp, text } if id.path.ends_with(LIBRARY_MANIFEST) => {
+                (Some(stamp), library::pack(&id.path, manifest::parse(&display_path, &text)))
+            }
             Read::Text { stamp, text } => (Some(stamp), manifest::parse(&display_path, &text)),
             Read::Gone => return self.forget(id, touched),
             Read::Failed { stamp, message, hint, line } => {

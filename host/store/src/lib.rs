@@ -24,8 +24,8 @@ mod yaml;
 
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{
-    DirectorySource, Notified, OpenDirectoryError, SKIP_MARKER, Scan, WatchDirectoryError, Watcher, manifest_text,
-    parse_manifest,
+    DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, SKIP_MARKER, Scan, WatchDirectoryError, Watcher,
+    manifest_text, parse_manifest, template_file,
 };
 pub(crate) use field_lines::FieldLines;
 pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};

@@ -39,21 +39,21 @@ impl TemplateSources {
     pub fn in_manifest(&self, mut finding: Finding) -> Finding {
         let Some(location) = &finding.location else { return finding };
         let Some(place) = self.0.get(&location.file) else { return finding };
-        let line = match place.first_line() {
-            0 => place.raw.source.line,
-            first => first + location.line.saturating_sub(1),
-        };
+        let source = self.place(&location.file, location.line).unwrap_or_else(|| place.raw.source.clone());
         finding.message = match location.line {
             0 => format!("{}: {}", location.file, finding.message),
             line => format!("{}, line {line}: {}", location.file, finding.message),
         };
         // Template columns exclude the YAML indentation, so they do not apply to the manifest.
-        finding.at(place.raw.source.file.clone(), line, 0)
+        finding.at(source.file, source.line, 0)
     }
 
     /// Returns the manifest location of a template line, or `None` if the object was not read from a file.
     pub fn place(&self, template: &str, line: u32) -> Option<SourceLocation> {
         let place = self.0.get(template)?;
+        if let Some(file) = haptic_store::template_file(&place.raw, &place.path) {
+            return Some(SourceLocation { file, line: line.max(1), column: 0 });
+        }
         let first = Some(place.first_line()).filter(|first| *first > 0)?;
         Some(SourceLocation { file: place.raw.source.file.clone(), line: first + line.saturating_sub(1), column: 0 })
     }

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod broken_files;
+mod libraries;
 
 use std::{
     fs,

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     ffi::OsStr,
     fs::{self, File, Metadata},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io::{self, Read as _},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
@@ -16,13 +17,20 @@ use super::{SKIP_MARKER, encoding, streams};
 /// The size limit for a manifest file, in bytes.
 pub(super) const MAX_FILE_BYTES: u64 = 8 << 20;
 
+/// The name of the manifest that makes its directory the source of a template library.
+pub const LIBRARY_MANIFEST: &str = "library.haptic.yaml";
+/// The limit for the files and directories of a library. It also stops a walk through a cycle of symlinks.
+const MAX_LIBRARY_ENTRIES: usize = 4096;
+
 /// The metadata used to detect changes to a file. It includes the ctime, because tools may set the mtime back.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FileStamp {
     modified: (i64, i64),
     changed: (i64, i64),
     size: u64,
     inode: (u64, u64),
+    /// For a library's manifest, a hash of the names and stamps of its other files.
+    templates: u64,
 }
 
 /// The manifests and problems found under a path.
@@ -84,6 +92,34 @@ pub(super) fn is_skipped(name: &OsStr) -> bool {
     name.starts_with(b".") || name.starts_with(b"#") || name.ends_with(b"~")
 }
 
+/// Returns the files beside and below a library's manifest, by relative path, without its tests and documentation.
+pub(super) fn library_files(manifest: &Path) -> io::Result<BTreeMap<PathBuf, FileStamp>> {
+    let is_template = |path: &Path| {
+        let is_document = path.iter().count() == 1 && path.extension().is_some_and(|extension| extension == "md");
+        !is_document && ![LIBRARY_MANIFEST, "tests", "LICENSE"].map(Path::new).contains(&path)
+    };
+    let (mut files, mut pending, mut entries) = (BTreeMap::new(), vec![PathBuf::new()], 0);
+    while let Some(directory) = pending.pop() {
+        for entry in manifest.with_file_name(".").join(&directory).read_dir()? {
+            let entry = entry?;
+            let path = directory.join(entry.file_name());
+            if is_skipped(&entry.file_name()) || !is_template(&path) {
+                continue;
+            }
+            entries += 1;
+            if entries > MAX_LIBRARY_ENTRIES {
+                return Err(io::Error::other(format!("it has more than {MAX_LIBRARY_ENTRIES} files")));
+            }
+            let metadata = fs::metadata(entry.path());
+            match metadata.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))? {
+                metadata if metadata.is_dir() => pending.push(path),
+                metadata => drop(files.insert(path, FileStamp::of(&metadata))),
+            }
+        }
+    }
+    Ok(files)
+}
+
 // === impl Walk ===
 
 impl Walk {
@@ -94,9 +130,12 @@ impl Walk {
         };
         if metadata.is_file() {
             if is_root || is_manifest(path) {
-                self.files.insert(path.to_owned(), FileStamp::of(&metadata));
+                self.files.insert(path.to_owned(), FileStamp::of_manifest(path, &metadata));
             }
         } else if metadata.is_dir() && (is_root || !is_marked(path)) {
+            if path.join(LIBRARY_MANIFEST).is_file() {
+                return self.visit(&path.join(LIBRARY_MANIFEST), false, ancestors);
+            }
             let id = identity(&metadata);
             if ancestors.contains(&id) {
                 let message = "skipping symlink that points to one of its parent directories";
@@ -148,12 +187,21 @@ impl FileStamp {
         self.inode == other.inode
     }
 
+    fn of_manifest(path: &Path, metadata: &Metadata) -> Self {
+        if !path.ends_with(LIBRARY_MANIFEST) {
+            return Self::of(metadata);
+        }
+        let templates = BuildHasherDefault::<DefaultHasher>::default().hash_one(library_files(path).ok());
+        Self { templates, ..Self::of(metadata) }
+    }
+
     fn of(metadata: &Metadata) -> Self {
         Self {
             modified: (metadata.mtime(), metadata.mtime_nsec()),
             changed: (metadata.ctime(), metadata.ctime_nsec()),
             size: metadata.size(),
             inode: identity(metadata),
+            templates: 0,
         }
     }
 }
@@ -185,7 +233,7 @@ fn try_read(path: &Path) -> io::Result<Read> {
         return Ok(Read::Gone);
     }
     let file = File::open(path)?;
-    let stamp = FileStamp::of(&file.metadata()?);
+    let stamp = FileStamp::of_manifest(path, &file.metadata()?);
     let mut bytes = Vec::new();
     if stamp.size <= MAX_FILE_BYTES {
         file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
