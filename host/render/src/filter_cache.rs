@@ -71,6 +71,10 @@ impl Key {
         Self(buffer)
     }
 
+    pub(crate) fn size(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn name(&mut self, name: &str) {
         self.part(b'n', name.as_bytes());
     }

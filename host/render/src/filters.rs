@@ -6,7 +6,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_model::{Digest, FindingCode, ports::FilterCall, ports::TemplateFilters};
 use hmac::{Hmac, KeyInit, Mac};
 use minijinja::{
-    Environment, Error, Value,
+    Environment, Error, State, Value,
     value::{Kwargs, Rest, ValueKind, ValueOrKwargs},
 };
 use parking_lot::Mutex;
@@ -25,6 +25,11 @@ use crate::{
 const MAX_PATTERN: usize = 4096;
 /// The capacity of the compiled pattern cache.
 const MAX_PATTERNS: usize = 512;
+
+/// The prefix of the filters that the bundled libraries call for every path. Their input costs fuel, also if the result
+/// is cached, because a plugin's own limits apply only to one call.
+const METERED_PREFIX: &str = "haptic_";
+const METERED_BYTES_PER_FUEL: usize = 4;
 
 /// haptic's filters, each with a one-line description for `haptic functions`.
 pub(crate) const FILTERS: &[(&str, &str)] = &[
@@ -153,8 +158,8 @@ pub(crate) fn register_plugins(env: &mut Environment<'static>, filters: &dyn Tem
             continue;
         }
         let filter = PluginFilter { index, name: declaration.name.clone() };
-        env.add_filter(declaration.name, move |value: &Value, arguments: Rest<ValueOrKwargs>| {
-            filter.apply(value, arguments.into_values())
+        env.add_filter(declaration.name, move |state: &State, value: &Value, arguments: Rest<ValueOrKwargs>| {
+            filter.apply(state, value, arguments.into_values())
         });
     }
     conflicts
@@ -170,7 +175,7 @@ struct PluginFilter {
 impl PluginFilter {
     /// Applies the filter. Extracts keyword arguments by hand, because a `Kwargs` parameter would allocate on every
     /// call.
-    fn apply(&self, value: &Value, mut positional: Vec<Value>) -> Result<Value, Error> {
+    fn apply(&self, state: &State, value: &Value, mut positional: Vec<Value>) -> Result<Value, Error> {
         let named = positional.pop_if(|last| last.is_kwargs()).map(Kwargs::try_from).transpose()?;
         let mut key = Key::new(with(|session| session.filter_cache.take_buffer())?, self.index);
         // Build the key outside of `with`, because serializing an object may access the session.
@@ -184,6 +189,9 @@ impl PluginFilter {
                 key.value(&argument)?;
                 names.push((name, argument));
             }
+        }
+        if self.name.starts_with(METERED_PREFIX) {
+            state.consume_fuel((key.size() / METERED_BYTES_PER_FUEL) as u64)?;
         }
         match with(|session| session.filter_cache.get(key))? {
             Ok(result) => Ok(result),

@@ -9,7 +9,7 @@ use minijinja::{
 use crate::{
     bind, blocks,
     failure::Cause,
-    fallback,
+    fallback, macro_result,
     map_entry::map_entry,
     part,
     records::MapDeclaration,
@@ -89,6 +89,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
     ("resource", "resource(manifest): declares a Kubernetes object that the controller applies and prunes"),
     (
+        "result_of",
+        "result_of(macro, argument…): calls a macro, and returns the value that it passes to `returns`, or none",
+    ),
+    ("returns", "returns(value): sets the result of a macro that `result_of` has called"),
+    (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): declares a server",
     ),
@@ -125,6 +130,8 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("certificate_fingerprint", tls::certificate_fingerprint);
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
+    env.add_function("result_of", macro_result::result_of);
+    env.add_function("returns", macro_result::returns);
     env.add_function("fail", fail);
     env.add_function("warn", warn);
     env.add_function("try_part", part::try_part);

@@ -25,6 +25,7 @@ mod functions;
 mod history;
 mod http;
 mod locate;
+mod macro_result;
 mod map_entry;
 mod memo;
 mod part;

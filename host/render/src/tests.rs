@@ -8,6 +8,8 @@ mod http;
 mod isolation;
 mod joined;
 mod libraries;
+mod macro_results;
+mod metered_filters;
 mod parts;
 mod records;
 mod sensitive;

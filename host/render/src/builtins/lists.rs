@@ -37,6 +37,14 @@ pub(super) fn coalesce(values: Rest<Value>) -> Value {
     values.iter().find(|value| is_present(value)).cloned().unwrap_or_else(|| Value::from(()))
 }
 
+pub(super) fn select_keys(state: &State, map: &Value, names: &Value) -> Result<Value, Error> {
+    if map.kind() != ValueKind::Map {
+        return Err(invalid(format!("`select_keys` expects a map, not {}", map.kind())));
+    }
+    let entry = |name: Value| map.get_item(&name).ok().filter(|value| !value.is_undefined()).map(|value| (name, value));
+    Ok(Value::from_pairs(items(state, names, "select_keys")?.into_iter().filter_map(entry)))
+}
+
 pub(super) fn index_by(state: &State, list: &Value, path: &str) -> Result<Value, Error> {
     let mut index = BTreeMap::new();
     for item in items(state, list, "index_by")? {

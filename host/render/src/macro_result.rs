@@ -1,0 +1,33 @@
+//! `result_of` and `returns`, which let a macro return a value instead of text.
+
+use std::cell::RefCell;
+
+use minijinja::{
+    Error, State, Value,
+    value::{Rest, ValueOrKwargs},
+};
+
+use crate::{failure::Cause, session::safe};
+
+thread_local! {
+    /// The result of the innermost `result_of` on this thread, or `None` outside of any.
+    static RESULT: RefCell<Option<Value>> = const { RefCell::new(None) };
+}
+
+/// `result_of(macro, arguments…)`: calls the macro, and returns the last value that it passed to `returns`, or none.
+pub(crate) fn result_of(state: &mut State, callee: Value, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
+    let outer = RESULT.replace(Some(Value::from(())));
+    let text = callee.call(state, &arguments.into_values());
+    let result = RESULT.replace(outer);
+    if !text?.as_str().is_some_and(|text| text.trim().is_empty()) {
+        let cause = Cause::usage("`result_of` needs a macro that prints nothing, because its text would be lost");
+        return Err(cause.hint("pass the result to `returns`, or call the macro directly").into());
+    }
+    Ok(result.unwrap_or_default())
+}
+
+/// `returns(value)`: sets the result of the enclosing `result_of`. The macro continues.
+pub(crate) fn returns(value: Value) -> Result<Value, Error> {
+    let previous = RESULT.with_borrow_mut(|result| result.as_mut().map(|result| std::mem::replace(result, value)));
+    previous.map(|_| safe("")).ok_or_else(|| Cause::usage("call a macro that uses `returns` with `result_of`").into())
+}
