@@ -2,7 +2,7 @@
 # Builds the first-party plugins and copies each component to OUTPUT_DIR as <name>.wasm. `make plugins` and the build
 # script of the haptic binary both run this script. The result depends only on the sources and the Rust version.
 #
-# A plugin is any directory here whose Cargo.toml builds a cdylib. `common` is a shared library, not a plugin.
+# A plugin is any directory here whose Cargo.toml builds a cdylib. The others are shared libraries.
 #
 # usage: plugins/build.sh OUTPUT_DIR [TARGET_DIR]
 set -euo pipefail

@@ -1,0 +1,29 @@
+//! The typed route model, and its encoding as map entries. docs/reference/routes.md describes the fields.
+//!
+//! Unknown fields are errors, because a misspelt restriction must never leave a route open.
+#![forbid(unsafe_code)]
+
+mod block;
+mod filters;
+mod headers;
+mod matching;
+pub mod pattern;
+mod policy;
+mod route;
+mod target;
+#[cfg(test)]
+mod tests;
+pub mod text;
+
+pub use block::{Block, Location, LocationMatch, Rule};
+pub use filters::Filters;
+pub use headers::{Header, HeaderNames, Headers};
+pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
+pub use policy::{
+    Access, Affinity, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Limits, Policy,
+    Replacement, Replacements,
+};
+#[doc(hidden)]
+pub use regex_lite::Regex;
+pub use route::{MapEntry, Route, RouteEntries};
+pub use target::{CLOSED_BACKEND, Target};

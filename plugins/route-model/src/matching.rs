@@ -1,0 +1,188 @@
+//! The requests that a route takes, and the map keys under which HAProxy finds it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{pattern, policy::is_default, text};
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Match {
+    #[serde(rename = "type")]
+    pub kind: PathType,
+    pub path: String,
+    #[serde(skip_serializing_if = "is_default")]
+    pub ignore_case: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub tests: Vec<Test>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PathType {
+    /// A prefix of whole segments.
+    Prefix,
+    Exact,
+    /// A prefix of the text.
+    Begin,
+    Regex,
+    /// Every path for which the host has no other route.
+    Default,
+    /// The path `/`, unless the host has another route for it.
+    Root,
+}
+
+/// A condition: its subject, the name of the header or query parameter, the operator and the text.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Test(pub Subject, pub String, pub Operator, pub String);
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Subject {
+    Method,
+    Path,
+    Header,
+    Query,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Operator {
+    Equals,
+    Matches,
+}
+
+/// A match, split into what the maps can look up and what needs a regular expression.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Lookup {
+    /// `Regex` if the route has no entry in the maps of plain paths.
+    pub kind: PathType,
+    pub path: String,
+    pub pattern: Option<Pattern>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Pattern {
+    pub regex: String,
+    /// The literal start of every path that matches.
+    pub prefix: String,
+    /// The precedence among the patterns of a namespace. The highest wins.
+    pub rank: usize,
+}
+
+// === impl Match ===
+
+impl Default for Match {
+    fn default() -> Self {
+        Self { kind: PathType::Prefix, path: "/".to_owned(), ignore_case: false, tests: Vec::new() }
+    }
+}
+
+impl Match {
+    pub fn validate(&self) -> Result<(), String> {
+        let path = &self.path;
+        if self.kind == PathType::Regex {
+            if !path.starts_with('/') || !pattern::is_pcre(path) {
+                return Err(format!(
+                    "path `{path}` is not a regular expression of at most 512 characters that starts with /"
+                ));
+            }
+        } else if !text::is_path(&text::encode_path(path), r"'^|[]\") {
+            return Err("a path must start with / and contain only URL path characters".to_owned());
+        }
+        if self.ignore_case && !matches!(self.kind, PathType::Regex | PathType::Begin | PathType::Exact) {
+            return Err("`ignore_case` needs the type exact, begin or regex".to_owned());
+        }
+        self.tests.iter().try_for_each(Test::validate)
+    }
+
+    pub fn lookup(&self) -> Lookup {
+        let (path, literal) = (&self.path, text::word_prefix(&self.path, "/_~-"));
+        let pattern =
+            |regex, prefix: &str| Some(Pattern { regex, prefix: prefix.to_owned(), rank: path.chars().count() });
+        if self.kind == PathType::Root {
+            let pattern = Pattern { regex: "^/$".to_owned(), prefix: "/".to_owned(), rank: 0 };
+            return Lookup { kind: PathType::Regex, path: "/".to_owned(), pattern: Some(pattern) };
+        }
+        if self.kind != PathType::Regex {
+            let end = if self.kind == PathType::Exact { "$" } else { "" };
+            let regex = self.ignore_case.then(|| format!("(?i)^{}{end}", pattern::escape(path, "/")));
+            return Lookup {
+                kind: self.kind,
+                path: text::encode_path(path),
+                pattern: regex.and_then(|it| pattern(it, literal)),
+            };
+        }
+        let rest = &path[literal.len()..];
+        let is_optional = rest.starts_with(['?', '*', '{']) && literal.len() > 1;
+        let prefix =
+            if pattern::has_alternatives(path) { "/" } else { &literal[..literal.len() - usize::from(is_optional)] };
+        // A pattern that takes all of its prefix also claims the plain path, so that the older route keeps it.
+        let is_anything = |text: &str| [".*", "(.*)"].contains(&text);
+        let after_segment = rest.strip_prefix("(/|$)").or(rest.strip_prefix("($|/)"));
+        let tail = rest.strip_prefix('?').unwrap_or(rest);
+        let kind = match after_segment {
+            _ if rest.is_empty() || is_anything(tail.strip_suffix('$').unwrap_or(tail)) => PathType::Begin,
+            Some(tail) if tail.is_empty() || is_anything(tail) => PathType::Prefix,
+            _ => PathType::Regex,
+        };
+        let flags = if self.ignore_case { "(?i)" } else { "" };
+        Lookup { kind, path: prefix.to_owned(), pattern: pattern(format!("{flags}^(?:{path})"), prefix) }
+    }
+
+    /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.
+    pub(crate) fn order(&self) -> Vec<i64> {
+        let count = |subject| self.tests.iter().map(|test| -i64::from(test.0 == subject)).sum();
+        [Subject::Path, Subject::Method, Subject::Header, Subject::Query].map(count).into()
+    }
+}
+
+// === impl Test ===
+
+impl Test {
+    pub fn validate(&self) -> Result<(), String> {
+        let Self(_, _, Operator::Matches, text) = self else { return Ok(()) };
+        pattern::check_portable(text).map_err(|error| format!("the pattern {text} is not valid: {error}"))
+    }
+
+    pub(crate) fn encode(&self) -> String {
+        let Self(subject, name, operator, value) = self;
+        let (subject, name) = match subject {
+            Subject::Method => ("method", String::new()),
+            Subject::Path => ("path", String::new()),
+            Subject::Header => ("header", name.to_ascii_lowercase()),
+            Subject::Query => ("query", name.clone()),
+        };
+        let operator = if *operator == Operator::Equals { "equals" } else { "matches" };
+        format!("&{subject}:{}:{operator}:{}", text::encode(&name, ""), text::encode(value, ""))
+    }
+}
+
+// === impl Lookup ===
+
+impl Lookup {
+    /// Normalizes the path, as the setting `normalize_paths` does for requests.
+    #[must_use]
+    pub fn normalized(self) -> Self {
+        Self { path: text::normalize_path(&self.path), ..self }
+    }
+
+    /// Returns the names of the entries that several patterns of one object may have in common.
+    pub fn claims(&self) -> Vec<String> {
+        let Some(pattern) = &self.pattern else { return Vec::new() };
+        let plain = self.keys().into_iter().map(|(map, key)| format!("{map}{key}"));
+        plain.chain([pattern.prefix.to_ascii_lowercase()]).collect()
+    }
+
+    /// Returns the maps of plain paths with the route's keys, without the host.
+    pub(crate) fn keys(&self) -> Vec<(&'static str, String)> {
+        let stem = self.path.trim_end_matches('/');
+        let (key, has_stem) = match self.kind {
+            PathType::Regex | PathType::Root => return Vec::new(),
+            PathType::Default => (("host-default.map", String::new()), false),
+            PathType::Exact => (("path-exact.map", self.path.clone()), false),
+            PathType::Prefix => (("path-prefix.map", format!("{stem}/")), !stem.is_empty()),
+            PathType::Begin => (("path-prefix.map", self.path.clone()), stem == self.path),
+        };
+        [key].into_iter().chain(has_stem.then(|| ("path-prefix-exact.map", stem.to_owned()))).collect()
+    }
+}

@@ -1,0 +1,139 @@
+//! The policy of a target, which the scripts of the library `route-policies` read as JSON.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Block, Header, Rule, text};
+
+/// A regular expression, and the text that replaces a match.
+pub type Replacement = [String; 2];
+
+/// Defines structs whose fields after the `;` are omitted while they have their default.
+macro_rules! sparse {
+    ($($(#[$doc:meta])* $name:ident { $($required:ident: $r:ty),* ; $($optional:ident: $o:ty),* $(,)? })*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct $name {
+            $(pub $required: $r,)*
+            $(#[serde(default, skip_serializing_if = "is_default")] pub $optional: $o,)*
+        }
+    )*};
+}
+
+sparse! {
+    Policy {
+        ;
+        addresses: Vec<(Access, String)>,
+        address_header: Option<String>,
+        basic: Option<BasicAuth>,
+        auth: Option<ExternalAuth>,
+        certificate: Option<ClientCertificate>,
+        satisfy_any: bool,
+        limits: Option<Limits>,
+        bandwidth: u64,
+        server: Block,
+        location: Block,
+        rules: Vec<Rule>,
+        pattern: Option<String>,
+        path: Option<String>,
+        replace_path: Vec<Replacement>,
+        replace_once: bool,
+        request: Vec<Header>,
+        response: Vec<[String; 3]>,
+        replace: Option<Replacements>,
+        canary: Option<Canary>,
+        affinity: Option<Affinity>,
+        hash: Option<String>,
+        mirror: Option<Destination>,
+        errors: Option<ErrorPages>,
+        silent: bool,
+    }
+    BasicAuth { secret: String, realm: String; }
+    ExternalAuth {
+        destination: Destination;
+        method: Option<String>,
+        signin: Option<String>,
+        copy: Option<Vec<String>>,
+        request: Vec<Header>,
+        block: Option<Block>,
+        always_set_cookie: bool,
+        redirects: bool,
+        fail_any: bool,
+        exempt: Option<String>,
+    }
+    ClientCertificate { ca: String, required: bool; error_page: Option<String>, subject: Option<String> }
+    Limits { status: u64; rates: Option<String>, connections: u64, exempt: Option<String> }
+    /// The edits of a response's redirects and cookies.
+    Replacements { ; location: Vec<Replacement>, path: Vec<Replacement>, domain: Vec<Replacement>, variables: Vec<String> }
+    Canary {
+        backend: String, weight: u64, total: u64;
+        header: Option<String>,
+        value: Option<String>,
+        pattern: Option<String>,
+        cookie: Option<String>,
+        sticky: bool,
+    }
+    Affinity { name: String, attributes: String; secure: bool }
+    /// The receiver of a subrequest or a copy.
+    Destination {
+        backend: String, host: String, path: String;
+        name: Option<String>,
+        port: u64,
+        address: Option<String>,
+        body: Option<String>,
+    }
+    ErrorPages { statuses: String, service: String, port: String, destination: Destination; }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Access {
+    Allow,
+    Deny,
+}
+
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+// === impl Policy ===
+
+impl Policy {
+    pub fn is_empty(&self) -> bool {
+        is_default(self)
+    }
+
+    /// Returns whether the policy can deny a client. Any rule of a block might.
+    pub fn restricts_access(&self) -> bool {
+        !(self.addresses.is_empty() && is_default(&self.server) && is_default(&self.location))
+            || self.basic.is_some()
+            || self.auth.is_some()
+            || self.certificate.is_some()
+    }
+
+    pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
+        let auth = self.auth.iter().map(|auth| &auth.destination);
+        let destinations = auth.chain(self.errors.iter().map(|errors| &errors.destination)).chain(&self.mirror);
+        destinations.map(|it| it.backend.as_str()).chain(self.canary.iter().map(|it| it.backend.as_str()))
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), String> {
+        let lists = self.addresses.iter().map(|(_, list)| list).chain(self.limits.iter().flat_map(|it| &it.exempt));
+        let mut networks = lists.filter(|list| *list != "all").flat_map(|list| list.split(','));
+        if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
+            return Err(format!("`{invalid}` is not an IP address or network"));
+        }
+        if matches!(self.addresses.last(), Some((Access::Allow, list)) if list != "all") {
+            return Err("`addresses` admits all other clients too; end it with [\"deny\", \"all\"]".to_owned());
+        }
+        let names = self.request.iter().map(|[name, _]| name).chain(self.response.iter().map(|[_, name, _]| name));
+        if let Some(name) = names.chain(&self.address_header).find(|name| !text::is_token(name)) {
+            return Err(format!("`{name}` is not a header name"));
+        }
+        let is_rate = |rate: &str| rate.split(':').map(|number| number.parse::<u64>().is_ok()).eq([true, true]);
+        if !self.limits.iter().flat_map(|limits| &limits.rates).flat_map(|rates| rates.split(',')).all(is_rate) {
+            return Err("`limits.rates` must list MICROSECONDS:BURST".to_owned());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,167 @@
+//! A route, and its entries in the maps. docs/development/routing.md describes the lookups.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{CLOSED_BACKEND, Lookup, Match, PathType, Target, Test, text};
+
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Route {
+    /// `NAMESPACE/NAME`, or on a listener `KIND/NAMESPACE/NAME`.
+    pub name: String,
+    /// The empty name stands for every host.
+    pub hosts: Vec<String>,
+    /// The listener in the route tables. Without one, the route is on the HTTP and HTTPS ports.
+    pub listener: Option<String>,
+    #[serde(rename = "match", default)]
+    pub matching: Match,
+    pub targets: Vec<Target>,
+    /// Whether other objects of the namespace may declare the same route. Its targets then name only the namespace.
+    #[serde(default)]
+    pub shared: bool,
+    /// The [`Lookup::claims`] that earlier routes of the same object have.
+    #[serde(default)]
+    pub claimed: Vec<String>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct RouteEntries {
+    /// The value of every entry that has none of its own.
+    pub value: String,
+    /// The backends that the value names.
+    pub backends: Vec<String>,
+    pub guard: bool,
+    pub order: Vec<i64>,
+    pub entries: Vec<MapEntry>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct MapEntry {
+    pub map: &'static str,
+    pub key: String,
+    pub value: Option<String>,
+    pub join: Option<char>,
+}
+
+// === impl Route ===
+
+impl Route {
+    /// Returns whether the route would be served without some of its parts if `route-policies` were not loaded.
+    pub fn needs_policy_rules(&self) -> bool {
+        self.targets.iter().any(|target| !target.policy.is_empty() || target.filters.needs_policy_rules())
+    }
+
+    /// Validates the route and returns its entries. `lookup` is that of its match, which may have been normalized.
+    pub fn entries(&self, lookup: &Lookup) -> Result<RouteEntries, String> {
+        self.validate(lookup)?;
+        let mut entries = RouteEntries {
+            backends: self.targets.iter().flat_map(Target::backends).map(str::to_owned).collect(),
+            guard: self.targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND),
+            ..RouteEntries::default()
+        };
+        let Some(listener) = &self.listener else {
+            entries.value = self.value(lookup, 0)?;
+            self.hosts.iter().for_each(|host| self.add_host(host, lookup, &mut entries));
+            return Ok(entries);
+        };
+        let key = match lookup.kind {
+            PathType::Exact => format!("{}/?", lookup.path),
+            _ => format!("{}/", lookup.path.trim_end_matches('/')),
+        };
+        (entries.value, entries.order) = (self.value(lookup, key.len())?, self.matching.order());
+        entries.check_readings(format!("{listener}|"));
+        self.hosts.iter().for_each(|host| entries.join("routes.map", format!("{listener}|{host}|{key}"), None));
+        Ok(entries)
+    }
+
+    fn validate(&self, lookup: &Lookup) -> Result<(), String> {
+        let is_name = |host: &str| text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-");
+        if let Some(host) = self.hosts.iter().find(|host| !is_name(host)) {
+            return Err(format!("host is not a lower-case DNS name: {host}"));
+        }
+        self.matching.validate()?;
+        self.targets.iter().try_for_each(Target::validate)?;
+        let is_plain = lookup.pattern.is_none() && matches!(lookup.kind, PathType::Exact | PathType::Prefix);
+        let is_conditional = self.targets.len() > 1 || !self.matching.tests.is_empty();
+        let problem = match &self.listener {
+            _ if self.hosts.is_empty() || self.targets.is_empty() => "a route needs a host and a target",
+            Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
+            None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
+            // The check of a path's other readings does not evaluate tests and weights in these maps.
+            None if is_conditional && self.targets.iter().any(Target::restricts_access) => {
+                "a route with access control needs a listener for tests or several targets"
+            }
+            _ => return Ok(()),
+        };
+        Err(problem.to_owned())
+    }
+
+    fn value(&self, lookup: &Lookup, key_length: usize) -> Result<String, String> {
+        let name = if self.shared { self.name.trim_end_matches(|c| c != '/') } else { &self.name };
+        let encode = |target: &Target| {
+            let Some(prefix) = &target.filters.prefix else { return target.encode(name) };
+            let mut target = target.clone();
+            target.filters.cut.get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
+            target.filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
+            target.encode(name)
+        };
+        let mut encoded: Vec<String> = self.targets.iter().map(encode).collect();
+        let bytes: usize = encoded.iter().map(String::len).sum();
+        if bytes > Target::MAX_BYTES {
+            return Err(format!(
+                "the address lists, headers and other settings need {bytes} bytes for this path, and the limit is {}",
+                Target::MAX_BYTES
+            ));
+        }
+        if encoded.len() == 1 && self.matching.tests.is_empty() {
+            return Ok(encoded.remove(0));
+        }
+        let tests: String = self.matching.tests.iter().map(Test::encode).collect();
+        let weighted = self.targets.iter().zip(encoded).map(|(it, text)| format!("{}*{text}", it.weight.unwrap_or(1)));
+        Ok(format!("?{key_length}{tests}>{}", weighted.collect::<Vec<_>>().join("!")))
+    }
+
+    fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
+        let key_of =
+            |path: &str| if host.is_empty() && path.is_empty() { "*".to_owned() } else { [host, path].concat() };
+        entries.check_readings(key_of(""));
+        for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
+        {
+            entries.add(map, key_of(&key), None);
+            // A backend reads `/%40admin` and `/@admin` as the same path.
+            let decoded = text::rewrite_escapes(&key, |it| b"@:!$&()*+,=".contains(&it).then(|| char::from(it).into()));
+            if entries.guard && decoded != key {
+                entries.add(map, key_of(&decoded), None);
+            }
+        }
+        let Some(pattern) = &lookup.pattern else { return };
+        let (namespace, name) = self.name.split_once('/').unwrap_or_default();
+        let owner = format!("{namespace}:{}", text::digest(name, 12));
+        let (regex, prefix) = (text::encode(&pattern.regex, "/()?$*."), pattern.prefix.to_ascii_lowercase());
+        let described = format!("{}:{}:{regex}", pattern.rank, if lookup.kind == PathType::Regex { "" } else { "+" });
+        entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
+        entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), Some(described));
+        if !self.claimed.contains(&prefix) {
+            entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
+        }
+    }
+}
+
+// === impl RouteEntries ===
+
+impl RouteEntries {
+    fn add(&mut self, map: &'static str, key: String, value: Option<String>) {
+        self.entries.push(MapEntry { map, key, value, join: None });
+    }
+
+    fn join(&mut self, map: &'static str, key: String, value: Option<String>) {
+        self.entries.push(MapEntry { map, key, value, join: Some('^') });
+    }
+
+    /// Makes HAProxy apply a guard to every spelling of its path.
+    fn check_readings(&mut self, scope: String) {
+        if self.guard {
+            self.add("decoded-hosts.map", scope, Some("true".to_owned()));
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The forms of annotation values. Each parser returns `None` for an invalid text.
+
+use route_model::{
+    Header, Replacement, pattern, regex,
+    text::{is_host, is_line, is_lower_word, is_network, is_word, word_prefix},
+};
+use serde_json::{Value, json};
+
+use super::{Input, haproxy_forms as haproxy, ingress_nginx};
+use crate::{distinct, options::Rate, pair};
+
+const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";
+/// The variables that route-request.lua expands, besides those for headers, cookies and query parameters.
+const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
+    https args query_string is_args uri request_uri escaped_request_uri document_uri request_method remote_addr \
+    binary_remote_addr remote_user proxy_add_x_forwarded_for req_id request_id content_type content_length namespace \
+    ingress_name ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn ssl_client_s_dn_cn \
+    ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
+
+/// Returns the value, or null if the text is invalid.
+pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value, String> {
+    let text = untrimmed.trim();
+    let text_if = |is_valid: bool| Value::from(is_valid.then_some(text));
+    Ok(match form {
+        "boolean" => json!(boolean(text)),
+        "integer" => json!(quantity(text, 15, &[("", 1)])),
+        "size" => json!(size(text)),
+        "duration" => json!(quantity(text, 10, &TIME_UNITS)),
+        "seconds" => json!(quantity(text, 10, &[("", 1000)])),
+        "name" => text_if(is_word(text, 1..=128, "!#%&'*+.^_`|~-")),
+        "names" => json!(names(text)),
+        "networks" => json!(networks(text)),
+        "statuses" => json!(statuses(text)),
+        "conditions" => json!(conditions(text)),
+        "hosts" => json!(hosts(text)),
+        "origins" => json!(origins(text)),
+        "text" => text_if(is_line(text, 1024)),
+        "lines" => text.into(),
+        "template" => text_if(is_template(text)),
+        "url" => text_if(is_url(text)),
+        "location" => text_if(is_location(text)),
+        "regex" => text_if(pattern::is_pcre(text)),
+        "replacements" => json!(replacements(text)),
+        "headers" => json!(headers(text)),
+        "rates" => json!(rates(text)),
+        "secret" => json!(reference(text, &input.namespace, is_secret)),
+        "service" => json!(reference(text, &input.namespace, is_service)),
+        "nginx-next-upstream" => json!(ingress_nginx::next_upstream(text)),
+        "nginx-replacement" => json!(ingress_nginx::replacement(text)),
+        // Findings count the lines of a snippet.
+        "nginx-snippet" => untrimmed.into(),
+        "haproxy-time" => json!(quantity(text, 10, &TIME_UNITS).or(quantity(text, 10, &[("", 1)]))),
+        "haproxy-balance" => json!(haproxy::balance(text)),
+        "haproxy-format" => json!(haproxy::log_format(text)),
+        "haproxy-headers" => json!(haproxy::headers(text)),
+        "haproxytech-rewrite" => json!(haproxy::rewrites(text)),
+        "haproxytech-origin" if text == "*" => json!({ "cors-origins": ["*"] }),
+        "haproxytech-origin" => json!(pattern::is_pcre(text).then(|| json!({ "cors-origin-pattern": text }))),
+        "haproxytech-check" => json!(haproxy::check_request(text)),
+        "haproxy-ingress-headers" => json!(haproxy::headers(&haproxy::with_names(text, input))),
+        "haproxy-ingress-allowlist" => json!(haproxy::allow_list(text)),
+        "haproxy-ingress-size" => json!(size(if text == "unlimited" { "0" } else { text })),
+        "haproxy-ingress-origins" => json!(haproxy::alternatives(text)),
+        "haproxy-ingress-auth-url" => json!(haproxy::auth_url(text, &input.namespace)),
+        "haproxy-ingress-location" => json!(haproxy::location(text)),
+        "haproxy-ingress-auth-headers" => json!(if text == "-" { Some(Vec::new()) } else { names(text) }),
+        "haproxy-ingress-oauth-headers" => json!(haproxy::oauth_headers(text)),
+        _ => return Err(format!("a table in the setting annotation_vocabularies has the unknown form `{form}`")),
+    })
+}
+
+pub(super) fn names(text: &str) -> Option<Vec<String>> {
+    checked(words(text), 100, |name| is_word(name, 1..=128, "*._-"))
+}
+
+pub(super) fn networks(text: &str) -> Option<Vec<String>> {
+    checked(words(&text.to_ascii_lowercase()), usize::MAX, is_network)
+}
+
+/// Returns whether the text is one line in which every `$` starts a known variable, a group or `$$`.
+pub(super) fn is_template(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    let mut rest = lower.as_str();
+    while let Some((_, variable)) = rest.split_once('$') {
+        let after = match variable.strip_prefix('{') {
+            Some(inner) => skip_variable(inner).and_then(|after| after.strip_prefix('}')),
+            None => skip_variable(variable),
+        };
+        let Some(after) = after else { return false };
+        rest = after;
+    }
+    is_line(text, 4096)
+}
+
+pub(super) fn is_url(text: &str) -> bool {
+    let rest = ["http://", "https://", "$scheme://"].iter().find_map(|scheme| text.strip_prefix(scheme));
+    rest.is_some_and(|rest| rest.starts_with(|c| c != '/')) && !text.contains(char::is_whitespace) && is_template(text)
+}
+
+pub(super) fn is_location(text: &str) -> bool {
+    is_url(text) || (text.starts_with(['/', '$']) && !text.contains(char::is_whitespace) && is_template(text))
+}
+
+pub(super) fn replacements(text: &str) -> Option<Vec<Replacement>> {
+    let replacement = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [regex, target] if pattern::is_pcre(regex) && is_template(target) => Some(pair(regex, target)),
+        _ => None,
+    };
+    (lines(text).count() <= 20).then(|| lines(text).map(replacement).collect())?
+}
+
+pub(super) fn headers(text: &str) -> Option<Vec<Header>> {
+    let header = |line: &str| {
+        let (name, value) = line.split_once(':').map(|(name, value)| (name.trim(), value.trim()))?;
+        // The headers that frame a message belong to HAProxy.
+        let is_framing = is_in("content-length transfer-encoding connection upgrade", &name.to_ascii_lowercase());
+        (is_word(name, 1..=128, "._-") && !is_framing && is_template(value)).then(|| pair(name, value))
+    };
+    (lines(text).count() <= 100).then(|| lines(text).map(header).collect())?
+}
+
+pub(super) fn lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty())
+}
+
+pub(super) fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+pub(super) fn is_in(words: &str, word: &str) -> bool {
+    words.split(' ').any(|known| known == word)
+}
+
+fn words(text: &str) -> Vec<String> {
+    items(text).flat_map(str::split_whitespace).map(str::to_owned).collect()
+}
+
+fn checked(items: Vec<String>, limit: usize, is_valid: fn(&str) -> bool) -> Option<Vec<String>> {
+    ((1..=limit).contains(&items.len()) && items.iter().all(|item| is_valid(item))).then_some(items)
+}
+
+fn skip_variable(text: &str) -> Option<&str> {
+    let name = word_prefix(text, "_");
+    let has_family =
+        name.split_once('_').is_some_and(|(family, it)| is_in("http cookie arg", family) && !it.is_empty());
+    let single = text.strip_prefix(|c: char| c == '$' || c.is_ascii_digit());
+    single.or((has_family || is_in(VARIABLES, name)).then(|| &text[name.len()..]))
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "1" | "t" | "true" => Some(true),
+        "0" | "f" | "false" => Some(false),
+        _ => None,
+    }
+}
+
+fn quantity(text: &str, max_digits: usize, units: &[(&str, u64)]) -> Option<u64> {
+    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let (_, factor) = units.iter().find(|(name, _)| *name == unit && digits.len() <= max_digits)?;
+    Some(digits.parse::<u64>().ok()?.saturating_mul(*factor))
+}
+
+fn size(text: &str) -> Option<u64> {
+    quantity(&text.to_ascii_lowercase(), 15, &[("", 1), ("k", 1 << 10), ("m", 1 << 20), ("g", 1 << 30)])
+}
+
+fn statuses(text: &str) -> Option<Vec<u64>> {
+    let status = |text: &str| quantity(text.trim(), 3, &[("", 1)]).filter(|status| (400..600).contains(status));
+    text.split(',').map(status).collect::<Option<Vec<_>>>().filter(|statuses| statuses.len() <= 200)
+}
+
+fn conditions(text: &str) -> Option<Vec<String>> {
+    let names = distinct(words(text));
+    if names == ["none"] { Some(names) } else { checked(names, usize::MAX, |name| is_in(RETRY_CONDITIONS, name)) }
+}
+
+fn hosts(text: &str) -> Option<Vec<String>> {
+    checked(distinct(items(text).map(str::to_ascii_lowercase).collect()), 100, is_host)
+}
+
+fn origins(text: &str) -> Option<Vec<String>> {
+    let is_origin =
+        |it: &str| regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(it);
+    let origins = checked(words(&text.to_ascii_lowercase()), usize::MAX, is_origin)?;
+    Some(origins.iter().map(|origin| origin.trim_end_matches('/').to_owned()).collect())
+}
+
+fn rates(text: &str) -> Option<Vec<Rate>> {
+    let rate = |text: &str| {
+        let found =
+            regex!("^([1-9][0-9]{0,5})/([1-9][0-9]{0,3}[smh])(?: burst ([1-9][0-9]{0,5}))?$").captures(text.trim())?;
+        let burst: u64 = found.get(3).or(found.get(1))?.as_str().parse().ok()?;
+        Some(Rate(found[1].parse().ok()?, quantity(&found[2], 4, &TIME_UNITS)?, burst - 1))
+    };
+    (text.split(',').count() <= 4).then(|| text.split(',').map(rate).collect())?
+}
+
+fn reference(text: &str, own_namespace: &str, is_name: fn(&str) -> bool) -> Option<String> {
+    match text.split_once('/') {
+        Some((namespace, name)) => (is_lower_word(namespace, 1..=63, "-") && is_name(name)).then(|| text.to_owned()),
+        None => is_name(text).then(|| format!("{own_namespace}/{text}")),
+    }
+}
+
+fn is_secret(name: &str) -> bool {
+    is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
+}
+
+fn is_service(text: &str) -> bool {
+    let (name, port) = text.split_once(':').unwrap_or((text, "any"));
+    is_lower_word(name, 1..=63, "-") && is_lower_word(port, 1..=15, "-")
+}

@@ -1,0 +1,71 @@
+//! Combines the haproxy.org keys into options.
+
+use super::{Origin, reader::TableReader};
+use crate::{
+    finding::{Finding, Reason},
+    options::{OptionMap, Options, Rate, View as _, is_on, options, positive},
+};
+
+options!(Parameters("haproxytech-") {
+    redirect: String,
+    forwarded_for: bool,
+    origin: OptionMap,
+    requests: u64,
+    period: u64,
+    whitelist: Vec<String>,
+    allowlist: Vec<String>,
+    blacklist: Vec<String>,
+    denylist: Vec<String>,
+    ssl: bool,
+    h2: bool,
+    balance: OptionMap,
+    cookie: String,
+});
+
+pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+    let (given, own) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
+    check(reader, &given)?;
+    let period = reader.with_defaults::<Parameters>()?.period.unwrap_or(1000);
+    let has_tls = is_on(own.ssl) || given.backend_ca_secret.is_some() || given.backend_client_secret.is_some();
+    let protocol = match (has_tls, own.h2) {
+        (true, Some(_)) => Some("h2"),
+        (true, None) => Some("https"),
+        (false, h2) => h2.map(|_| "h2c"),
+    };
+    let scheme_for = |target: &str| if target.contains("://") { "" } else { "${scheme}://" };
+    let options = Options {
+        allow_list: given.allow_list.or(own.whitelist).or(own.allowlist),
+        deny_list: given.deny_list.or(own.blacklist).or(own.denylist),
+        redirect: own.redirect.map(|target| [scheme_for(&target), &target, "${request_uri}"].concat()),
+        remove_request_headers: (own.forwarded_for == Some(false)).then(|| vec!["X-Forwarded-For".to_owned()]),
+        cors_preflight: given.cors.map(|_| is_on(given.cors_preflight)),
+        rate_limit: positive(own.requests).map(|requests| vec![Rate(requests, period, requests - 1)]),
+        backend_protocol: protocol.map(str::to_owned),
+        backend_ca_key: given.backend_ca_secret.map(|_| "tls.crt".to_owned()),
+        affinity_cookie: given.affinity_cookie.or(own.cookie),
+        ..Options::default()
+    };
+    options.write(&mut reader.options);
+    reader.options.extend(own.balance.into_iter().chain(own.origin).flatten());
+    reader.remove_parameters::<Parameters>();
+    Ok(())
+}
+
+fn check(reader: &mut TableReader<'_>, given: &Options) -> Result<(), String> {
+    let origin = &reader.input.origin;
+    if *origin != Origin::Defaults
+        && given.basic_auth_format.is_some()
+        && reader.with_defaults::<Options>()?.basic_auth_secret.is_none()
+    {
+        let message = "annotation haproxy.org/auth-type has no auth-secret".to_owned();
+        reader.close(Finding::invalid(message, "add haproxy.org/auth-secret"));
+    }
+    if let Origin::Service { name, keys } = origin
+        && is_on(given.tls_passthrough)
+        && keys.iter().any(|key| key.ends_with("ssl-passthrough"))
+    {
+        let message = format!("annotation haproxy.org/ssl-passthrough of Service {name} is not supported");
+        reader.close(Finding::warning(Reason::UnsupportedAnnotation, message, "move it to the Ingress"));
+    }
+    Ok(())
+}

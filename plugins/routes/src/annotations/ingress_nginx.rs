@@ -1,0 +1,172 @@
+//! Combines the keys of ingress-nginx into options.
+
+use std::collections::BTreeSet;
+
+use route_model::{Replacement, pattern, regex};
+
+use super::{forms, nginx_snippets, reader::TableReader};
+use crate::{
+    finding::{FIX_ANNOTATION, Finding, Reason},
+    options::{HttpsRedirect, Options, Rate, View, is_on, options, positive},
+    pair,
+};
+
+options!(Parameters("nginx-") {
+    rewrite: String,
+    forwarded_prefix: String,
+    ssl_redirect: bool,
+    force_ssl_redirect: bool,
+    permanent: String,
+    permanent_code: u16,
+    temporal: String,
+    temporal_code: u16,
+    redirect_from: String,
+    redirect_to: String,
+    cookie_path: Vec<String>,
+    cookie_domain: Vec<String>,
+    rps: u64,
+    rpm: u64,
+    burst: u64,
+    kibibytes: u64,
+    limit_whitelist: Vec<String>,
+    whitelist: Vec<String>,
+    auth_type: String,
+    request_redirect: String,
+    server_snippet: String,
+    location_snippet: String,
+    auth_snippet: String,
+    ssl_secret: String,
+    ssl_verify: bool,
+    ssl_name: String,
+    read_timeout: u64,
+    send_timeout: u64,
+    tries: u64,
+    balance: String,
+    affinity: bool,
+    cookie_name: String,
+    cookie_expires: u64,
+    keep_errors: bool,
+    header_size: u64,
+});
+
+pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+    let (given, nginx) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
+    check(reader, &given, &nginx);
+    let mut derived = nginx_snippets::read(reader, &given, &nginx);
+    let paths: Vec<_> = reader.input.spec.paths().map(|path| path.path.as_ref()).collect();
+    // ingress-nginx skips a rewrite to the path itself.
+    if nginx.rewrite.is_some() && (paths.is_empty() || paths.iter().any(|path| *path != nginx.rewrite.as_ref())) {
+        (derived.use_regex, derived.rewrite_other_paths_only) = (Some(true), Some(true));
+        (derived.rewrite_target, derived.forwarded_prefix) = (nginx.rewrite, nginx.forwarded_prefix);
+    }
+    let temporal = nginx.temporal.zip(nginx.temporal_code.or(Some(302)));
+    let (redirect, redirect_code) = temporal.or(nginx.permanent.zip(nginx.permanent_code.or(Some(301)))).unzip();
+    let location = [nginx.redirect_from, nginx.redirect_to].into_iter().flatten().collect();
+    let rate = |count, period| positive(count).map(|it| Rate(it, period, it * positive(nginx.burst).unwrap_or(5)));
+    let rates = [rate(nginx.rps, 1000), rate(nginx.rpm, 60_000)].into_iter().flatten();
+    let has_timeout = nginx.read_timeout.or(nginx.send_timeout).is_some();
+    let timeout = nginx.read_timeout.or(Some(60_000)).max(nginx.send_timeout).filter(|_| has_timeout);
+    let has_tls = matches!(given.backend_protocol.as_deref(), Some("https" | "grpcs"));
+    let forced = is_on(nginx.force_ssl_redirect).then_some(HttpsRedirect::Always);
+    let options = Options {
+        https_redirect: forced.or(nginx.ssl_redirect.map(HttpsRedirect::with_tls_if)),
+        redirect,
+        redirect_code,
+        replace_location: replacements(reader, "proxy-redirect-from", Some(location)),
+        replace_cookie_path: replacements(reader, "proxy-cookie-path", nginx.cookie_path),
+        replace_cookie_domain: replacements(reader, "proxy-cookie-domain", nginx.cookie_domain),
+        allow_list: given.allow_list.or(nginx.whitelist),
+        auth_request_headers: nginx.request_redirect.map(|value| vec![pair("X-Auth-Request-Redirect", &value)]),
+        rate_limit: nginx.rps.or(nginx.rpm).map(|_| rates.collect()),
+        limit_exempt: given.limit_exempt.or(nginx.limit_whitelist),
+        bandwidth_limit: nginx.kibibytes.map(|kibibytes| kibibytes * 1024),
+        backend_ca_secret: nginx.ssl_secret.clone().filter(|_| is_on(nginx.ssl_verify)),
+        backend_client_secret: nginx.ssl_secret,
+        backend_server_name: nginx.ssl_name.filter(|_| has_tls).map(|name| name.to_ascii_lowercase()),
+        response_timeout: timeout,
+        tunnel_timeout: timeout,
+        retries: positive(nginx.tries).map(|tries| tries - 1),
+        load_balance: nginx.balance.map(|name| if name == "ewma" { "leastconn" } else { "roundrobin" }.to_owned()),
+        affinity_cookie: is_on(nginx.affinity).then(|| nginx.cookie_name.unwrap_or("INGRESSCOOKIE".to_owned())),
+        affinity_cookie_max_age: given.affinity_cookie_max_age.or(nginx.cookie_expires),
+        error_statuses: is_on(nginx.keep_errors).then(Vec::new),
+        ..derived
+    };
+    options.write(&mut reader.options);
+    reader.options.retain(|name, _| !name.starts_with(Parameters::PREFIX));
+    Ok(())
+}
+
+/// Parses the conditions of `proxy_next_upstream`.
+pub(super) fn next_upstream(text: &str) -> Option<Vec<&str>> {
+    let mut conditions = BTreeSet::new();
+    for word in text.split_whitespace() {
+        let meaning = match word {
+            "error" => "conn-failure empty-response",
+            "timeout" => "conn-failure response-timeout",
+            "invalid_header" => "junk-response",
+            "non_idempotent" => "non-idempotent",
+            "off" => "none",
+            _ => word.strip_prefix("http_").filter(|status| forms::is_in("403 404 429 500 502 503 504", status))?,
+        };
+        conditions.extend(meaning.split(' '));
+    }
+    Some(if conditions.contains("none") { vec!["none"] } else { conditions.into_iter().collect() })
+}
+
+/// Parses the arguments of `proxy_cookie_path` or `proxy_cookie_domain`.
+pub(super) fn replacement(text: &str) -> Option<Vec<&str>> {
+    match text.split_whitespace().collect::<Vec<_>>()[..] {
+        ["off"] => Some(Vec::new()),
+        [from, to] if from.chars().count() <= 512 && forms::is_template(to) => Some(vec![from, to]),
+        _ => None,
+    }
+}
+
+fn check(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) {
+    let (prefix, limit) = (reader.table.prefix(), reader.input.settings.max_header_bytes);
+    if nginx.auth_type.is_some() && given.basic_auth_secret.is_none() && !reader.is_closed {
+        let message = format!("annotation {prefix}auth-type needs auth-secret");
+        reader.close(Finding::invalid(message, "name the Secret with the passwords"));
+    }
+    if is_on(nginx.ssl_verify) && nginx.ssl_secret.is_none() && !reader.is_closed {
+        let message = format!("annotation {prefix}proxy-ssl-verify needs proxy-ssl-secret");
+        reader.close(Finding::invalid(message, "name a Secret with ca.crt"));
+    }
+    if nginx.header_size > Some(limit) {
+        let message =
+            format!("annotation {prefix}proxy-buffer-size exceeds the limit for headers, which is {limit} bytes");
+        let hint = "if responses have larger headers, raise the setting max_header_bytes";
+        reader.report(Finding::warning(Reason::LimitExceeded, message, hint));
+    }
+}
+
+fn replacements(reader: &mut TableReader<'_>, name: &str, words: Option<Vec<String>>) -> Option<Vec<Replacement>> {
+    let words = words?;
+    let from = words.first().filter(|from| !forms::is_in("off default", from))?;
+    let found = words.get(1).and_then(|to| translate(name, from, to)).filter(|[regex, _]| pattern::is_pcre(regex));
+    if found.is_none() {
+        let key = format!("{}{name}", reader.table.prefix());
+        let message =
+            format!("annotation {key} has the invalid value `{from}`; expected a text or `~REGEX`, and a replacement");
+        reader.report(Finding::invalid(message, FIX_ANNOTATION));
+    }
+    Some(vec![found?])
+}
+
+fn translate(name: &str, from: &str, to: &str) -> Option<Replacement> {
+    if let Some(regex) = from.strip_prefix('~') {
+        return Some([regex.strip_prefix('*').map_or(regex.to_owned(), |rest| format!("(?i){rest}")), to.to_owned()]);
+    }
+    let literal = pattern::escape(from, "_$");
+    let literal = regex!(r"\$scheme\b").replace_all(&literal, "https?");
+    let literal = regex!(r"\$(?:best_)?(?:http_)?host\b|\$server_name\b").replace_all(&literal, "[^/]+");
+    if literal.contains('$') {
+        None
+    } else if name.ends_with("domain") {
+        let domain = literal.strip_prefix(r"\.").unwrap_or(&literal);
+        Some([format!(r"(?i)^(\.?){domain}$"), format!("${{1}}{}", to.trim_start_matches('.'))])
+    } else {
+        Some([format!("^{literal}(.*)$"), format!("{to}$1")])
+    }
+}

@@ -1,0 +1,88 @@
+//! Turns the results of the plugin `nginx` into options and findings.
+
+use route_model::{Block, Rule, text::word_prefix};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{ingress_nginx::Parameters, reader::TableReader};
+use crate::{
+    distinct,
+    finding::{Finding, Reason},
+    options::Options,
+};
+
+const MAX_FINDINGS: usize = 10;
+
+/// The result of the filter `nginx_snippet`.
+#[derive(Default, Deserialize)]
+pub(super) struct Translation {
+    block: Block,
+    ignored: Vec<Directive>,
+    problems: Vec<Directive>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Directive {
+    line: u64,
+    directive: String,
+    message: String,
+    restricts: bool,
+}
+
+pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parameters) -> Options {
+    let mut options = Options::default();
+    for (context, name, text, block) in [
+        ("server", "server-snippet", &nginx.server_snippet, &mut options.server_block),
+        ("location", "configuration-snippet", &nginx.location_snippet, &mut options.location_block),
+        ("auth", "auth-snippet", &nginx.auth_snippet, &mut options.auth_block),
+    ] {
+        let Some(text) = text else { continue };
+        reader.progress.pending.snippets.insert(context, text.clone());
+        let message = "the plugin nginx is not in spec.plugins".to_owned();
+        let problems = vec![Directive { line: 1, message, restricts: true, ..Directive::default() }];
+        let untranslated = Translation { problems, ..Translation::default() };
+        let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
+        report(reader, &format!("annotation {}{name}", reader.table.prefix()), translation);
+        // The snippet expects the global authentication, so the route must not be open without it.
+        if reads_auth_response(&translation.block) && given.auth_url.is_none() && given.default_auth.is_none() {
+            options.default_auth = Some(true);
+        }
+        *block = Some(translation.block.clone());
+    }
+    options
+}
+
+fn report(reader: &mut TableReader<'_>, label: &str, translation: &Translation) {
+    let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
+    for Directive { line, directive, message, restricts } in restricting.into_iter().chain(others).take(MAX_FINDINGS) {
+        let closes = *restricts && reader.closes_unenforced();
+        reader.is_closed |= closes;
+        let subject = if directive.is_empty() { "the snippet".to_owned() } else { format!("`{directive}`") };
+        let risk = if *restricts { " and may restrict access" } else { "" };
+        let message = format!("{label}, line {line}: {subject} is not translated{risk}: {message}");
+        let hint = "replace it with an annotation; docs/annotations.md lists the directives that are translated";
+        reader.report(Finding::warning(Reason::UntranslatedSnippet, message, hint).error_if(closes));
+    }
+    for [variable, _] in &translation.block.auth_set {
+        let mentions = reader.options.values().filter_map(Value::as_str).flat_map(|text| text.split('$').skip(1));
+        if mentions.filter(|it| word_prefix(it.trim_start_matches('{'), "_").eq_ignore_ascii_case(variable)).count() < 2
+        {
+            let message = format!("{label} sets ${variable}, which no snippet of the Ingress reads");
+            let hint =
+                "if a global snippet of ingress-nginx checked it, move that check into the authentication service";
+            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        }
+    }
+    if !translation.ignored.is_empty() {
+        let names = distinct(translation.ignored.iter().map(|ignored| ignored.directive.clone()).collect());
+        let message = format!("{label} has directives without effect: {}", names.join(", "));
+        reader.report(Finding::warning(Reason::IgnoredAnnotation, message, "remove them"));
+    }
+}
+
+fn reads_auth_response(block: &Block) -> bool {
+    !block.auth_set.is_empty()
+        || block.locations.iter().any(|location| reads_auth_response(&location.block))
+        || block.rules.iter().any(|rule| matches!(rule, Rule::If { block, .. } if reads_auth_response(block)))
+}

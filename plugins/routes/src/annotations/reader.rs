@@ -1,0 +1,192 @@
+//! Parses the annotations of one table.
+
+use std::{cell::RefCell, collections::BTreeMap};
+
+use route_model::{Regex, regex};
+use serde_json::Value;
+
+use super::{
+    Input, Origin, Progress, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    table::{Annotation, Class, Finish, Key, Table},
+};
+use crate::{
+    finding::{FIX_ANNOTATION, Finding, Reason},
+    options::{OptionMap, Options, View, positive},
+};
+
+const MAX_CHARACTERS: usize = 32_768;
+
+pub(super) struct TableReader<'a> {
+    pub(super) input: &'a Input,
+    pub(super) table: &'a Table,
+    pub(super) progress: &'a mut Progress,
+    pub(super) options: OptionMap,
+    pub(super) is_closed: bool,
+}
+
+impl<'a> TableReader<'a> {
+    pub(super) fn new(input: &'a Input, table: &'a Table, progress: &'a mut Progress) -> Self {
+        Self { input, table, progress, options: OptionMap::new(), is_closed: false }
+    }
+
+    /// Returns the options, or `None` if the table has none of the keys.
+    pub(super) fn read(mut self, annotations: &[&Annotation<'_>]) -> Result<Option<OptionMap>, String> {
+        let mut is_used = false;
+        for annotation in annotations {
+            if let Some(key) = self.table.keys.get(annotation.name) {
+                is_used = true;
+                self.read_key(annotation, key)?;
+            } else if self.table.is_native()
+                || regex!("snippet$|^config-|list|^o?auth|^client-ca$").is_match(annotation.name)
+            {
+                // The library `ingress` reports these, and closes the routes for a misplaced restriction.
+                continue;
+            } else {
+                self.progress.ignored.push(annotation.key.to_owned());
+            }
+            self.progress.reading.summary.handled.push(annotation.key.to_owned());
+        }
+        match self.table.finish {
+            _ if !is_used => return Ok(None),
+            Some(Finish::IngressNginx) => ingress_nginx::finish(&mut self)?,
+            Some(Finish::Haproxytech) => haproxytech::finish(&mut self)?,
+            Some(Finish::HaproxyIngress) => haproxy_ingress::finish(&mut self)?,
+            None => {}
+        }
+        self.progress.reading.summary.closed |= self.is_closed;
+        Ok(Some(self.options))
+    }
+
+    pub(super) fn report(&mut self, finding: Finding) {
+        self.progress.reading.findings.push(finding);
+    }
+
+    pub(super) fn close(&mut self, finding: Finding) {
+        self.is_closed = true;
+        self.report(finding);
+    }
+
+    /// Returns whether a restriction that haptic does not support closes the routes.
+    pub(super) fn closes_unenforced(&self) -> bool {
+        self.input.settings.unenforced_access_control == "close"
+    }
+
+    /// Returns the options laid over the operator's defaults.
+    pub(super) fn with_defaults<T: View>(&self) -> Result<T, String> {
+        let mut options = self.input.defaults.clone();
+        options.extend(self.options.clone());
+        T::read(&options)
+    }
+
+    /// Removes a controller's parameters. Those of the defaults stay, to be combined with the keys of each Ingress.
+    pub(super) fn remove_parameters<T: View>(&mut self) {
+        self.options.retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
+    }
+
+    fn read_key(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<(), String> {
+        let text = annotation.text.trim();
+        let service = match &self.input.origin {
+            Origin::Service { name, keys } if keys.iter().any(|own| own == annotation.key) => Some(name),
+            _ => None,
+        };
+        let is_reported = self.input.origin == Origin::Ingress || service.is_some();
+        let owner = service.map(|name| format!(" of Service {}/{name}", self.input.namespace)).unwrap_or_default();
+        let label = format!("annotation {}{owner}", annotation.key);
+        // An empty native restriction is more likely a failed substitution than a wish for none.
+        if (text.is_empty() && !(self.table.is_native() && key.access)) || key.harmless.contains(&text.to_lowercase()) {
+            // The value requests nothing.
+        } else if key.class == Class::NoEffect || (key.service == "only" && service.is_none()) {
+            self.progress.ignored.push(annotation.key.to_owned());
+        } else if key.class == Class::Unsupported {
+            let closes = key.access && self.closes_unenforced();
+            self.is_closed |= closes;
+            if is_reported {
+                let risk = if key.access { ", and it may restrict access" } else { "" };
+                let finding = Finding::warning(
+                    Reason::UnsupportedAnnotation,
+                    format!("{label} is not supported{risk}"),
+                    &key.text,
+                );
+                self.report(finding.error_if(closes && service.is_none()));
+            }
+            return Ok(());
+        } else if let Some(expected) = self.set_option(annotation, key)? {
+            self.is_closed |= key.access;
+            if is_reported && !key.basic {
+                let message = format!("{label} has the invalid value `{}`; expected {expected}", excerpt(text));
+                self.report(
+                    Finding::warning(Reason::InvalidValue, message, FIX_ANNOTATION).error_if(service.is_none()),
+                );
+            }
+            return Ok(());
+        }
+        self.progress.accepted.push(annotation.key.to_owned());
+        Ok(())
+    }
+
+    /// Sets the key's option. If the text is invalid, returns what was expected.
+    fn set_option(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<Option<String>, String> {
+        let (text, option) = (annotation.text.trim(), key.option.as_deref().unwrap_or(annotation.name));
+        let value = match (&key.values, &key.pattern) {
+            (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
+            _ if text.is_empty() || text.chars().count() > MAX_CHARACTERS => Value::Null,
+            (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
+            _ => forms::parse(&key.form, &annotation.text, self.input)?,
+        };
+        let most = positive(key.max).unwrap_or(if key.form == "size" { 1 << 60 } else { (1 << 31) - 1 });
+        if !key.form.is_empty() && value.as_u64().is_some_and(|number| !(key.min..=most).contains(&number)) {
+            let unit = if ["duration", "seconds", "haproxy-time"].contains(&key.form.as_str()) { " ms" } else { "" };
+            return Ok(Some(format!("{}, from {} to {most}{unit}", self.expected(key), key.min)));
+        }
+        if value.is_null() {
+            return Ok(Some(self.expected(key)));
+        }
+        let is_parameter = self.table.finish.is_some_and(|finish| match finish {
+            Finish::IngressNginx => ingress_nginx::Parameters::has(option),
+            Finish::Haproxytech => haproxytech::Parameters::has(option),
+            Finish::HaproxyIngress => haproxy_ingress::Parameters::has(option),
+        });
+        if key.access && !is_parameter && !Options::has(option) {
+            let message = format!("annotation {} restricts access with the unknown option {option}", annotation.key);
+            self.close(Finding::invalid(message, "fix its entry in the setting annotation_vocabularies"));
+        }
+        self.progress.is_extended |= !key.basic || (option.starts_with("backend-") && option != "backend-snippet");
+        self.options.insert(option.to_owned(), value);
+        Ok(None)
+    }
+
+    fn matches(&mut self, pattern: &str, text: &str) -> bool {
+        let request = [format!("^(?:{pattern})$"), text.to_owned()];
+        matches_ascii(&request[0], text).unwrap_or_else(|| {
+            self.progress.pending.matches.push(request.clone());
+            self.input.resolved.matches.contains(&request)
+        })
+    }
+
+    fn expected(&mut self, key: &Key) -> String {
+        if let Some(values) = &key.values {
+            return format!("one of {}", values.keys().cloned().collect::<Vec<_>>().join(", "));
+        }
+        key.expected.clone().unwrap_or_else(|| {
+            self.progress.pending.forms.push(key.form.clone());
+            self.input.resolved.forms[&key.form]["expected"].as_str().unwrap_or(&key.form).to_owned()
+        })
+    }
+}
+
+/// Returns the start of a value, without credentials.
+fn excerpt(text: &str) -> String {
+    let start: String = text.chars().take(MAX_CHARACTERS).collect();
+    regex!("//[^/]*@|(?i:authorization:).*").replace_all(&start, "***").chars().take(200).collect()
+}
+
+/// Returns `None` if the text or the pattern needs Unicode support.
+fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
+    thread_local! {
+        static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = const { RefCell::new(BTreeMap::new()) };
+    }
+    COMPILED.with_borrow_mut(|compiled| {
+        let regex = compiled.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok());
+        regex.as_ref().filter(|_| text.is_ascii()).map(|regex| regex.is_match(text))
+    })
+}

@@ -1,0 +1,118 @@
+//! The tables of the setting `annotation_vocabularies`, and which of them reads a key.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::options::OptionMap;
+
+/// The prefix that two controllers share.
+const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
+const NO_PREFIX: &str = "/";
+
+/// The library's schema for the setting rejects unknown fields.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Table {
+    rank: i64,
+    prefixes: Vec<String>,
+    fallback_prefixes: Vec<String>,
+    pub(super) defaults: OptionMap,
+    pub(super) finish: Option<Finish>,
+    pub(super) keys: BTreeMap<String, Key>,
+}
+
+/// The step that combines keys which depend on each other.
+#[derive(Clone, Copy, Deserialize)]
+pub(super) enum Finish {
+    #[serde(rename = "ingress-nginx-options")]
+    IngressNginx,
+    #[serde(rename = "haproxytech-options")]
+    Haproxytech,
+    #[serde(rename = "haproxy-ingress-options")]
+    HaproxyIngress,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Key {
+    pub(super) text: String,
+    pub(super) class: Class,
+    pub(super) option: Option<String>,
+    pub(super) form: String,
+    pub(super) values: Option<OptionMap>,
+    pub(super) pattern: Option<String>,
+    pub(super) expected: Option<String>,
+    pub(super) min: u64,
+    pub(super) max: Option<u64>,
+    pub(super) harmless: Vec<String>,
+    pub(super) access: bool,
+    pub(super) basic: bool,
+    pub(super) service: Value,
+}
+
+#[derive(Default, PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Class {
+    #[default]
+    Supported,
+    Approximated,
+    NoEffect,
+    Unsupported,
+}
+
+pub(super) struct Annotation<'a> {
+    pub(super) key: &'a str,
+    pub(super) prefix: &'a str,
+    pub(super) name: &'a str,
+    pub(super) text: String,
+}
+
+/// Returns the annotations that a table may read, and the keys that yield to the same name under a main prefix.
+pub(super) fn candidates<'a>(annotations: &'a OptionMap, tables: &[Table]) -> (Vec<Annotation<'a>>, Vec<String>) {
+    let (mut found, mut shadowed) = (Vec::new(), Vec::new());
+    for (key, value) in annotations.iter().collect::<BTreeMap<_, _>>() {
+        let (prefix, name) = key.rfind('/').map_or((NO_PREFIX, key.as_str()), |slash| key.split_at(slash + 1));
+        if name == key && !tables.iter().any(|table| table.reads(NO_PREFIX, None) && table.keys.contains_key(key)) {
+            continue;
+        }
+        let mut twins = tables.iter().flat_map(|table| &table.prefixes).map(|prefix| format!("{prefix}{name}"));
+        if [LEGACY_PREFIX, NO_PREFIX].contains(&prefix) && twins.any(|it| it != *key && annotations.contains_key(&it)) {
+            shadowed.push(key.clone());
+        } else {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            found.push(Annotation { key, prefix, name, text });
+        }
+    }
+    (found, shadowed)
+}
+
+/// Returns the rank of the table that reads the shared prefix: the first of those that know most of its keys.
+pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) -> Option<i64> {
+    let known = |table: &&Table| {
+        let shared = annotations.iter().filter(|it| it.prefix != NO_PREFIX && table.falls_back_to(it.prefix));
+        shared.filter(|annotation| table.keys.contains_key(annotation.name)).count()
+    };
+    tables.iter().rev().max_by_key(known).filter(|table| known(table) > 0).map(|table| table.rank)
+}
+
+impl Table {
+    pub(super) fn is_native(&self) -> bool {
+        self.rank == 0
+    }
+
+    /// Returns the prefix that findings name.
+    pub(super) fn prefix(&self) -> &str {
+        self.prefixes.first().map_or("", String::as_str)
+    }
+
+    pub(super) fn reads(&self, prefix: &str, fallback_rank: Option<i64>) -> bool {
+        self.prefixes.iter().any(|own| own == prefix)
+            || (self.falls_back_to(prefix) && (prefix == NO_PREFIX || fallback_rank == Some(self.rank)))
+    }
+
+    fn falls_back_to(&self, prefix: &str) -> bool {
+        self.fallback_prefixes.iter().any(|own| own == prefix)
+    }
+}

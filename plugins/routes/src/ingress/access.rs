@@ -1,0 +1,93 @@
+//! The part of a policy that controls access.
+
+use route_model::{Access, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
+use serde::Deserialize;
+
+use crate::{
+    options::{Options, is_on},
+    pair,
+};
+
+/// The headers that describe the client's certificate, with their variables.
+pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
+    ("ssl-client-verify", "$ssl_client_verify"),
+    ("ssl-client-subject-dn", "$ssl_client_s_dn"),
+    ("ssl-client-issuer-dn", "$ssl_client_i_dn"),
+    ("ssl-client-cert", "$ssl_client_escaped_cert"),
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    options: Options,
+    /// Where `auth-url` leads.
+    auth: Option<Destination>,
+}
+
+pub(crate) fn policy(input: Input) -> Result<Policy, String> {
+    of(&input.options, input.auth.as_ref())
+}
+
+pub(super) fn of(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
+    let rule =
+        |access, list: &Option<Vec<String>>| list.as_ref().filter(|it| !it.is_empty()).map(|it| (access, it.join(",")));
+    let allowed = rule(Access::Allow, &options.allow_list).map(|allowed| [allowed, (Access::Deny, "all".to_owned())]);
+    let destination =
+        options.auth_url.as_ref().map(|_| destination.ok_or("auth-url has no destination")).transpose()?;
+    Ok(Policy {
+        addresses: rule(Access::Deny, &options.deny_list).into_iter().chain(allowed.into_iter().flatten()).collect(),
+        address_header: options.client_address_header.clone(),
+        satisfy_any: options.satisfy.as_deref() == Some("any"),
+        server: options.server_block.clone().unwrap_or_default(),
+        location: options.location_block.clone().unwrap_or_default(),
+        basic: options.basic_auth_secret.as_ref().map(|secret| BasicAuth {
+            secret: format!("{secret}:{}", options.basic_auth_format.as_deref().unwrap_or("htpasswd")),
+            realm: options.basic_auth_realm.clone().unwrap_or_default(),
+        }),
+        auth: destination.map(|destination| external_auth(options, destination)),
+        certificate: certificate(options),
+        ..Policy::default()
+    })
+}
+
+/// Returns the headers for a route with client certificates. An empty value removes the client's own header.
+pub(super) fn certificate_headers(options: &Options) -> Vec<Header> {
+    let is_sent = |name: &str| name != "ssl-client-cert" || is_on(options.client_pass_certificate);
+    let headers = CERTIFICATE_HEADERS.map(|(name, variable)| pair(name, if is_sent(name) { variable } else { "" }));
+    certificate(options).map_or_else(Vec::new, |_| headers.into())
+}
+
+fn certificate(options: &Options) -> Option<ClientCertificate> {
+    let mode = options.client_certificate.as_deref();
+    Some(ClientCertificate {
+        ca: options.client_ca_secret.clone().filter(|_| mode != Some("off"))?,
+        required: mode != Some("optional"),
+        error_page: options.client_error_page.clone(),
+        subject: options.client_subject_pattern.clone(),
+    })
+}
+
+fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
+    let parameter = options.auth_signin_parameter.as_deref().unwrap_or("rd");
+    let with_return_url = |url: &String| {
+        if parameter.is_empty() || ['?', '&'].iter().any(|start| url.contains(&format!("{start}{parameter}="))) {
+            return url.clone();
+        }
+        format!(
+            "{url}{}{parameter}=$scheme://$http_host$escaped_request_uri",
+            if url.contains('?') { '&' } else { '?' }
+        )
+    };
+    ExternalAuth {
+        destination: destination.clone(),
+        method: options.auth_method.clone(),
+        signin: options.auth_signin.as_ref().map(with_return_url),
+        copy: options.auth_response_headers.clone(),
+        request: [certificate_headers(options), options.auth_request_headers.clone().unwrap_or_default()].concat(),
+        block: options.auth_block.clone(),
+        always_set_cookie: is_on(options.auth_always_set_cookie),
+        redirects: is_on(options.auth_redirects),
+        fail_any: is_on(options.auth_fail_any),
+        exempt: options.auth_exempt_path.clone(),
+    }
+}

@@ -1,0 +1,109 @@
+//! The users of basic authentication.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use route_model::{regex, text};
+use serde::{Deserialize, Serialize};
+
+use crate::finding::{Finding, Reason};
+
+const MAX_USERS: usize = 1000;
+/// Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
+const MAX_COST: u64 = 32_768;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    /// The Secret as `NAMESPACE/NAME`.
+    secret: String,
+    format: String,
+    data: BTreeMap<String, String>,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Passwords {
+    /// The keys and values of credentials.map.
+    entries: Vec<[String; 2]>,
+    hashes: Vec<CryptHash>,
+    findings: Vec<Finding>,
+}
+
+/// A hash that only crypt(3) can verify. Its user name is a digest, which credentials.map refers to.
+#[derive(Serialize)]
+struct CryptHash {
+    user: String,
+    hash: String,
+    cost: u64,
+}
+
+pub(crate) fn read(Input { secret, format, data }: Input) -> Result<Passwords, String> {
+    let (namespace, _) = secret.split_once('/').ok_or("`secret` must be NAMESPACE/NAME")?;
+    let users: Vec<(&str, String)> = if format == "map" {
+        data.iter().map(|(name, hash)| (name.as_str(), hash.clone())).collect()
+    } else {
+        let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(str::trim);
+        lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(user_of).collect()
+    };
+    let (mut passwords, mut seen) = (Passwords::default(), BTreeSet::new());
+    let (mut skipped, mut total) = (users.len().saturating_sub(MAX_USERS), 0);
+    for (name, hash) in users.iter().take(MAX_USERS).filter(|(name, _)| seen.insert(*name)) {
+        let (hash, is_name) = (hash.trim(), (1..=256).contains(&name.chars().count()));
+        let Some(cost) = cost_of(hash).filter(|cost| is_name && total + cost <= MAX_COST) else {
+            skipped += 1;
+            continue;
+        };
+        total += cost;
+        let user = text::digest(&[namespace, hash].concat(), 32);
+        let value = if cost == 0 { hash.to_owned() } else { format!("{{CRYPT}}{user}") };
+        passwords.entries.push([format!("{secret}:{format}|{}", text::encode(name, "")), text::encode(&value, "")]);
+        passwords.hashes.extend((cost > 0).then(|| CryptHash { user, hash: hash.to_owned(), cost }));
+    }
+    let problem = match skipped {
+        0 if !passwords.entries.is_empty() => return Ok(passwords),
+        0 => format!("no users{}", if format == "map" { "" } else { " under the key auth" }),
+        _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
+    };
+    let hint = "create the hashes with htpasswd; docs/annotations.md lists the formats and limits";
+    passwords.findings.push(Finding::warning(
+        Reason::UnresolvedReference,
+        format!("Secret {secret} has {problem}"),
+        hint,
+    ));
+    Ok(passwords)
+}
+
+/// Parses `NAME:HASH[:COMMENT]` or `NAME::PASSWORD`.
+fn user_of(line: &str) -> (&str, String) {
+    let (name, rest) = line.split_once(':').unwrap_or((line, ""));
+    match rest.split_once(':') {
+        Some(("", password)) => (name, format!("{{PLAIN}}{password}")),
+        other => (name, other.map_or(rest, |(hash, _)| hash).to_owned()),
+    }
+}
+
+/// Returns the cost of a supported hash. It is 0 for those that Lua verifies.
+fn cost_of(hash: &str) -> Option<u64> {
+    let is_crypt = |text, length| text::is_word(text, length, "./");
+    if let Some(password) = hash.strip_prefix("{PLAIN}") {
+        return ((1..=256).contains(&password.chars().count()) && !password.contains('\n')).then_some(0);
+    }
+    if let Some(digest) = hash.strip_prefix("{SHA}").or(hash.strip_prefix("{SSHA}")) {
+        return text::is_word(digest, 28..=200, "+/=").then_some(0);
+    }
+    match hash.splitn(5, '$').collect::<Vec<_>>()[..] {
+        [des] => is_crypt(des, 13..=13).then_some(1),
+        ["", "1" | "apr1", salt, digest] => {
+            (regex!(r"^\S{0,8}$").is_match(salt) && is_crypt(digest, 22..=22)).then_some(0)
+        }
+        ["", "2a" | "2b" | "2y", rounds, digest] if is_crypt(digest, 53..=53) => {
+            (4..=12).find(|known| format!("{known:02}") == rounds).map(|rounds| 1 << rounds)
+        }
+        ["", "5" | "6", ref rounds @ .., salt, digest] if is_crypt(salt, 0..=16) && is_crypt(digest, 43..=86) => {
+            let digits = rounds.first().unwrap_or(&"rounds=5000").strip_prefix("rounds=")?;
+            let rounds: u64 = digits.parse().ok().filter(|_| !digits.starts_with(['0', '+']))?;
+            (1000..500_000).contains(&rounds).then_some(rounds / 100)
+        }
+        ["", "y", "j7T" | "j9T", salt, digest] => (is_crypt(salt, 1..=86) && is_crypt(digest, 43..=43)).then_some(512),
+        _ => None,
+    }
+}

@@ -1,0 +1,274 @@
+//! The options that annotations set. Each feature exists once, and the tables map the keys of every controller onto it.
+
+use route_model::{Block, Header, PathType, Replacement};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use serde_json::{Map, Value, json};
+
+/// Options by name, as the tables and templates see them.
+pub(crate) type OptionMap = Map<String, Value>;
+
+/// Defines a typed view of the options whose names are a prefix and a field's name, with `-` for `_`.
+macro_rules! options {
+    ($name:ident($prefix:literal) { $($field:ident: $type:ty,)* }) => {
+        #[derive(Default)]
+        pub(crate) struct $name {
+            $(pub(crate) $field: Option<$type>,)*
+        }
+
+        impl $crate::options::View for $name {
+            const PREFIX: &str = $prefix;
+
+            fn fields(&mut self) -> Vec<(&'static str, &mut dyn $crate::options::Field)> {
+                vec![$((stringify!($field), &mut self.$field)),*]
+            }
+        }
+    };
+}
+pub(crate) use options;
+
+options!(Options("") {
+    // Paths and redirects
+    path_type: PathType,
+    ignore_case: Value,
+    regex_case: bool,
+    trim_path_slash: bool,
+    use_regex: bool,
+    rewrite_target: String,
+    rewrite_other_paths_only: bool,
+    forwarded_prefix: String,
+    replace_prefix: String,
+    replace_path: Vec<Replacement>,
+    redirect: String,
+    redirect_code: u16,
+    app_root: String,
+    host_aliases: Vec<String>,
+    www_redirect: bool,
+    redirect_from: Vec<String>,
+    redirect_from_code: u16,
+    https_redirect: HttpsRedirect,
+    https_redirect_code: u64,
+    https_redirect_port: u64,
+    hsts: String,
+    tls_passthrough: bool,
+    // Headers
+    upstream_host: String,
+    request_headers: Vec<Header>,
+    response_headers: Vec<Header>,
+    remove_request_headers: Vec<String>,
+    remove_response_headers: Vec<String>,
+    replace_location: Vec<Replacement>,
+    replace_cookie_path: Vec<Replacement>,
+    replace_cookie_domain: Vec<Replacement>,
+    access_log: bool,
+    cors: bool,
+    cors_preflight: bool,
+    cors_origins: Vec<String>,
+    cors_origin_pattern: String,
+    cors_methods: Vec<String>,
+    cors_headers: Vec<String>,
+    cors_expose: Vec<String>,
+    cors_credentials: bool,
+    cors_max_age: u64,
+    // Limits
+    max_body_size: u64,
+    rate_limit: Vec<Rate>,
+    connection_limit: u64,
+    limit_status: u64,
+    limit_exempt: Vec<String>,
+    bandwidth_limit: u64,
+    // Access control
+    client_address_header: String,
+    allow_list: Vec<String>,
+    deny_list: Vec<String>,
+    satisfy: String,
+    server_block: Block,
+    location_block: Block,
+    basic_auth_secret: String,
+    basic_auth_format: String,
+    basic_auth_realm: String,
+    default_auth: bool,
+    auth_url: String,
+    auth_service: String,
+    auth_method: String,
+    auth_signin: String,
+    auth_signin_parameter: String,
+    auth_request_headers: Vec<Header>,
+    auth_response_headers: Vec<String>,
+    auth_always_set_cookie: bool,
+    auth_redirects: bool,
+    auth_fail_any: bool,
+    auth_exempt_path: String,
+    auth_block: Block,
+    client_ca_secret: String,
+    client_certificate: String,
+    client_subject_pattern: String,
+    client_error_page: String,
+    client_pass_certificate: bool,
+    // Backends
+    load_balance: String,
+    hash_by: String,
+    backend_protocol: String,
+    backend_ca_secret: String,
+    backend_ca_key: String,
+    backend_client_secret: String,
+    backend_server_name: String,
+    backend_snippet: String,
+    backend_directives: String,
+    response_timeout: u64,
+    tunnel_timeout: u64,
+    connect_timeout: u64,
+    queue_timeout: u64,
+    retries: u64,
+    retry_on: Vec<String>,
+    affinity_cookie: String,
+    affinity_cookie_path: String,
+    affinity_cookie_rule_path: bool,
+    affinity_cookie_domain: String,
+    affinity_cookie_same_site: String,
+    affinity_cookie_max_age: u64,
+    affinity_cookie_secure: bool,
+    service_upstream: bool,
+    proxy_protocol: String,
+    server_max_connections: u64,
+    server_max_queue: u64,
+    check: bool,
+    check_path: String,
+    check_request: Vec<String>,
+    check_interval: u64,
+    check_timeout: u64,
+    check_port: u64,
+    check_rise: u64,
+    check_fall: u64,
+    error_statuses: Vec<u64>,
+    fallback_service: String,
+    mirror_url: String,
+    mirror_host: String,
+    mirror_body: bool,
+    // Canaries
+    canary: bool,
+    canary_header: String,
+    canary_header_value: String,
+    canary_header_pattern: String,
+    canary_cookie: String,
+    canary_weight: u64,
+    canary_weight_total: u64,
+    canary_affinity: bool,
+});
+
+/// A number of requests, their period in milliseconds, and how many more than one may come at once.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Rate(pub(crate) u64, pub(crate) u64, pub(crate) u64);
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(from = "Value", into = "Value")]
+pub(crate) enum HttpsRedirect {
+    Never,
+    Always,
+    /// Only for hosts that have a certificate.
+    WithTls,
+}
+
+pub(crate) trait View: Default {
+    const PREFIX: &str;
+
+    fn fields(&mut self) -> Vec<(&'static str, &mut dyn Field)>;
+
+    fn has(option: &str) -> bool {
+        let name = option.strip_prefix(Self::PREFIX);
+        Self::default().fields().iter().any(|(field, _)| name.is_some_and(|name| is_named(field, name)))
+    }
+
+    /// Reads the view's options. The others belong to another view, or only templates read them.
+    fn read(options: &OptionMap) -> Result<Self, String> {
+        let mut view = Self::default();
+        let mut fields = view.fields();
+        for (option, value) in options {
+            let Some(name) = option.strip_prefix(Self::PREFIX) else { continue };
+            if let Some((_, field)) = fields.iter_mut().find(|(field, _)| is_named(field, name)) {
+                field.set(value).map_err(|error| format!("option {option}: {error}"))?;
+            }
+        }
+        Ok(view)
+    }
+
+    /// Lays the options that are set over `options`.
+    fn write(mut self, options: &mut OptionMap) {
+        for (name, field) in self.fields() {
+            options.extend(field.get().map(|value| (Self::PREFIX.to_owned() + &name.replace('_', "-"), value)));
+        }
+    }
+}
+
+pub(crate) trait Field {
+    fn get(&self) -> Option<Value>;
+    fn set(&mut self, value: &Value) -> Result<(), String>;
+}
+
+/// Returns whether an option can deny a client merely by being set.
+pub(crate) fn restricts_access(option: &str) -> bool {
+    ["allow-list", "deny-list", "basic-auth-secret", "auth-url", "client-ca-secret", "client-subject-pattern"]
+        .contains(&option)
+        || option.ends_with("-block")
+}
+
+pub(crate) fn is_on(flag: Option<bool>) -> bool {
+    flag == Some(true)
+}
+
+/// Returns a number unless it is 0, which disables its feature.
+pub(crate) fn positive(number: Option<u64>) -> Option<u64> {
+    number.filter(|number| *number > 0)
+}
+
+fn is_named(field: &str, option: &str) -> bool {
+    field.len() == option.len() && field.split('_').eq(option.split('-'))
+}
+
+impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
+    fn get(&self) -> Option<Value> {
+        self.as_ref().map(|value| json!(value))
+    }
+
+    fn set(&mut self, value: &Value) -> Result<(), String> {
+        // An operator's table may give a number or a Boolean as text, or the reverse.
+        let other_spelling = || match value {
+            Value::String(text) => {
+                text.parse::<u64>().map(Value::from).ok().or(text.parse::<bool>().map(Value::from).ok())
+            }
+            Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
+            _ => None,
+        };
+        *self = crate::parse(value).or_else(|error| crate::parse(&other_spelling().ok_or(error)?))?;
+        Ok(())
+    }
+}
+
+impl<'de> Deserialize<'de> for Options {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::read(&OptionMap::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+// === impl HttpsRedirect ===
+
+impl HttpsRedirect {
+    pub(crate) fn with_tls_if(is_enabled: bool) -> Self {
+        if is_enabled { Self::WithTls } else { Self::Never }
+    }
+}
+
+impl From<Value> for HttpsRedirect {
+    fn from(value: Value) -> Self {
+        match value {
+            Value::Bool(false) => Self::Never,
+            Value::String(text) if text == "tls" => Self::WithTls,
+            _ => Self::Always,
+        }
+    }
+}
+
+impl From<HttpsRedirect> for Value {
+    fn from(redirect: HttpsRedirect) -> Self {
+        if redirect == HttpsRedirect::WithTls { "tls".into() } else { (redirect == HttpsRedirect::Always).into() }
+    }
+}
