@@ -173,6 +173,11 @@ check: check-prerequisites haproxies lint build-debug check-generated test-side 
 test: test-tools build-debug authors-tools test-side ## Run every test (needs root); SUITES=e2e/cluster selects suites
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py $(FILTER:%=--filter %) $(SUITES)
 
+.PHONY: test-libraries
+test-libraries: check-prerequisites haproxies libraries ## Run the libraries' Lua tests and request cases with the existing binaries
+	tests/tools/test-lua.sh
+	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
+
 .PHONY: test-long
 test-long: ## Like test, but on every HAProxy version and at full length; then test-cluster and test-upgrade
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
@@ -221,7 +226,7 @@ test-side: toolchain
 .PHONY: lint
 lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
-	@echo "== luacheck"; tests/tools/lint-lua.sh
+	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals core filter Map Regex -- charts/library-sources tests/tools
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
@@ -248,8 +253,14 @@ deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
 docs: plugins ## Build the API documentation; warnings are errors
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --document-private-items
 
+# The binary embeds the packed libraries, so this target uses an existing one.
+.PHONY: libraries
+libraries: ## Pack charts/library-sources into charts/libraries
+	@[ -x $(DEBUG) ] || $(MAKE) build-debug
+	@tests/tools/pack-libraries.sh $(DEBUG) charts/libraries
+
 .PHONY: generate
-generate: haproxies build-debug ## Regenerate crds/ and the generated pages in docs/reference
+generate: haproxies build-debug libraries ## Regenerate crds/, charts/libraries and the generated pages in docs/reference
 	$(DEBUG) crds --out crds
 	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: e2e/standalone
 
@@ -258,10 +269,13 @@ generate-charts: helm-tools build-debug ## Regenerate the chart schemas, values 
 	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: --filter cases:: e2e/charts
 
 .PHONY: check-generated
-check-generated: build-debug ## Fail if crds/ is out of date
+check-generated: build-debug ## Fail if crds/ or charts/libraries is out of date
 	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
 	  $(DEBUG) crds --out "$$fresh" && \
 	  diff -ru crds "$$fresh" || { echo "error: crds/ is out of date: run make generate and commit the result" >&2; exit 1; }
+	@fresh=$$(mktemp -d) && trap 'rm -rf "$$fresh"' EXIT && \
+	  tests/tools/pack-libraries.sh $(DEBUG) "$$fresh" && \
+	  diff -ru charts/libraries "$$fresh" || { echo "error: charts/libraries is out of date: run make libraries" >&2; exit 1; }
 
 .PHONY: bench
 bench: haproxies build-bench guests ## Benchmark renders, changes, plugin calls and memory

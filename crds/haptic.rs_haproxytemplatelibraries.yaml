@@ -143,6 +143,50 @@ spec:
                 description: The kinds of Kubernetes objects that templates may declare with `resource()`, keyed by name.
                 maxProperties: 64
                 type: object
+              recommends:
+                description: |-
+                  What this library can also use. haptic loads it only if neither the configuration nor a library in its
+                  `libraryRefs`, such as `base`, has a `haproxyConfig`.
+                nullable: true
+                properties:
+                  libraries:
+                    description: The names of libraries, in load order. Each must be bundled, or in the configuration's `libraryRefs`.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
+                  plugins:
+                    description: The names of built-in filter plugins.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
+                type: object
+              requires:
+                description: What this library needs. haptic loads it from its binary, unless the configuration lists it.
+                nullable: true
+                properties:
+                  libraries:
+                    description: The names of libraries, in load order. Each must be bundled, or in the configuration's `libraryRefs`.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
+                  plugins:
+                    description: The names of built-in filter plugins.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
+                type: object
               revision:
                 description: The revision that configurations can pin in `libraryRefs`. Change it when a change to the library would break them.
                 maxLength: 63

@@ -19,7 +19,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from test_plan import CORES, ROOT, Suite, Tier, plan
+from test_plan import CORES, ROOT, Suite, Tier, build, last_built, plan
 
 LOGS = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-logs"
 RESULT = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. (ok|FAILED)$", re.MULTILINE)
@@ -137,11 +137,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--local", action="store_true", help="run only the tests of `make check`")
     parser.add_argument("--filter", action="append", default=[], help="run only tests whose name contains this")
+    parser.add_argument("--no-build", action="store_true", help="use the test binaries of the last run")
     parser.add_argument("--show-output", action="store_true", help="also print the output of tests that pass")
     parser.add_argument("prefixes", nargs="*", metavar="SUITE", help="run only suites whose name starts with this")
     options = parser.parse_args()
     is_long = os.environ.get("HAPTIC_LONG_TESTS") == "1"
-    suites = plan(Tier.CHECK if options.local else Tier.LONG if is_long else Tier.TEST, options.prefixes, options.filter)
+    tier = Tier.CHECK if options.local else Tier.LONG if is_long else Tier.TEST
+    suites = plan(last_built() if options.no_build else build(), tier, options.prefixes, options.filter)
     LOGS.mkdir(parents=True, exist_ok=True)
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:

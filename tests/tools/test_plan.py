@@ -11,6 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CARGO = os.environ.get("CARGO", "cargo")
+BUILT = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "test-binaries.json"
 CORES = os.cpu_count() or 1
 
 
@@ -88,10 +89,10 @@ class Binary:
         return [line.removesuffix(": test") for line in listed.splitlines() if line.endswith(": test")]
 
 
-def plan(tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
-    """Builds the tests and returns the suites whose name has one of the prefixes. Filters select tests of any tier."""
-    binaries = build()
+def plan(binaries: list[Binary], tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
+    """Returns the suites whose name has one of the prefixes. Filters select tests of any tier."""
     others = [
+        (Tier.CHECK, Suite("libraries/lua", ["tests/tools/test-lua.sh"])),
         (Tier.TEST, Suite("gateway/conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS])),
         (Tier.LONG, Suite("workspace/doc", [CARGO, "test", "--workspace", "--doc"])),
     ]
@@ -119,7 +120,16 @@ def build() -> list[Binary]:
             directory, target = Path(artifact["manifest_path"]).parent, artifact["target"]
             name = target["name"] if target["kind"] == ["test"] else target["kind"][0]
             binaries.append(Binary(f"{directory.name}/{name}", artifact["executable"], directory))
+    BUILT.write_text(json.dumps([[it.name, it.path, str(it.directory)] for it in binaries]))
     return binaries
+
+
+def last_built() -> list[Binary]:
+    """Returns the binaries of the last build, and builds only if there is none."""
+    rows = json.loads(BUILT.read_text()) if BUILT.exists() else []
+    binaries = [Binary(name, path, Path(directory)) for name, path, directory in rows]
+    is_usable = binaries and all(Path(it.path).exists() and it.directory.is_relative_to(ROOT) for it in binaries)
+    return binaries if is_usable else build()
 
 
 def suites_of(binary: Binary, tier: Tier, filters: list[str]) -> list[Suite]:

@@ -7,7 +7,7 @@ configuration refers to a library with one of their names.
 {{- define "haptic.annotationLibraries" -}}
 {{- $listed := .Values.libraries -}}
 {{- $native := .Values.nativeAnnotations -}}
-{{- $names := list "routing" "route-policies" "route-access" "route-rules" "annotation-routes" "annotations" -}}
+{{- $names := append (include "haptic.libraryParts" (list . "annotations") | fromYamlArray) "annotations" -}}
 {{- $vocabularies := list "ingress-nginx" "haproxytech" "haproxy-ingress" -}}
 {{- /* The subject of errors. It stays empty while no value asks for the libraries. */ -}}
 {{- $subject := "" -}}

@@ -19,6 +19,12 @@
 {{- toYaml $names -}}
 {{- end -}}
 
+{{- /* (list . NAME): the libraries that one requires, except for those that the value `libraries` must list. */ -}}
+{{- define "haptic.libraryParts" -}}
+{{- $library := (first .).Files.Get (printf "libraries/%s.yaml" (last .)) | fromYaml -}}
+{{- without $library.spec.requires.libraries "base" "ingress" | toYaml -}}
+{{- end -}}
+
 {{- /* The enabled libraries of the chart, as a list of objects. */ -}}
 {{- define "haptic.libraries" -}}
 libraries:

@@ -8,7 +8,8 @@
 {{- fail (printf "gateway.enabled: Gateway API needs the library `%s`; add it to libraries" .) -}}
 {{- end -}}
 {{- end -}}
-{{- list "routing" "gateway" "gateway-listeners" "gateway-routes" | toYaml -}}
+{{- $parts := include "haptic.libraryParts" (list . "gateway") | fromYamlArray -}}
+{{- concat (list (first $parts) "gateway") (rest $parts) | toYaml -}}
 {{- else if has "gateway" .Values.libraries -}}
 {{- fail "libraries: set gateway.enabled instead of listing `gateway`, which needs other libraries and settings" -}}
 {{- end -}}

@@ -5,6 +5,7 @@ metadata:
   name: haproxytech
 spec:
   revision: "1"
+  requires: {libraries: [annotations]}
   extraContext:
     connect_timeout: 5s
     annotation_forms:

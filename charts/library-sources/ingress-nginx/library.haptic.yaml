@@ -5,6 +5,8 @@ metadata:
   name: ingress-nginx
 spec:
   revision: "1"
+  requires: {libraries: [annotations]}
+  recommends: {plugins: [nginx]}
   extraContext:
     connect_timeout: 5s
     server_timeout: 60s

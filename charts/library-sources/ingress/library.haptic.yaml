@@ -4,6 +4,8 @@ metadata:
   name: ingress
 spec:
   revision: "1"
+  requires: {libraries: [base]}
+  recommends: {libraries: [ssl]}
   watchedResources:
     ingresses:
       apiVersion: networking.k8s.io/v1

@@ -6,6 +6,7 @@ metadata:
   name: metrics
 spec:
   revision: "1"
+  requires: {libraries: [base]}
   extraContext:
     metrics_port: 8404
     metrics_address: ""

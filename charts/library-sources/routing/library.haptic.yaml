@@ -5,3 +5,4 @@ metadata:
   name: routing
 spec:
   revision: "1"
+  requires: {libraries: [base], plugins: [routes]}

@@ -4,6 +4,7 @@ metadata:
   name: ssl
 spec:
   revision: "1"
+  requires: {libraries: [base]}
   watchedResources:
     secrets:
       apiVersion: v1

@@ -5,6 +5,7 @@ metadata:
   name: tcp
 spec:
   revision: "1"
+  requires: {libraries: [ingress]}
   extraContext:
     tcp_services: {}
   extraContextSchema:

@@ -39,7 +39,7 @@ pub use config::{
 pub use crds::{crds, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode, nearest};
 pub use http_source::HttpSource;
-pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus};
+pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus, Requirements};
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
 pub use plugin::{
     BuiltinModule, ConfigMapModule, FailurePolicy, FileModule, HAProxyPlugin, HAProxyPluginSpec, HAProxyPluginStatus,

@@ -32,6 +32,13 @@ pub struct HAProxyTemplateLibrarySpec {
     /// The revision that configurations can pin in `libraryRefs`. Change it when a change to the library would break them.
     #[schemars(length(min = 1, max = 63))]
     pub revision: String,
+    /// What this library needs. haptic loads it from its binary, unless the configuration lists it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requires: Option<Requirements>,
+    /// What this library can also use. haptic loads it only if neither the configuration nor a library in its
+    /// `libraryRefs`, such as `base`, has a `haproxyConfig`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recommends: Option<Requirements>,
     /// Reusable templates that other templates include, keyed by name.
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     pub template_snippets: Named<TemplateText>,
@@ -69,6 +76,19 @@ pub struct HAProxyTemplateLibrarySpec {
     /// Tests for this library's templates, keyed by name.
     #[serde(default, skip_serializing_if = "Named::is_empty")]
     pub validation_tests: Named<ValidationTest>,
+}
+
+/// The libraries and plugins that a library builds on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Requirements {
+    /// The names of libraries, in load order. Each must be bundled, or in the configuration's `libraryRefs`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 253)))]
+    pub libraries: Vec<String>,
+    /// The names of built-in filter plugins.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 63)))]
+    pub plugins: Vec<String>,
 }
 
 /// Not used: the controller writes no status to a library. The `Accepted` condition of each configuration that includes

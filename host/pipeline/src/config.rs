@@ -5,10 +5,12 @@
 mod basic;
 mod bundled;
 mod copies;
+mod frozen;
 mod layers;
 mod locate;
 mod merge;
 mod own_keys;
+mod requirements;
 mod settings;
 mod tokens;
 mod unused;
@@ -61,6 +63,8 @@ pub struct Candidate {
     pub tests: BTreeMap<String, ValidationTest>,
     /// In the order of the configuration's `plugins`.
     pub plugins: Vec<NamedPlugin>,
+    /// The built-in plugins that only libraries name. They have no object, and therefore no status.
+    pub required_plugins: Vec<NamedPlugin>,
     /// ConfigMaps and Secrets that plugins reference.
     pub attached: Vec<Arc<RawObject>>,
     pub validators: Vec<Validator>,
@@ -189,8 +193,13 @@ impl ConfigObjects {
         if !findings.is_empty() {
             return Err(findings);
         }
-        let candidate = merge::candidate(raw, config, copies::completed(libraries), plugins)?;
-        Ok(Candidate { attached: self.attached.clone(), ..candidate })
+        let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
+        let mut libraries = dependencies.libraries(&libraries)?;
+        let required_plugins = dependencies.plugins(&libraries, &plugins);
+        let (edition, mut warnings) = frozen::select(raw, &mut libraries);
+        let mut candidate = merge::candidate(raw, config, copies::completed(libraries, edition), plugins)?;
+        warnings.append(&mut candidate.warnings);
+        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
     }
 
     fn resolve_libraries(
@@ -198,9 +207,9 @@ impl ConfigObjects {
         config: &HAProxyTemplateConfig,
         raw: &RawObject,
         findings: &mut Vec<Finding>,
-    ) -> Vec<(Arc<RawObject>, HAProxyTemplateLibrary)> {
+    ) -> Vec<bundled::Library> {
         let mut libraries = Vec::new();
-        for reference in &bundled::with_parts(&config.spec.library_refs) {
+        for reference in &config.spec.library_refs {
             let bundled = BundledLibrary::find(&reference.name);
             let named = if reference.bundled {
                 bundled.map(BundledLibrary::object)
@@ -309,5 +318,7 @@ impl Candidate {
     }
 }
 
+#[cfg(test)]
+mod library_tests;
 #[cfg(test)]
 mod tests;

@@ -76,6 +76,10 @@ impl Explainer<'_> {
             lines.map(|(name, line)| self.template_line(&self.renderer.display(name), line)).collect()
         };
         let mut templates = search(&|name| self.renderer.lines_like(name, text));
+        // An encoded target has its route after a `|`.
+        if templates.is_empty() && file.starts_with("maps/") && text.split(' ').skip(1).any(|it| it.contains('|')) {
+            templates = search(&|name| self.renderer.lines_with(name, "{{ declare_route("));
+        }
         if let Some(call) = call.filter(|_| templates.is_empty()) {
             templates = search(&|name| self.renderer.lines_with(name, call));
         }

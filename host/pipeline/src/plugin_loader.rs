@@ -15,6 +15,7 @@ use haptic_plugin_fetch::{
 use haptic_plugin_host::{
     InvalidPluginSet, Limits, LoadedPlugin, PluginHost, PluginSet, PluginSettings, PluginUse, Purity, ValidatorScope,
 };
+use haptic_store::RawObject;
 pub use state::{PluginCondition, PluginError, PluginState, Verification};
 use thiserror::Error;
 use tokio::{sync::watch, time::Instant};
@@ -91,7 +92,7 @@ impl PluginLoader {
         let mut result = LoadedPlugins { set: Err(Vec::new()), warnings: Vec::new(), states: Vec::new() };
         let (mut uses, mut errors) = (Vec::new(), Vec::new());
         for named in &candidate.plugins {
-            let (state, plugin) = self.load_one(named, candidate);
+            let (state, plugin) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, named.plugin.spec.failure_policy) {
                 (Ok(()), _) => {}
                 (Err(fault), api::FailurePolicy::Fail) => errors.push(load_error(named, fault)),
@@ -99,6 +100,15 @@ impl PluginLoader {
             }
             uses.extend(plugin.map(|plugin| PluginUse { plugin, validators: scopes(candidate, &named.raw.name) }));
             result.states.push(state);
+        }
+        for named in &candidate.required_plugins {
+            // `purePlugins` concerns the operator's plugins. These are as much a part of haptic as its libraries.
+            match self.load_one(named, &[], false) {
+                (PluginState { progress: Err(fault), .. }, _) => {
+                    errors.push(load_error(named, &fault).hint("fix spec.requires of the library, or upgrade haptic"));
+                }
+                (_, plugin) => uses.extend(plugin.map(|plugin| PluginUse { plugin, validators: Vec::new() })),
+            }
         }
         result.set = if errors.is_empty() { result.build_set(candidate, uses) } else { Err(errors) };
         result
@@ -124,9 +134,14 @@ impl PluginLoader {
         named.filter_map(|named| Module::remote(named, &candidate.attached).ok().flatten()).collect()
     }
 
-    fn load_one(&self, named: &NamedPlugin, candidate: &Candidate) -> (PluginState, Option<Arc<LoadedPlugin>>) {
+    fn load_one(
+        &self,
+        named: &NamedPlugin,
+        attached: &[Arc<RawObject>],
+        pure: bool,
+    ) -> (PluginState, Option<Arc<LoadedPlugin>>) {
         let mut state = PluginState::of(named);
-        let bytes = match Module::resolve(named, &candidate.attached, &self.builtin) {
+        let bytes = match Module::resolve(named, attached, &self.builtin) {
             Err(fault) => Err(fault),
             Ok(Module::Local(bytes)) => Ok(bytes),
             Ok(Module::Remote(wanted)) => self.modules.open(&wanted).ok_or_else(|| {
@@ -138,7 +153,7 @@ impl PluginLoader {
                 fault
             }),
         };
-        let loaded = bytes.and_then(|bytes| self.load_module(named, &bytes, candidate.pure_plugins));
+        let loaded = bytes.and_then(|bytes| self.load_module(named, &bytes, pure));
         match loaded {
             Ok(plugin) => (state, Some(plugin)),
             Err(fault) => {

@@ -47,7 +47,7 @@ local function unescape(kind, digits)
   return kind == "u" and utf8.char(tonumber(digits, 16)) or (ESCAPES[kind] or kind) .. digits
 end
 
--- Parses the output of `tojson`, and returns the value and the position after it. HAProxy's Lua has no JSON parser.
+-- Parses valid JSON, and returns the value and the position after it. HAProxy's Lua has no JSON parser.
 local function parse_json(text, position)
   local start, first = text:match("^[ ,:]*()(.)", position)
   if first == "]" or first == "}" then return nil, start + 1, true end
@@ -70,7 +70,41 @@ local function parse_json(text, position)
   end
 end
 
-local parse_policy = Request.cached(function(text) return (parse_json(Request.decode(text), 1)) end)
+-- The fields of each type of the route model. `name:type` is a field with fields of its own, and `*` a list's items.
+local TYPES = {
+  policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
+    .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
+    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent",
+  basic = "secret realm",
+  auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any exempt",
+  certificate = "ca required error_page subject",
+  limits = "status rates connections exempt",
+  replace = "location path domain variables",
+  canary = "backend weight total header value pattern cookie sticky",
+  affinity = "name attributes secure",
+  destination = "backend host path name port address body",
+  errors = "statuses service port destination:destination",
+  block = "rules:rules access request response auth_set content_type proxy locations:locations",
+  rules = "*:rule",
+  rule = "1 2 3:block 4",
+  locations = "*:location",
+  location = "match path block:block",
+}
+for kind, names in pairs(TYPES) do
+  TYPES[kind] = {}
+  for name, inner in names:gmatch("([%w_*]+):?(%l*)") do TYPES[kind][tonumber(name) or name] = inner end
+end
+
+-- An unknown field may be a restriction, so it raises an error, and the request is rejected.
+local function check_fields(value, kind)
+  for name, field in pairs(value) do
+    local inner = assert(TYPES[kind][name] or TYPES[kind]["*"], "a route's policy has an unknown field")
+    if inner ~= "" and type(field) == "table" then check_fields(field, inner) end
+  end
+  return value
+end
+
+Request.parse_policy = Request.cached(function(text) return check_fields(parse_json(Request.decode(text), 1), "policy") end)
 
 -- Returns a pattern for each of the first groups, in which only that group captures.
 local single_groups = Request.cached(function(pattern)
@@ -119,7 +153,7 @@ end
 function Request.new(txn)
   local request = setmetatable({ txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {} }, Request)
   local policy = request:filter("policy")
-  request.policy = policy and parse_policy(policy) or {}
+  request.policy = policy and Request.parse_policy(policy) or {}
   request.target, request.query = txn.sf:pathq(), txn.sf:query()
   request.path = Request.normalize(Request.decode(txn.sf:path()))
   request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")

@@ -1,9 +1,12 @@
-//! The template libraries that are built into haptic. They are the files that the Helm chart installs.
+//! The template libraries that are built into haptic: the files that the Helm chart installs, and their frozen copy.
 
 use std::sync::{Arc, OnceLock};
 
-use haptic_api::LibraryRef;
+use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec};
 use haptic_store::RawObject;
+
+/// A library with the object that it was decoded from.
+pub(super) type Library = (Arc<RawObject>, HAProxyTemplateLibrary);
 
 pub struct BundledLibrary {
     pub name: &'static str,
@@ -12,77 +15,85 @@ pub struct BundledLibrary {
     pub file: &'static str,
     /// The manifest.
     pub text: &'static str,
-    /// The libraries that a bundled reference to this one also loads, each after its own parts.
-    parts: &'static [&'static str],
-    object: OnceLock<Arc<RawObject>>,
+    decoded: OnceLock<Library>,
 }
 
-macro_rules! library {
-    ($name:literal, $summary:literal $(, $part:literal)*) => {
+/// One of the two sets of bundled libraries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Edition {
+    Current,
+    /// The libraries with all their logic in templates. They get only security fixes.
+    Frozen,
+}
+
+macro_rules! libraries {
+    ($($name:literal: $summary:literal,)*) => {
+        /// The libraries in load order.
+        pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] =
+            [$(libraries!($name, $summary, "<bundled>/", "../../../../charts/libraries/")),*];
+        static FROZEN_LIBRARIES: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<frozen>/", "../../frozen/")),*];
+    };
+    ($name:literal, $summary:literal, $shown:literal, $directory:literal) => {
         BundledLibrary {
             name: $name,
             summary: $summary,
-            file: concat!("<bundled>/", $name, ".yaml"),
-            text: include_str!(concat!("../../../../charts/libraries/", $name, ".yaml")),
-            parts: &[$($part),*],
-            object: OnceLock::new(),
+            file: concat!($shown, $name, ".yaml"),
+            text: include_str!(concat!($directory, $name, ".yaml")),
+            decoded: OnceLock::new(),
         }
     };
 }
 
-/// The libraries in load order.
-pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] = [
-    library!("base", "The main template, HTTP, routing and the access log"),
-    library!("ssl", "HTTPS, HTTP/3 and TLS passthrough; needs base"),
-    library!("ingress", "Ingress objects and their basic annotations; needs base"),
-    library!("tcp", "Services on TCP ports; needs base and ingress"),
-    library!("routing", "Route tables and filters; needs base"),
-    library!("route-policies", "The part of annotations with HAProxy's rules and Lua"),
-    library!("route-access", "The part of annotations that enforces access control"),
-    library!("route-rules", "The part of annotations for regex paths, rewrites and redirects"),
-    library!("annotation-routes", "The part of annotations that turns options into routes"),
-    library!(
-        "annotations",
-        "All haptic.rs annotations; needs base and ingress",
-        "routing",
-        "route-policies",
-        "route-access",
-        "route-rules",
-        "annotation-routes"
-    ),
-    library!("ingress-nginx", "The annotations of ingress-nginx; needs base and ingress", "annotations"),
-    library!("haproxytech", "The haproxy.org annotations; needs base and ingress", "annotations"),
-    library!("haproxy-ingress", "The annotations of haproxy-ingress; needs base and ingress", "annotations"),
-    library!("gateway-listeners", "The part of gateway for Gateways and ListenerSets"),
-    library!("gateway-routes", "The part of gateway for routes and their backends"),
-    library!("gateway", "Gateway API; needs base, ssl and ingress", "routing", "gateway-listeners", "gateway-routes"),
-    library!("metrics", "HAProxy's Prometheus exporter; needs base"),
-];
-
-/// Inserts the parts of each bundled library before it, unless the configuration lists them itself.
-pub(super) fn with_parts(references: &[LibraryRef]) -> Vec<LibraryRef> {
-    let mut all = Vec::new();
-    for reference in references {
-        push_with_parts(reference.clone(), references, &mut all);
-    }
-    all
+libraries! {
+    "base": "The main template, HTTP, routing and the access log",
+    "ssl": "HTTPS, HTTP/3 and TLS passthrough",
+    "ingress": "Ingress objects and their basic annotations",
+    "tcp": "Services on TCP ports",
+    "routing": "Route tables and filters",
+    "route-policies": "The part of annotations with HAProxy's rules and Lua",
+    "route-access": "The part of annotations that enforces access control",
+    "route-rules": "The part of annotations for regex paths, rewrites and redirects",
+    "annotation-routes": "The part of annotations that turns options into routes",
+    "annotations": "All haptic.rs annotations",
+    "ingress-nginx": "The annotations of ingress-nginx",
+    "haproxytech": "The haproxy.org annotations",
+    "haproxy-ingress": "The annotations of haproxy-ingress",
+    "gateway-listeners": "The part of gateway for Gateways and ListenerSets",
+    "gateway-routes": "The part of gateway for routes and their backends",
+    "gateway": "Gateway API",
+    "metrics": "HAProxy's Prometheus exporter",
 }
 
-fn push_with_parts(reference: LibraryRef, listed: &[LibraryRef], all: &mut Vec<LibraryRef>) {
-    let library = BundledLibrary::find(&reference.name).filter(|_| reference.bundled);
-    for part in library.map_or(&[][..], |library| library.parts) {
-        if !listed.iter().chain(&*all).any(|other| other.name == *part) {
-            push_with_parts(LibraryRef { name: (*part).to_owned(), revision: None, bundled: true }, listed, all);
+// === impl Edition ===
+
+impl Edition {
+    fn libraries(self) -> &'static [BundledLibrary] {
+        match self {
+            Self::Current => &BUNDLED_LIBRARIES,
+            Self::Frozen => &FROZEN_LIBRARIES,
         }
     }
-    all.push(reference);
+
+    pub(super) fn find(self, name: &str) -> Option<&'static BundledLibrary> {
+        self.libraries().iter().find(|library| library.name == name)
+    }
+
+    /// Returns the bundled library that has exactly these snippets. The object's name may have a prefix.
+    pub(super) fn unchanged(self, (raw, library): &Library) -> Option<&'static BundledLibrary> {
+        let mut named = self.libraries().iter().filter(|bundled| raw.name.ends_with(bundled.name));
+        named.find(|bundled| {
+            let (known, spec) = (bundled.spec(), &library.spec);
+            known.template_snippets == spec.template_snippets
+                && (!spec.template_snippets.is_empty() || known.requires == spec.requires)
+        })
+    }
 }
 
 // === impl BundledLibrary ===
 
 impl BundledLibrary {
     pub fn find(name: &str) -> Option<&'static Self> {
-        BUNDLED_LIBRARIES.iter().find(|library| library.name == name)
+        Edition::Current.find(name)
     }
 
     /// Returns the names of all bundled libraries, for a message.
@@ -91,41 +102,46 @@ impl BundledLibrary {
     }
 
     pub fn object(&self) -> &Arc<RawObject> {
-        self.object.get_or_init(|| {
-            Arc::new(haptic_store::parse_manifest(self.file, self.text).pop().expect("a bundled library is valid"))
+        &self.decoded().0
+    }
+
+    pub fn spec(&self) -> &HAProxyTemplateLibrarySpec {
+        &self.decoded().1.spec
+    }
+
+    pub(super) fn library(&self) -> Library {
+        self.decoded().clone()
+    }
+
+    pub(super) fn frozen(&self) -> &'static Self {
+        Edition::Frozen.find(self.name).expect("both editions have the same libraries")
+    }
+
+    /// Returns the snippets that only the frozen copy has.
+    pub(super) fn retired(&self) -> impl Iterator<Item = &'static str> {
+        let frozen = self.frozen().spec().template_snippets.keys();
+        frozen.filter(|name| !self.spec().template_snippets.contains_key(*name)).map(String::as_str)
+    }
+
+    /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.
+    pub(super) fn is_original_of(&self, (raw, other): &Library) -> bool {
+        [self, self.frozen()].into_iter().any(|bundled| {
+            // Searching the text avoids decoding the libraries that are not loaded.
+            let snippets = other.spec.template_snippets.keys();
+            let shared = snippets.filter(|name| bundled.text.contains(&format!("\n    {name}:"))).count();
+            let has_watch = |name| bundled.spec().watched_resources.contains_key(name);
+            shared > 0
+                && (*raw.name == *self.name
+                    || 2 * shared > bundled.spec().template_snippets.len()
+                    || other.spec.watched_resources.keys().any(has_watch))
         })
     }
-}
 
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, reason = "tests")]
-
-    use super::*;
-
-    #[test]
-    fn every_library_of_the_chart_is_bundled() {
-        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/libraries");
-        assert_eq!(std::fs::read_dir(directory).unwrap().count(), BUNDLED_LIBRARIES.len());
-        for library in &BUNDLED_LIBRARIES {
-            assert_eq!(&*library.object().name, library.name);
-        }
-    }
-
-    #[test]
-    fn parts_load_once_and_before_their_library() {
-        let parts = "routing route-policies route-access route-rules annotation-routes annotations";
-        for (listed, loaded) in [
-            ("base ingress", "base ingress".to_owned()),
-            ("annotations", parts.to_owned()),
-            ("ingress-nginx haproxytech", format!("{parts} ingress-nginx haproxytech")),
-            ("annotations haproxy-ingress", format!("{parts} haproxy-ingress")),
-            ("haproxytech gateway", format!("{parts} haproxytech gateway-listeners gateway-routes gateway")),
-        ] {
-            let bundled = |name: &str| LibraryRef { name: name.to_owned(), revision: None, bundled: true };
-            let references: Vec<_> = listed.split(' ').map(bundled).collect();
-            let names: Vec<_> = with_parts(&references).into_iter().map(|reference| reference.name).collect();
-            assert_eq!(names.join(" "), loaded);
-        }
+    fn decoded(&self) -> &Library {
+        self.decoded.get_or_init(|| {
+            let raw = haptic_store::parse_manifest(self.file, self.text).pop().expect("a bundled library is valid");
+            let library = raw.decode().expect("a bundled library is valid");
+            (Arc::new(raw), library)
+        })
     }
 }

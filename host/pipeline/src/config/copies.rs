@@ -2,14 +2,9 @@
 //!
 //! A current library includes snippets and reads settings of `base`, `ingress` and `routing` that a user's copy may lack.
 
-use std::sync::Arc;
+use haptic_api::HAProxyTemplateLibrarySpec;
 
-use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec};
-use haptic_store::RawObject;
-
-use super::bundled::BundledLibrary;
-
-type Library = (Arc<RawObject>, HAProxyTemplateLibrary);
+use super::bundled::{Edition, Library};
 
 /// A bundled library that others build on.
 struct Foundation {
@@ -42,35 +37,25 @@ const FOUNDATIONS: [Foundation; 3] = [
 const SECTIONS: &str = "sections/99-older-main-template";
 
 /// Puts the parts that the copies lack before `libraries`. Copies that are used without any current library need none.
-pub(super) fn completed(libraries: Vec<Library>) -> Vec<Library> {
+pub(super) fn completed(libraries: Vec<Library>, edition: Edition) -> Vec<Library> {
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
-    let mut all: Vec<_> = FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs)).collect();
-    if !all.is_empty() && !libraries.iter().any(is_current) {
+    let mut all: Vec<_> =
+        FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs, edition)).collect();
+    let builds_on_others = |library| edition.unchanged(library).is_some_and(|bundled| bundled.name != "metrics");
+    if !all.is_empty() && !libraries.iter().any(builds_on_others) {
         all.clear();
     }
     all.extend(libraries);
     all
 }
 
-/// Returns true for an unchanged bundled library that builds on others. The chart prefixes its name.
-fn is_current((raw, library): &Library) -> bool {
-    let is_named = |bundled: &&BundledLibrary| bundled.name != "metrics" && raw.name.ends_with(bundled.name);
-    let mut bundled = super::bundled::BUNDLED_LIBRARIES.iter().filter(is_named).map(decoded);
-    bundled.any(|bundled| bundled.spec.template_snippets == library.spec.template_snippets)
-}
-
-fn decoded(library: &BundledLibrary) -> HAProxyTemplateLibrary {
-    library.object().decode().expect("a bundled library is valid")
-}
-
 impl Foundation {
-    fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec]) -> Option<Library> {
+    fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec], edition: Edition) -> Option<Library> {
         let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
         if !has_snippet(self.signature) || self.hooks.iter().all(|hook| has_snippet(hook)) {
             return None;
         }
-        let bundled = BundledLibrary::find(self.name)?;
-        let mut library = decoded(bundled);
+        let (raw, mut library) = edition.find(self.name)?.library();
         let HAProxyTemplateLibrarySpec {
             mut template_snippets, mut files, extra_context, extra_context_schema, ..
         } = library.spec;
@@ -86,6 +71,6 @@ impl Foundation {
             extra_context_schema: extra_context_schema.into_iter().filter(|(name, _)| is_new(name)).collect(),
             ..HAProxyTemplateLibrarySpec::default()
         };
-        Some((Arc::clone(bundled.object()), library))
+        Some((raw, library))
     }
 }

@@ -30,7 +30,12 @@ impl Layers {
     pub(super) fn add_library(&mut self, raw: &Arc<RawObject>, spec: &HAProxyTemplateLibrarySpec) {
         // A user's library may be older than the bundled one of its name, in which case they have no snippet in common.
         let is_bundled = BundledLibrary::find(&raw.name).is_some_and(|library| {
-            spec.template_snippets.keys().any(|snippet| library.text.contains(&format!("\n    {snippet}:")))
+            let mut names = spec.template_snippets.keys();
+            // A library that is only a table of settings has no snippets.
+            (spec.template_snippets.is_empty() && spec.requires == library.spec().requires && spec.requires.is_some())
+                || names.any(|name| {
+                    [library, library.frozen()].iter().any(|it| it.spec().template_snippets.contains_key(name))
+                })
         });
         let group = if is_bundled { &mut self.bundled } else { &mut self.own };
         group.add(raw, &spec.extra_context);

@@ -71,7 +71,11 @@ pub(super) fn located(raw: &RawObject, error: FieldError) -> Finding {
     let position = raw.manifest.as_ref().and_then(|manifest| manifest.position(&error.path));
     let (line, column) = position.map_or((raw.source.line, 0), |at| (at.line, at.column));
     let finding = Finding::error(FindingCode::ConfigInvalid, error.message).about(Some(raw.reference()));
-    Finding { hint: error.hint, ..finding.at(raw.source.file.clone(), line, column) }
+    let finding = match haptic_store::template_file(raw, &error.path) {
+        Some(file) => finding.at(file, 1, 0),
+        None => finding.at(raw.source.file.clone(), line, column),
+    };
+    Finding { hint: error.hint, ..finding }
 }
 
 /// An object that contributes templates.
@@ -173,6 +177,7 @@ pub(super) fn candidate(
         http_sources: Arc::new(http_sources),
         tests: merged.tests.into_iter().map(|(name, (_, test))| (name, test)).collect(),
         plugins,
+        required_plugins: Vec::new(),
         attached: Vec::new(),
         validators: spec.validators,
         settings: Settings {

@@ -132,6 +132,6 @@ fn is_library(raw: &RawObject) -> bool {
     &*raw.kind == "HAProxyTemplateLibrary"
 }
 
-fn warning(raw: &RawObject, error: FieldError) -> Finding {
+pub(super) fn warning(raw: &RawObject, error: FieldError) -> Finding {
     Finding { severity: Severity::Warning, ..located(raw, error) }
 }

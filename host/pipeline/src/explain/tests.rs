@@ -2,12 +2,18 @@
 
 use std::{path::Path, sync::Arc};
 
-use haptic_model::{MinorVersion, Rendered, ports::NoPlugins};
+use haptic_model::{MinorVersion, Rendered};
+use haptic_plugin_host::{PluginHost, PluginSet};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{DirectorySource, RawChange, Snapshot, Store};
 
 use super::*;
-use crate::{config::ConfigObjects, explain::route::MatchKind};
+use crate::{
+    config::{Candidate, ConfigObjects},
+    explain::route::MatchKind,
+    plugin_loader::PluginLoader,
+    testing::passing_gate,
+};
 
 /// A render of the bundled libraries with a test configuration and objects.
 struct Fixture {
@@ -90,6 +96,16 @@ fn routes() -> String {
     ingress("web", &format!("  rules:\n{}", rules.concat()))
 }
 
+fn required_plugins(candidate: &Candidate) -> Arc<PluginSet> {
+    let builtin = candidate.required_plugins.iter().filter_map(|named| named.plugin.spec.module.builtin.as_ref());
+    let modules = builtin.map(|module| {
+        let directory = std::env::var("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`");
+        (module.name.clone(), std::fs::read(format!("{directory}/{}.wasm", module.name)).unwrap().into())
+    });
+    let (host, fetcher) = (Arc::new(PluginHost::new(None).unwrap()), passing_gate().loader.modules().clone());
+    PluginLoader::new(host, modules.collect(), fetcher).load(candidate).set.unwrap()
+}
+
 impl Fixture {
     fn new(config: &str, objects: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
@@ -108,7 +124,7 @@ impl Fixture {
             RawChange::Delete(_) => None,
         });
         let candidate = ConfigObjects::select(objects).candidate().unwrap();
-        let renderer = Renderer::compile(candidate.templates.clone(), Arc::new(NoPlugins)).unwrap();
+        let renderer = Renderer::compile(candidate.templates.clone(), required_plugins(&candidate)).unwrap();
         let mut store = Store::new(candidate.resources().unwrap());
         store.sync(&scan.changes);
         let snapshot = store.snapshot();

@@ -19,6 +19,7 @@ mod kill;
 mod last_good;
 mod latency;
 mod library_guide;
+mod library_sources;
 mod manifests;
 mod migrate;
 mod misspellings;

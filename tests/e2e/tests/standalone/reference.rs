@@ -7,6 +7,7 @@ mod crds;
 mod functions;
 mod metrics;
 mod settings;
+mod snippets;
 
 use std::collections::BTreeSet;
 

@@ -138,6 +138,10 @@ impl Stage {
         let mut config = self.placeholders.expand_value(&self.fixtures.config);
         config["spec"]["libraryRefs"] = libraries.iter().map(|name| json!({ "name": name, "revision": "1" })).collect();
         config["spec"]["plugins"] = plugins.iter().map(|name| json!({ "name": name })).collect();
+        if let Some(path) = std::env::var_os("HAPTIC_CASES_SPEC") {
+            let text = fs::read_to_string(crate::product::root().join(path)).context("read HAPTIC_CASES_SPEC")?;
+            merge(&mut config["spec"], &serde_norway::from_str(&text).context("parse HAPTIC_CASES_SPEC")?);
+        }
         merge(&mut config["spec"]["extraContext"], &case.settings);
         merge(&mut config["spec"], &case.config);
         shop.write(CONFIG, &config.to_string())?;

@@ -80,7 +80,9 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let mut released = libraries_in(&fixture(release, "libraries"))?;
     current.retain(is_loaded);
     released.retain(is_loaded);
-    let mut pending = batches(&released, &current);
+    let mut frozen = libraries_in(&root().join("host/pipeline/frozen"))?;
+    frozen.retain(is_loaded);
+    let mut pending = batches(&released, &current, &frozen);
     let mut bench = Bench::start(current).await?;
     ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
     let mut failures = Vec::new();
@@ -102,16 +104,33 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
 }
 
 /// Groups what has changed since the release. A batch has one library, or one template from each of several libraries.
-fn batches(released: &[Value], current: &[Value]) -> Vec<Vec<Released>> {
+fn batches(released: &[Value], current: &[Value], frozen: &[Value]) -> Vec<Vec<Released>> {
     let effective: BTreeMap<_, _> = current.iter().flat_map(templates).collect();
-    let mut batches: Vec<Vec<Released>> = Vec::new();
+    let frozen: BTreeMap<_, _> = frozen.iter().flat_map(templates).collect();
+    let retired = frozen.keys().filter(|path| !effective.contains_key(*path));
+    let retired: Vec<_> = retired.map(|path| format!("\"{}\"", path[1])).collect();
+    // A template that selects the frozen libraries would hide how the others work with the current ones.
+    let mut editions: [Vec<Vec<Released>>; 2] = Default::default();
+    let mut unchanged = Vec::new();
     for library in released {
-        let changed = templates(library).into_iter().filter(|(path, value)| effective.get(path) != Some(value));
-        for (index, (path, value)) in changed.enumerate() {
-            batches.resize_with(batches.len().max(index + 1), Vec::new);
-            batches[index].push(Released::Template(path, value.clone()));
+        let mut counts = [0, 0];
+        for (path, value) in templates(library) {
+            let needs_frozen = !effective.contains_key(&path) || retired.iter().any(|name| code(value).contains(name));
+            let replaced = if needs_frozen { &frozen } else { &effective }.get(&path);
+            let part = Released::Template(path, value.clone());
+            if replaced.is_none_or(|replaced| code(replaced) != code(value)) {
+                let (batches, count) =
+                    (&mut editions[usize::from(needs_frozen)], &mut counts[usize::from(needs_frozen)]);
+                batches.resize_with(batches.len().max(*count + 1), Vec::new);
+                batches[*count].push(part);
+                *count += 1;
+            } else if needs_frozen {
+                unchanged.push(part);
+            }
         }
     }
+    let mut batches = editions.concat();
+    batches.extend(Some(unchanged).filter(|parts| !parts.is_empty()));
     let changed = released.iter().filter(|library| !current.contains(library));
     batches.extend(changed.map(|library| vec![Released::Library(library.clone())]));
     batches
@@ -126,6 +145,15 @@ fn templates(library: &Value) -> Vec<(Vec<String>, &Value)> {
         found.extend(entries.map(|(name, value)| (vec![field.to_owned(), name.clone()], value)));
     }
     found
+}
+
+/// Returns the text of a template without its introductory comments.
+fn code(entry: &Value) -> &str {
+    let mut text = entry["template"].as_str().unwrap_or_default();
+    while let Some((_, rest)) = text.strip_prefix("{#").and_then(|comment| comment.split_once("#}\n")) {
+        text = rest;
+    }
+    text
 }
 
 fn name(library: &Value) -> &str {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::product::{list, read, templates::config, workspace::Workspace};
 
 /// The class and the Service of the Ingress that [`render`] adds.
-const OBJECTS: &str = "apiVersion: networking.k8s.io/v1
+pub(crate) const OBJECTS: &str = "apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata: {name: haptic}
 spec: {controller: haptic.rs/ingress}

@@ -133,6 +133,12 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         }
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
+    // A configuration that needs a retired snippet gets the frozen libraries, which `overrides` tests.
+    let frozen = checkout().join("host/pipeline/frozen");
+    for library in if frozen.exists() { libraries::libraries_in(&frozen)? } else { Vec::new() } {
+        let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(Map::keys);
+        names.extend(snippets.map(|snippet| format!("{} snippet {snippet}", text(&library["metadata"]["name"]))));
+    }
     // A hook counts only if a snippet that is added to it reaches haproxy.cfg.
     let marker = |hook: &str| format!("# added to {hook}\n");
     let snippets = hooks.iter().map(|hook| (format!("{hook}/99-test"), json!({ "template": marker(hook) })));
