@@ -261,10 +261,11 @@ spec:
           {% set host = rule if rule is string else rule.host %}
           {% for path in ([{}] if rule is string else rule | dig("http", "paths") or []) %}
             {% set start = (path | dig("path") or "/") | regex_search("^(?:/[A-Za-z0-9._~%@:-]+){0,8}") %}
-            {% set own.entries = own.entries + [{"key": [host.partition(".")[2], host.partition(".")[0]] + start.split("/")[1:] + ["/"],
+            {% set entry = {"key": [host.partition(".")[2], host.partition(".")[0]] + start.split("/")[1:] + ["/"],
                 "route": host ~ (start or "/"), "exact": path | dig("pathType") == "Exact", "namespace": namespace_name,
-                "name": item.metadata.name, "age": state.created ~ namespace_name}] %}
-            {{ emit("ingress-paths", key=own.entries[-1].key, value=own.entries[-1]) }}
+                "name": item.metadata.name, "age": state.created ~ namespace_name} %}
+            {% set own.entries = own.entries + [entry] %}
+            {{ emit("ingress-paths", key=entry.key, value=entry) }}
           {% endfor %}
         {% endfor %}
         {{ emit("ingress-own-paths", key=[namespace_name, item.metadata.name], value=own.entries | list) }}
