@@ -57,10 +57,17 @@ pub trait TemplateFilters: Sized + 'static {
 pub struct Filter<T> {
     name: &'static str,
     doc: &'static str,
-    apply: Apply<T>,
+    pub(crate) apply: Apply<T>,
 }
 
-type Apply<T> = fn(&T, Value, Arguments) -> Result<Value, FilterError>;
+type ApplyToValue<T> = fn(&T, Value, Arguments) -> Result<Value, FilterError>;
+type ApplyToText<T> = fn(&T, &str, Arguments) -> Result<String, FilterError>;
+
+/// The implementation of a filter.
+pub(crate) enum Apply<T> {
+    Value(ApplyToValue<T>),
+    Text(ApplyToText<T>),
+}
 
 /// The positional and named arguments of a filter call.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -83,8 +90,14 @@ pub enum FilterError {
 impl<T> Filter<T> {
     /// Creates a filter. `name` must start with a letter and contain only lower-case letters, digits and `_`. `doc`
     /// describes the filter, its arguments and its result.
-    pub const fn new(name: &'static str, doc: &'static str, apply: Apply<T>) -> Self {
-        Self { name, doc, apply }
+    pub const fn new(name: &'static str, doc: &'static str, apply: ApplyToValue<T>) -> Self {
+        Self { name, doc, apply: Apply::Value(apply) }
+    }
+
+    /// Creates a filter whose value and result are JSON text. It can decode the text into its own types, which is
+    /// faster than building a [`Value`] first.
+    pub const fn with_json_text(name: &'static str, doc: &'static str, apply: ApplyToText<T>) -> Self {
+        Self { name, doc, apply: Apply::Text(apply) }
     }
 
     /// Returns the name that templates use to call the filter.
@@ -95,10 +108,6 @@ impl<T> Filter<T> {
     /// Returns the filter's documentation.
     pub fn doc(&self) -> &'static str {
         self.doc
-    }
-
-    pub(crate) fn apply(&self, filters: &T, value: Value, arguments: Arguments) -> Result<Value, FilterError> {
-        (self.apply)(filters, value, arguments)
     }
 }
 

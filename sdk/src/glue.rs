@@ -15,6 +15,7 @@ use crate::{
         filters::exports::haptic::plugin::template_filters, imports::haptic::plugin::types,
         rendered_output::exports::haptic::plugin::rendered_output_validator,
     },
+    filters::Apply,
 };
 
 /// Exports a plugin's contracts. List each of `auxiliary_file`, `rendered_output` and `template_filters` at most once,
@@ -181,17 +182,20 @@ pub fn call<T: TemplateFilters>(
     let Some(plugin) = plugin.get() else {
         return Err(template_filters::FilterError::Failed(unconfigured().message));
     };
-    let run = || -> Result<Value, FilterError> {
+    let run = || -> Result<String, FilterError> {
         let positional = positional.into_iter().map(json).collect::<Result<_, _>>()?;
         let named =
             named.into_iter().map(|(name, text)| Ok((name, json(text)?))).collect::<Result<_, FilterError>>()?;
-        apply(plugin, name, json(value)?, Arguments::new(positional, named))
+        let arguments = Arguments::new(positional, named);
+        match find::<T>(name)? {
+            Apply::Value(apply) => text(&apply(plugin, json(value)?, arguments)?).map_err(FilterError::Failed),
+            Apply::Text(apply) => apply(plugin, &value, arguments),
+        }
     };
-    match run() {
-        Ok(value) => text(&value).map_err(template_filters::FilterError::Failed),
-        Err(FilterError::Refused(message)) => Err(template_filters::FilterError::Refused(message)),
-        Err(FilterError::Failed(message)) => Err(template_filters::FilterError::Failed(message)),
-    }
+    run().map_err(|error| match error {
+        FilterError::Refused(message) => template_filters::FilterError::Refused(message),
+        FilterError::Failed(message) => template_filters::FilterError::Failed(message),
+    })
 }
 
 pub(crate) fn apply<T: TemplateFilters>(
@@ -200,8 +204,16 @@ pub(crate) fn apply<T: TemplateFilters>(
     value: Value,
     arguments: Arguments,
 ) -> Result<Value, FilterError> {
+    match find::<T>(name)? {
+        Apply::Value(apply) => apply(plugin, value, arguments),
+        Apply::Text(apply) => serde_json::from_str(&apply(plugin, &value.to_string(), arguments)?)
+            .map_err(|error| FilterError::failed(format!("the result is not valid JSON: {error}"))),
+    }
+}
+
+fn find<T: TemplateFilters>(name: &str) -> Result<&'static Apply<T>, FilterError> {
     let filter = T::FILTERS.iter().find(|filter| filter.name() == name);
-    filter.ok_or_else(|| FilterError::failed(format!("unknown filter `{name}`")))?.apply(plugin, value, arguments)
+    filter.map(|filter| &filter.apply).ok_or_else(|| FilterError::failed(format!("unknown filter `{name}`")))
 }
 
 /// Serializes a result. Most are short, and a larger buffer would cost an extra allocator call to shrink it.
