@@ -46,7 +46,7 @@ impl Arguments {
 /// Text with a number that is not a 64-bit integer is unchanged, because a round trip could alter it. Invalid JSON is
 /// also unchanged, for the guest to reject.
 fn canonical(text: &str) -> Cow<'_, str> {
-    if is_plain_scalar(text.as_bytes()) {
+    if is_compact_and_sorted(text.as_bytes()) {
         return text.into();
     }
     let Ok(mut value) = serde_json::from_str::<Value>(text) else { return text.into() };
@@ -56,6 +56,40 @@ fn canonical(text: &str) -> Cow<'_, str> {
     value.sort_all_objects();
     let serialized = value.to_string();
     if serialized == text { text.into() } else { serialized.into() }
+}
+
+/// Detects text that needs no change, without parsing it. May return false negatives.
+fn is_compact_and_sorted(text: &[u8]) -> bool {
+    let mut last_keys: Vec<Option<&[u8]>> = Vec::new();
+    let mut position = 0;
+    while let Some(&byte) = text.get(position) {
+        position += 1;
+        match byte {
+            b'{' => last_keys.push(None),
+            b'}' => _ = last_keys.pop(),
+            b'"' => {
+                let start = position;
+                loop {
+                    match text.get(position..) {
+                        Some([b'"', ..]) => break,
+                        None | Some([] | [b'\\', b'u' | b'/', ..]) => return false,
+                        Some([b'\\', ..]) => position += 2,
+                        Some(_) => position += 1,
+                    }
+                }
+                let string = &text[start..position];
+                position += 1;
+                if let (Some(b':'), Some(last)) = (text.get(position), last_keys.last_mut())
+                    && (string.contains(&b'\\') || last.replace(string).is_some_and(|last| last >= string))
+                {
+                    return false;
+                }
+            }
+            ..=b' ' => return false,
+            _ => {}
+        }
+    }
+    true
 }
 
 /// Returns whether `text` is a single JSON value.
@@ -96,6 +130,10 @@ mod tests {
             (r#""\u0061\/""#, r#""a/""#),
             (r#""\u000A""#, r#""\n""#),
             ("-7", "-7"),
+            (r#"{"a":{"z":1},"c":"}","b":2}"#, r#"{"a":{"z":1},"b":2,"c":"}"}"#),
+            (r#"{"a":1,"a":2}"#, r#"{"a":2}"#),
+            (r#"{"A":1,"\n":2}"#, r#"{"\n":2,"A":1}"#),
+            (r#"["\\", 1]"#, r#"["\\",1]"#),
             (" true", "true"),
         ] {
             assert_eq!(canonical(text), serialized, "{text}");
