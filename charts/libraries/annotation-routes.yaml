@@ -13,411 +13,109 @@ spec:
       type: string
       pattern: ^[A-Za-z0-9._-]{1,128}$
   templateSnippets:
-    _annotated-canary-facts:
+    _annotated-options:
       template: |
-        {# Offers the paths of a canary to the main Ingresses of its namespace. #}
-        {% set state = namespace(closed=summary.closed, handled=summary.handled) %}
-        {% include "ingress-unhandled-annotations" %}
-        {% for rule in rules if not state.closed %}
-          {% for path in rule | dig("http", "paths") or [] if path | dig("backend", "service") %}
-            {% set service = path.backend.service %}
-            {% if result_of(service_annotations, namespace_name, service.name).restricts %}
-              {{ warn("the canary gets no requests, because Service " ~ service.name ~ " has its own access control",
-                  reason="UnsupportedAnnotation", hint="move those annotations to the main Ingress") }}
-            {% else %}
-              {{ emit("ingress-hosts", key=[namespace_name, rule | dig("host") or ""], value={"canary": item.metadata.name,
-                  "options": options, "protection": summary.protection, "path": path | dig("path") or "/", "service": service}) }}
-            {% endif %}
-          {% endfor %}
-        {% endfor %}
-    _annotated-canary:
-      template: |
-        {# The main Ingress declares the routes and the canary's backend, so that its policy applies to both. #}
-        {% set main = namespace(paths=[]) %}
-        {% for other in resources.ingresses.fetch(namespace_name)
-            if not (collected("ingress-options", namespace_name, other.metadata.name) | first | default(none)) | dig("options", "canary") %}
-          {% for rule in other | dig("spec", "rules") or [] if (rule | dig("host") or "") in hosts %}
-            {% for path in rule | dig("http", "paths") or [] %}
-              {% set main.paths = main.paths + [(rule | dig("host") or "") ~ (path | dig("path") or "/")] %}
-            {% endfor %}
-          {% endfor %}
-        {% endfor %}
-        {% for rule in rules %}
-          {% for path in rule | dig("http", "paths") or [] %}
-            {% set name = (rule | dig("host") or "") ~ (path | dig("path") or "/") %}
-            {% set first = collected("ingress-hosts", namespace_name, rule | dig("host") or "") | selectattr("canary")
-                | selectattr("path", "eq", path | dig("path") or "/") | first | default(none) %}
-            {% if name not in main.paths %}
-              {{ warn("the canary for " ~ name ~ " has no effect, because no other Ingress of the namespace has that host and path",
-                  reason="UnresolvedReference", hint="create the main Ingress") }}
-            {% elif first is none %}
-              {{ warn("the canary for " ~ name ~ " gets no requests", reason="RouteClosed", hint="fix the other findings, and use a Service") }}
-            {% elif first.canary != item.metadata.name %}
-              {{ warn(name ~ " already has the canary " ~ namespace_name ~ "/" ~ first.canary, reason="RouteConflict", severity="error",
-                  hint="use one canary for each path") }}
-            {% endif %}
-          {% endfor %}
-        {% endfor %}
-        {% if spec | dig("defaultBackend") %}
-          {{ warn("spec.defaultBackend of a canary has no effect", reason="IgnoredAnnotation", hint="use a rule") }}
+        {# Sets `state` from the options that `_annotations-reader` has emitted for the Ingress. #}
+        {% set state.summary = collected("ingress-options", namespace_name, item.metadata.name) | first | default(none) %}
+        {% if state.summary is none and (annotations or default_annotations or annotation_vocabularies | length > 1) %}
+          {# The reader has failed, or the configuration selects its Ingresses itself. #}
+          {% do result_of(close_paths, spec, "failed-and-restricted") %}
+          {% from "_annotations" import read_options %}
+          {% set state.summary = {"options": {}, "closed": true, "guarded": true, "handled": annotations | list} %}
+          {% call try_part(field="metadata.annotations") %}{% set state.summary = result_of(read_options, item, false) %}{% endcall %}
         {% endif %}
-    _annotated-host-facts:
-      template: |
-        {# Emits the hosts and the client CA of an Ingress, for the others in its namespace. #}
-        {% set hosts, aliases = rules | map("dig", "host") | select | unique | list, options.get("host-aliases") or [] %}
-        {% for host in hosts %}
-          {{ emit("ingress-host-names", key=[namespace_name, host, "rule"]) }}
-        {% endfor %}
-        {% for alias in aliases if hosts %}
-          {{ emit("ingress-aliases", key=[namespace_name, hosts[0], alias]) }}
-        {% endfor %}
-        {% for tls in item | dig("spec", "tls") or [] %}
-          {% for host in (tls | dig("hosts") or hosts) | select("string") %}
-            {{ emit("ingress-host-names", key=[namespace_name, host, "tls"]) }}
-          {% endfor %}
-        {% endfor %}
-        {% if "client-ca-secret" in options and options.get("client-certificate") != "off" %}
-          {% from "_annotated-references" import read_client_ca %}
-          {% for host in (hosts + aliases if result_of(read_client_ca, options["client-ca-secret"]) else []) %}
-            {{ emit("ingress-hosts", key=[namespace_name, host], value={"ca": options["client-ca-secret"]}) }}
-            {% if host | regex_match("^[a-z0-9][a-z0-9.-]{0,252}$") %}
-              {{ emit("ingress-ca-hosts", key=host | regex_replace("^[^.]*", "*"),
-                  value={"host": host, "namespace": namespace_name, "created": item.metadata.creationTimestamp | default("~")}) }}
-            {% endif %}
-          {% endfor %}
+        {% if state.summary %}
+          {% if state.summary.guarded %}{% do result_of(close_paths, spec, "failed") %}{% endif %}
+          {% set state.options, state.closed, state.handled = state.summary.options, state.summary.closed, state.summary.handled %}
+          {% set state.has_only_options = not state.summary.basic %}
+          {% if state.summary.passthrough is mapping %}
+            {% set state.policy, state.server_options = {"passthrough": "true"}, state.summary.passthrough %}
+          {% elif state.summary.protected and state.summary.basic and not state.closed %}
+            {# An error in these snippets would skip the Ingress, and its requests would reach the routes of another. #}
+            {% set checked %}
+              {% call try_part(field="metadata.annotations") %}
+                {% with visible = [annotations, state] %}{% include "ingress-policy" %}{% include "ingress-annotations" %}{% endwith %}true
+              {% endcall %}
+            {% endset %}
+            {% set state.closed = not checked | trim %}
+          {% endif %}
         {% endif %}
-    _annotated-paths:
-      template: |
-        {# Declares all `paths`. A path that fails is closed, so that its requests reach no other route. #}
-        {% from "_annotations" import read_annotations, report, service_annotations %}
-        {% from "_annotated-target" import target_of %}
-        {% set progress = namespace(closed=not references, services={}) %}
-
-        {# Returns the options and references for a Service, whose annotations are laid over those of the Ingress. #}
-        {% macro settings_of(service) %}
-          {% set own = result_of(service_annotations, namespace_name, service).annotations if annotation_vocabularies | length > 1 else none %}
-          {% if own and service not in progress.services %}
-            {% set origin = {"service": {"name": service, "keys": own | list}} %}
-            {% set summary = result_of(read_annotations, dict(annotations, **own), item, origin).summary %}
-            {% set resolved = none if state.closed or summary.closed
-                else result_of(references_of, summary.options, summary.protected, hosts + aliases) %}
-            {% set progress.services = dict(progress.services, **{service: [summary.options, resolved]}) %}
-          {% endif %}
-          {{ returns(progress.services[service] if own else [options, references]) }}
-        {% endmacro %}
-
-        {# Returns whether the path was declared. Without references, it is declared as closed. #}
-        {% macro declare_path(path, names, options=none, references=none) %}
-          {% call try_part(field=path.field) %}
-            {% if path.problem %}
-              {{ fail(path.problem.message, hint=path.problem.hint) }}
-            {% endif %}
-            {% set target = result_of(target_of, path, options, references) if references else {"backend": "haptic-closed"} %}
-            {{ declare_route({"name": route_name, "hosts": names, "match": path.match, "claimed": path.claimed,
-                "targets": [target]}, on_error="fail") }}
-            {{ returns(true) }}
-          {% endcall %}
-        {% endmacro %}
-
-        {% for path in paths %}
-          {% set names = [] if path.host is none else [path.host] + (aliases if path.host == first_host else []) %}
-          {% if names and (state.protected or not references) %}
-            {# Another Ingress's alias for this host would otherwise serve the protected paths through its own routes. #}
-            {% set others = collected_keys("ingress-aliases", namespace_name, path.host) | map("last") | reject("in", names) %}
-            {% set names = names + result_of(free_hosts, others) %}
-          {% endif %}
-          {% set own_options, resolved = result_of(settings_of, path.service | dig("name") or "") %}
-          {{ report(path.findings) }}
-          {% if path.problem or not resolved or not result_of(declare_path, path, names | list, own_options, resolved) %}
-            {# A failed part has discarded its backends. #}
-            {% set state.declared = [] %}
-            {% if result_of(declare_path, path, names | list) %}
-              {% set progress.closed = true %}
-            {% elif state.protected or not resolved %}
-              {# It is unknown which requests the path covers, so everything under its literal start is closed. #}
-              {% from "_ingress-guards" import close_prefix %}
-              {% for name in names %}
-                {% set progress.closed = true %}
-                {{ close_prefix(name, path.text) }}
-                {{ map_entry("decoded-hosts.map", key=name or "*", value="true", guard=true) }}
-              {% endfor %}
-            {% endif %}
-          {% endif %}
-        {% endfor %}
-        {% if progress.closed %}
-          {{ warn("routes are closed with 403, because their access control cannot be enforced", reason="RouteClosed",
-              hint="fix the other findings of this Ingress") }}
-        {% endif %}
-    _annotated-references:
-      template: |
-        {# Macros that resolve references from `namespace_name`. Each reports why it returns none. #}
-
-        {# A reference is the operator's own if `value` is the default of `option`. #}
-        {% macro is_permitted(kind, reference, option, value) %}
-          {% set owner = reference.partition("/")[0] %}
-          {% set shared = shared_secrets if kind == "Secret" else ["*"] if external_names.cross_namespace else shared_services %}
-          {% if owner == namespace_name or "*" in shared or reference in shared or owner ~ "/*" in shared
-              or (collected("annotation-defaults") | first).get(option) == value %}
-            {{ returns(true) }}
-          {% else %}
-            {{ warn("an annotation refers to " ~ kind ~ " " ~ reference ~ " in another namespace",
-                reason="ReferenceNotPermitted", severity="error",
-                hint="use one in the namespace of the Ingress, or add it to the setting shared_" ~ kind | lower ~ "s") }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns the Secret's keys with their text. #}
-        {% macro read_secret(reference, option) %}
-          {% if result_of(is_permitted, "Secret", reference, option, reference) %}
-            {% set secret = resources.secrets.get_single(*reference.split("/")) if resources.secrets is defined else none %}
-            {% set found = namespace(data=dict(secret | dig("stringData") or {})) %}
-            {% for key, value in (secret | dig("data") or {}) | items if key not in found.data %}
-              {% set found.data = dict(found.data, **{key: value | b64decode(invalid="?")}) %}
-            {% endfor %}
-            {{ returns(found.data) if secret else warn("Secret " ~ reference ~ " does not exist", reason="UnresolvedReference",
-                hint="create the Secret, and load the library ssl") }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns `ca` and `crl` as PEM. #}
-        {% macro read_client_ca(reference) %}
-          {% set data = result_of(read_secret, reference, "client-ca-secret") %}
-          {% set ca, crl = data | dig("ca.crt"), data | dig("ca.crl") %}
-          {% set problem = ca | ca_error or ("ca.crl is not PEM" if crl and "-----END X509 CRL-----" not in crl else none) %}
-          {% if data is not none and problem %}
-            {{ warn("Secret " ~ reference ~ " cannot verify client certificates: " ~ problem, reason="UnresolvedReference",
-                hint="store the CA certificates as PEM under ca.crt") }}
-          {% elif ca %}
-            {{ returns({"ca": ca, "crl": crl}) }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns the backend for a port of NAMESPACE/NAME, which all Ingresses share. The empty port selects the first. #}
-        {% macro share_port(name, wanted, protocol) %}
-          {% set service = resources.services.get_single(*name.split("/")) %}
-          {% for port in service | dig("spec", "ports") or []
-              if port | dig("protocol") in [none, "TCP"] and wanted in ["", port.port | string, port | dig("name")] %}
-            {% if loop.first %}
-              {{ emit("annotation-services", key=name.split("/") + [port.port, protocol]) }}
-              {{ returns(name | replace("/", "_-_") ~ "_" ~ port.port ~ ":" ~ protocol) }}
-            {% endif %}
-          {% else %}
-            {{ warn("Service " ~ name ~ (" has no port " ~ wanted ~ " for TCP" if service else " does not exist"),
-                reason="UnresolvedReference", hint="create the Service or fix the annotation") }}
-          {% endfor %}
-        {% endmacro %}
-
-        {# Returns the backend for an option whose value is NAMESPACE/NAME[:PORT]. #}
-        {% macro share_service(options, option, protocol="http") %}
-          {% set name, _, port = options[option].partition(":") %}
-          {% if result_of(is_permitted, "Service", name, option, options[option]) %}
-            {{ returns(result_of(share_port, name, port, protocol)) }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns the destination for an option whose value is a URL. A Service's name needs no DNS. #}
-        {% macro locate(options, option, hosts) %}
-          {% from "_annotations" import report %}
-          {% set url = {"option": option, "url": options[option], "namespace": namespace_name, "hosts": hosts,
-              "cluster_domain": external_names.cluster_domain} | haptic_read_url %}
-          {{ report(url.findings) }}
-          {% if not (url.is_internal or url.service and resources.services.get_single(*url.service.split("/"))) %}
-            {{ returns(url.remote) }}
-          {% elif result_of(is_permitted, "Service", url.service, option, options[option]) %}
-            {% set shared = none if url.is_pod else result_of(share_port, url.service, url.remote.port | string, url.scheme) %}
-            {{ returns({"backend": shared, "host": url.remote.host, "path": url.remote.path} if shared else url.remote) }}
-          {% endif %}
-        {% endmacro %}
     _annotated-target:
       template: |
-        {# Declares a backend and returns its name. HAProxy cannot change its settings at run time, so they are part of the name. #}
-        {% macro backend_for(ref, options, directives) %}
-          {% set name, wanted = name_of({"service": ref}) | trim | string, options | haptic_backend_settings %}
-          {# An override of `ingress-annotations` wins over every annotation. #}
-          {% set is_overridden = balance != (annotations | dig("haptic.rs/load-balance") or "roundrobin") %}
-          {% set algorithm = balance if is_overridden else wanted.algorithm or balance %}
-          {% set is_hashed = algorithm | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") %}
-          {% set state.policy = wanted.protocol %}
-          {% if algorithm == balance and not (wanted.protocol or wanted.keywords or wanted.has_rules) %}
-            {{ declare(name, ref) }}
+        {# The backends and targets of an Ingress with options. #}
+
+        {# Passes the name of a new backend to the call block. Its settings cannot change at run time, so they are part of the name. The
+           arguments after the first two are those that an override of `ingress-backend` may use. #}
+        {% macro with_variant(ref, variant, state=state, annotations=annotations, spec=spec, check=check, shortened=shortened,
+            endpoint_servers=endpoint_servers, own_servers=servers, own_settings=settings) %}
+          {% set balance, options, has_own_retries = variant.balance, variant.rules, "retry-on" in variant.rules %}
+          {% set settings %}
+            {% include "_backend-rules" %}
+            {{ own_settings }}
+            {{ variant.directives | raw if variant.directives else [] | words }}
+          {% endset %}
+          {% set address = resources.services.get_single(namespace_name, ref.name) | dig("spec", "clusterIP") if variant.is_upstream else none %}
+          {% macro servers(ref) %}{{ own_servers(ref, options=variant.keywords, address=none if address == "None" else address) }}{% endmacro %}
+          {% set name = name_of({"service": ref}) | trim ~ ":" ~ ([balance, settings, variant.keywords, variant.policy, address] | tojson | sha256)[:3] %}
+          {% from "ingress-backend" import declare %}
+          {% set state.policy = variant.policy %}
+          {{ declare(name, ref) }}
+          {% set state.policy = {} %}
+          {{ caller(name) }}
+        {% endmacro %}
+
+        {% macro with_backend(ref, variant) %}
+          {% set body, name = caller, name_of({"service": ref}) | trim %}
+          {% macro record(name) %}
+            {% set state.declared = state.declared if name in state.declared else state.declared + [name] %}{{ body(name) }}
+          {% endmacro %}
+          {% if variant %}{{ with_variant(ref, variant, caller=record) }}{% else %}{{ declare(name, ref) }}{{ record(name) }}{% endif %}
+        {% endmacro %}
+
+        {# Declares the backends of a path, and passes its target to the call block. #}
+        {% macro with_target(path) %}
+          {% if path.problem %}{{ fail(path.problem.message, hint=path.problem.hint) }}{% endif %}
+          {% set body, own, annotated = caller, path.target, path.annotated or state.plan.annotated %}
+          {% if own.index is none %}{{ body({"backend": "haptic-closed"}) }}
           {% else %}
-            {% set body %}
-              {% include "annotated-profile" %}
-              {{ settings }}
-              {{ directives or [] | words }}
-            {% endset %}
-            {% set address = resources.services.get_single(namespace_name, ref.name) | dig("spec", "clusterIP")
-                if options.get("service-upstream") else none %}
-            {% set keywords = dict(wanted.keywords, hash_key="addr-port") if is_hashed else wanted.keywords %}
-            {% set name = name ~ ":" ~ ([algorithm, body | string, keywords, wanted.protocol, address] | tojson | sha256)[:3] %}
-            {% if name not in state.declared %}
-              {% call backend(name, from="haptic", balance=algorithm, hash_type="consistent" if is_hashed else none) %}
-                {{ body }}
-                {{ servers(ref, options=keywords, address=address if address != "None" else none) }}
-              {% endcall %}
-            {% endif %}
+            {% call(name) with_backend(path.backend | dig("service"), own.variant is not none and annotated.variants[own.variant]) %}
+              {% set target = dict(annotated.targets[own.index], backend=own.fallback or name) %}
+              {% if own.canary %}
+                {% call(name) with_backend(own.canary[0], own.canary[1] is not none and annotated.variants[own.canary[1]]) %}
+                  {{ body(dict(target, policy=dict(target.policy, canary=dict(target.policy.canary, backend=name)))) }}
+                {% endcall %}
+              {% else %}{{ body(target) }}
+              {% endif %}
+            {% endcall %}
           {% endif %}
-          {% if name not in state.declared %}
-            {% set state.declared = (state.declared + [name]) | list %}
-          {% endif %}
-          {{ returns(name) }}
         {% endmacro %}
 
-        {% macro has_endpoints(service) %}
-          {{ returns(resources.services.get_single(namespace_name, service) | dig("spec", "type") == "ExternalName") }}
-          {% for slice in resources.endpointslices.fetch(namespace_name, service)
-              if (slice | dig("endpoints") or []) | map("dig", "conditions", "ready") | reject("false") | list %}
-            {{ returns(true) }}
+        {# Closes a path that has failed, so that its requests reach no other route. #}
+        {% macro close_failed_path(path) %}
+          {% from "_filters" import translate %}
+          {% set closed %}
+            {% if path.target.index is not none %}{% call try_part(field=path.field) %}
+              {{ declare_route(dict(path.route, targets=[{"backend": "haptic-closed"}]), on_error="fail") }}true
+            {% endcall %}{% endif %}
+          {% endset %}
+          {% if closed | trim or path.target.is_guarded and path.route.hosts %}
+            {% do result_of(translate, "haptic_ingress_failed_path",
+                {"namespace": namespace_name, "hosts": [] if closed | trim else path.route.hosts, "path": path.path}) %}
+          {% endif %}
+        {% endmacro %}
+
+        {# Declares the redirects for requests that no path takes, and the certificates that hosts with a client CA lack. #}
+        {% macro declare_other_routes() %}
+          {% for route in state.plan.annotated.redirects %}{{ declare_route(route) }}{% endfor %}
+          {% for host, secret in state.plan.annotated.borrowed_certificates %}
+            {% call try_part(field="the certificate for host " ~ host) %}
+              {% from "_secrets" import find, declare_key_pair %}
+              {% set pem, hosts, spec = result_of(declare_key_pair, result_of(find, "secrets", *secret)), [host], {} %}
+              {% with visible = [state, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
+            {% endcall %}
           {% endfor %}
         {% endmacro %}
-
-        {# Returns the backend and the options of a canary, unless it has access control that the main Ingress lacks. #}
-        {% macro admit_canary(canary, options, directives) %}
-          {% set effective = dict({"satisfy": "all", "client-certificate": "required"}, **options) %}
-          {% if dict(effective, **canary.protection) == effective %}
-            {% set own = dict(options, **canary.options | select_keys(["load-balance", "hash-by"])) %}
-            {{ returns([result_of(backend_for, canary.service, own, directives), canary.options]) }}
-          {% else %}
-            {{ warn("the canary " ~ namespace_name ~ "/" ~ canary.canary ~ " gets no requests, because this Ingress lacks its access control",
-                reason="RouteConflict", hint="give both Ingresses the same access control, or remove it from the canary") }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Declares the backends of a path, and returns its target. #}
-        {% macro target_of(path, options, resolved) %}
-          {% if not path.service %}
-            {{ fail("a backend of an Ingress must be a Service", reason="InvalidValue", hint="set backend.service") }}
-          {% endif %}
-          {% set main = result_of(backend_for, path.service, options, resolved.directives) %}
-          {% set is_down = resolved.fallback and not options.get("service-upstream") and not result_of(has_endpoints, path.service.name) %}
-          {% set facts = collected("ingress-hosts", namespace_name, path.host) %}
-          {% set canary = facts | selectattr("canary") | selectattr("path", "eq", path.text) | first | default(none) %}
-          {% set has_tls = options.get("https-redirect") == "tls" and path.host
-              and (collected_keys("ingress-host-names", namespace_name, path.host, "tls")
-                or collected_keys("ingress-host-names", namespace_name, path.host | regex_replace("^[^.]*", "*"), "tls")) %}
-          {% set result = {"options": options, "references": resolved, "text": path.text, "match": path.match,
-              "service": path.service if resolved.fallback else none,
-              "canary": result_of(admit_canary, canary, options, resolved.directives) if canary else none,
-              "is_protected": state.protected | bool or not references, "host_has_tls": has_tls | bool,
-              "host_has_client_ca": facts | selectattr("ca") | list | bool,
-              "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}}
-              | haptic_ingress_target %}
-          {{ report(result.findings) }}
-          {{ returns(dict(result.target, backend=resolved.fallback if is_down else main)) }}
-        {% endmacro %}
-    annotated-ingress:
-      template: |
-        {# Renders the routes of an Ingress that has options. It sees the variables and macros of the snippet `ingress`. #}
-        {% set options, rules = state.options, spec | dig("rules") or [] %}
-        {% set hosts = rules | map("dig", "host") | map("default", "", true) | unique | list if rules else [""] %}
-
-        {# Returns the names that no rule of the namespace has, and that no other namespace owns. #}
-        {% macro free_hosts(names) %}
-          {% set free = namespace(names=[]) %}
-          {% for name in names if not collected_keys("ingress-host-names", namespace_name, name, "rule")
-              and collected("ingress-host-owners", name) | first | default(namespace_name) == namespace_name %}
-            {% set free.names = free.names + [name] %}
-          {% endfor %}
-          {{ returns(free.names | list) }}
-        {% endmacro %}
-
-        {# Most Ingresses have nothing to look up. The import sees only the variables that the macro names. #}
-        {% macro references_of(options, is_protected, hosts, namespace_name=namespace_name) %}
-          {% if is_protected or options | select_keys(["backend-ca-secret", "backend-client-secret", "backend-directives",
-              "fallback-service", "error-statuses", "mirror-url"]) %}
-            {% from "_annotated-access" import resolve_references %}
-            {{ returns(result_of(resolve_references, options, hosts | list)) }}
-          {% else %}
-            {{ returns({"fallback": none, "directives": none}) }}
-          {% endif %}
-        {% endmacro %}
-
-        {% if options.get("canary") %}
-          {% include "_annotated-canary" %}
-        {% else %}
-          {% from "route-declarations" import declare_route %}
-          {% set route_name, first_host = namespace_name ~ "/" ~ item.metadata.name, hosts | select | first | default(none) %}
-          {% set aliases = result_of(free_hosts, options.get("host-aliases", []) | reject("in", hosts))
-              if first_host and "host-aliases" in options else [] %}
-          {% set references = none if state.closed else result_of(references_of, options, state.protected, hosts + aliases) %}
-          {% set paths = {"spec": spec, "options": options} | haptic_ingress_paths %}
-          {% include "_annotated-paths" %}
-          {% if options | select_keys(["www-redirect", "redirect-from", "app-root"]) %}
-            {% include "_annotated-redirects" %}
-          {% endif %}
-          {% for alias in aliases %}
-            {% set state.extra_hosts = dict(state.extra_hosts, **{alias: first_host}) %}
-          {% endfor %}
-          {% if references and "client-ca-secret" in options and options.get("client-certificate") != "off" %}
-            {% include "_annotated-borrowed-certificates" %}
-          {% endif %}
-          {% for host in hosts + aliases if (state.protected or not references) and (not host or host | regex_match(host_pattern)) %}
-            {{ map_entry("decoded-hosts.map", key=host or "*", value="true", guard=true) }}
-          {% endfor %}
-        {% endif %}
-    annotated-options:
-      template: |
-        {# Sets `state.options` unless the Ingress is plain, and `state.closed`. The snippet `ingress` calls it first. #}
-        {% set found = namespace(summary=collected("ingress-options", namespace_name, item.metadata.name) | first | default(none), checked=false) %}
-        {% if found.summary is none and (annotations or annotation_vocabularies | length > 1 or default_annotations) %}
-          {# The reader has failed, or the configuration selects its Ingresses itself. #}
-          {% from "_annotations" import read_annotations %}
-          {% set found.summary = {"options": {}, "own": {}, "closed": true, "protected": false, "handled": annotations | list} %}
-          {% call try_part(field="metadata.annotations") %}
-            {% set found.summary = result_of(read_annotations, annotations, item).summary %}
-          {% endcall %}
-        {% endif %}
-        {% set summary = found.summary or {"options": none, "own": {}, "closed": false, "protected": false, "handled": []} %}
-        {% set state.options, state.own, state.handled = summary.options, summary.own, summary.handled %}
-        {% set state.closed, state.protected = state.closed or summary.closed, summary.protected %}
-        {# A canary or a client CA of its host concerns a plain Ingress too. #}
-        {% for rule in spec | dig("rules") or [] if state.options is none and collected("ingress-hosts", namespace_name, rule | dig("host") or "") %}
-          {% set state.options = summary.own %}
-        {% endfor %}
-        {% set options = state.options or {} %}
-        {% if annotation_vocabularies | length > 1 %}
-          {% from "_annotations" import service_annotations %}
-          {% for rule in (spec | dig("rules") or []) + [{"http": {"paths": [{"backend": spec | dig("defaultBackend")}]}}] %}
-            {% for name in (rule | dig("http", "paths") or []) | map("dig", "backend", "service", "name") | select %}
-              {% set state.protected = state.protected or result_of(service_annotations, namespace_name, name).restricts %}
-            {% endfor %}
-          {% endfor %}
-        {% endif %}
-        {% if (annotations | dig("haptic.rs/backend-snippet") or "") | regex_match("\\b(?:deny|reject|tarpit|silent-drop|auth)\\b") %}
-          {% set state.protected, state.options = true, state.options or {} %}
-        {% endif %}
-        {% set protected = state.protected %}
-        {% if protected and not state.closed and annotations | select("startingwith", "haptic.rs/") | list %}
-          {# An error in these snippets would skip the Ingress, and its requests would reach the routes of another. #}
-          {% call try_part(field="metadata.annotations") %}
-            {% with visible = [annotations, state, found] %}
-              {% include "ingress-policy" %}
-              {% include "ingress-annotations" %}
-            {% endwith %}
-            {% set found.checked = true %}
-          {% endcall %}
-          {% set state.closed = not found.checked %}
-        {% endif %}
-        {% if options.get("tls-passthrough") and not state.closed %}
-          {% if protected or not (tls_passthrough is defined and tls_passthrough) %}
-            {% set state.closed = true %}
-            {{ warn("TLS passthrough " ~ ("cannot enforce access control" if protected else "is not enabled"), reason="InvalidValue", severity="error",
-                hint="remove one of the two" if protected else "load the library ssl and set extraContext.tls_passthrough") }}
-          {% else %}
-            {% set state.policy, state.options = {"passthrough": "true"}, none %}
-            {% if options.get("proxy-protocol", "off") != "off" %}
-              {% set state.server_options = {"send_proxy" ~ ("" if options["proxy-protocol"] == "v1" else "_v2"): true} %}
-            {% endif %}
-            {% set ignored = state.own | reject("in", ["tls-passthrough", "proxy-protocol", "https-redirect"]) | sort %}
-            {% if ignored %}
-              {{ warn("these options have no effect with TLS passthrough: " ~ ignored | join(", "), reason="IgnoredAnnotation", hint="remove their annotations") }}
-            {% endif %}
-          {% endif %}
-        {% endif %}
-        {% if state.closed %}
-          {% set state.options, state.policy = state.options or {}, {} %}
-        {% endif %}
-    annotated-profile:
+    _backend-rules:
       template: |
         {# The backend settings for `options`. Only the first lines are part of the loaded profiles. #}
         {% include "route-policies-backend" %}
@@ -434,8 +132,6 @@ spec:
           {% if "non-idempotent" not in options["retry-on"] %}
         http-request disable-l7-retry if { method POST PATCH LOCK }
           {% endif %}
-        {% else %}
-          {% include "ingress-retries" %}
         {% endif %}
         {% if not haproxy.at_least(3, 4) %}
           {% for name in ["connect", "queue"] if name ~ "-timeout" in options %}
@@ -454,13 +150,11 @@ spec:
         {% endif %}
     annotation-service:
       template: |
-        {% set namespace_name, check, state = item[0], none, namespace(policy={"protocol": item[3]}) %}
-        {% from "ingress-names" import shortened %}
-        {% from "ingress-endpoints" import endpoint_servers %}
-        {% from "ingress-service" import servers %}
-        {% call backend(item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3], from="haptic", balance="roundrobin") %}
+        {% from "route-declarations" import declare_backend %}
+        {% from "_service-backend" import service_servers %}
+        {% call declare_backend(item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3]) %}
           {% include "ingress-retries" %}
-          {{ servers({"name": item[1], "port": {"number": item[2]}}) }}
+          {{ service_servers({"namespace": item[0], "name": item[1], "port": item[2]}, item[3]) }}
         {% endcall %}
     backends/52-annotated:
       template: |
@@ -468,7 +162,8 @@ spec:
         {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] %}
           {% for options in [{}, {"affinity-cookie": true}] %}
             {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
-              {% with visible = [options] %}{% include "annotated-profile" %}{% endwith %}
+              {% include "ingress-retries" %}
+              {% with visible = [options] %}{% include "_backend-rules" %}{% endwith %}
             {% endcall %}
           {% endfor %}
         {% endfor %}

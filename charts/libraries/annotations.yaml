@@ -625,123 +625,49 @@ spec:
   templateSnippets:
     _annotations-reader:
       template: |
-        {% from "_annotations" import read_annotations, service_annotations %}
-        {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
-        {% set summary = result_of(read_annotations, annotations, item).summary %}
-        {% set options, rules = summary.options, item | dig("spec", "rules") or [] %}
-        {{ emit("ingress-options", key=[namespace_name, item.metadata.name], value=summary) }}
-        {% if options | dig("canary") %}
-          {% include "_annotated-canary-facts" %}
-        {% elif options is not none %}
-          {% include "_annotated-host-facts" %}
+        {% from "_annotations" import read_options, translate %}
+        {% set summary, annotations = result_of(read_options, item), item.metadata.annotations or {} %}
+        {{ emit("ingress-options", key=[item.metadata.namespace, item.metadata.name], value=summary) }}
+        {% if summary.options | dig("canary") %}
+          {% set namespace_name, state = item.metadata.namespace, namespace(closed=summary.closed, handled=summary.handled) %}
+          {% include "ingress-unhandled-annotations" %}
+          {% if not state.closed %}
+            {% do result_of(translate, "haptic_ingress_canary", {"metadata": item.metadata, "spec": item.spec, "summary": summary}) %}
+          {% endif %}
         {% endif %}
     _annotations:
       template: |
-        {% macro report(findings) %}
-          {% for finding in findings %}
-            {{ warn(finding.message, reason=finding.reason, severity=finding.severity, hint=finding.hint) }}
-          {% endfor %}
+        {% from "_filters" import translate %}
+        {% set settings = {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
+            "https_redirect": https_redirect, "hsts": hsts, "tls_passthrough": tls_passthrough is true} %}
+
+        {# Returns the tables with only these rows, because the whole tables would be most of a filter's input. #}
+        {% macro tables_with(names) %}
+          {% macro reduced(table) %}{{ returns(dict(table, keys=select_keys(table["keys"], names))) }}{% endmacro %}
+          {{ returns(results_of(reduced, annotation_vocabularies.values())) }}
         {% endmacro %}
 
-        {# Returns the translations of nginx snippets by context. A snippet may use the variables of the others. #}
-        {% macro translate_snippets(snippets) %}
-          {% set all = namespace(variables=[], translations={}) %}
-          {% for context, text in snippets | items %}
-            {% set all.variables = all.variables + (text | nginx_snippet(context=context)).variables %}
-          {% endfor %}
-          {% for context, text in snippets | items %}
-            {% set translation = text | nginx_snippet(context=context, variables=all.variables | list) %}
-            {% set all.translations = dict(all.translations, **{context: translation}) %}
-          {% endfor %}
-          {{ returns(all.translations) }}
-        {% endmacro %}
-
-        {# Returns the first Service that serves a path. #}
-        {% macro find_service(ingresses, wanted) %}
-          {% set found = namespace(service=none) %}
-          {% for ingress in ingresses %}
-            {% for rule in ingress | dig("spec", "rules") or [] %}
-              {% for path in rule | dig("http", "paths") or [] if (path | dig("path") or "").rstrip("/") == wanted %}
-                {% set found.service = found.service or path | dig("backend", "service") %}
-              {% endfor %}
-            {% endfor %}
-          {% endfor %}
-          {{ returns(found.service) }}
-        {% endmacro %}
-
-        {# Reports the findings of annotations, and returns their `summary`. The plugin gets only the rows that it needs. #}
-        {% macro read_annotations(annotations, ingress, origin="ingress") %}
-          {% set claimed = hook("handled-annotations") | split | list if annotations and origin != "defaults" else [] %}
-          {% set keys = annotations | reject("in", claimed) | reject("startingwith", "kubectl.kubernetes.io/") | list %}
-          {% set names, rows = keys | map("basename") | list, namespace(tables=[]) %}
-          {% for table in annotation_vocabularies.values() | sort(attribute="rank") %}
-            {% set rows.tables = rows.tables + [dict(table, keys=table["keys"] | select_keys(names))] %}
-          {% endfor %}
-          {# Only other controllers' keys depend on the spec. Without it, equal annotations share one call. #}
-          {% set needs_spec = rows.tables | selectattr("rank") | selectattr("keys") | list %}
-          {% set input = {"annotations": annotations | select_keys(keys), "tables": rows.tables | list, "origin": origin,
-              "namespace": ingress.metadata.namespace if keys else "", "spec": ingress.spec if needs_spec and ingress.spec else {},
-              "defaults": {} if origin == "defaults" else collected("annotation-defaults") | first,
-              "settings": {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
-                  "https_redirect": https_redirect, "hsts": hsts}} %}
-          {% set reading = input | haptic_read_annotations %}
-          {% if reading.pending %}
-            {% set pending, passed = reading.pending, namespace(matches=[]) %}
-            {% for pattern, text in pending.matches if text | regex_match(pattern) %}
-              {% set passed.matches = (passed.matches + [[pattern, text]]) | list %}
-            {% endfor %}
-            {# Only a Service of the own namespace may decide about logins. #}
-            {% set neighbours = [ingress] + resources.ingresses.fetch(input.namespace) | list if pending.oauth_path else [] %}
-            {% set reading = dict(input, resolved={"forms": annotation_forms | select_keys(pending.forms), "matches": passed.matches,
-                "snippets": result_of(translate_snippets, pending.snippets) if "nginx_snippet" is filter else {},
-                "oauth_service": result_of(find_service, neighbours, pending.oauth_path)}) | haptic_read_annotations %}
-          {% endif %}
-          {{ report(reading.findings) }}
-          {{ returns(reading) }}
-        {% endmacro %}
-
-        {# Returns the `annotations` of a Service that a table reads, and whether one of them `restricts` access. #}
-        {% macro service_annotations(namespace_name, service) %}
-          {% set all = resources.services.get_single(namespace_name, service) | dig("metadata", "annotations") or {} %}
-          {% set found = namespace(keys=[], restricts=false) %}
-          {% for key in all %}
-            {% set prefix, _, name = key.rpartition("/") %}
-            {% for table in annotation_vocabularies.values() if table["keys"] | dig(name, "service")
-                and prefix ~ "/" in table.prefixes + (table | dig("fallback_prefixes") or []) %}
-              {% set found.keys, found.restricts = found.keys + [key], found.restricts or table["keys"] | dig(name, "access") %}
-            {% endfor %}
-          {% endfor %}
-          {{ returns({"annotations": all | select_keys(found.keys), "restricts": found.restricts}) }}
+        {# Reports the findings of an Ingress's annotations, and returns their summary. #}
+        {% macro read_options(ingress, publishes=true) %}
+          {% set all = ingress.metadata.annotations or {} %}
+          {% set keys = all | reject("startingwith", "kubectl.kubernetes.io/") | list %}
+          {{ translate("haptic_ingress_options", {"metadata": select_keys(ingress.metadata, ["namespace", "name", "creationTimestamp"]),
+              "spec": ingress.spec, "annotations": select_keys(all, keys), "claimed": hook("handled-annotations") | split | list,
+              "tables": result_of(tables_with, keys | map("basename") | list), "defaults": collected("annotation-defaults") | first,
+              "default_annotations": default_annotations or {}, "settings": settings, "publishes": publishes}) }}
         {% endmacro %}
     _default-access:
       template: |
-        {% set namespace_name, given = installation.namespace, collected("annotation-defaults") | first %}
-        {% set options = given | select_keys(["allow-list", "deny-list", "server-block", "location-block", "satisfy",
-            "client-address-header", "basic-auth-secret", "basic-auth-format", "basic-auth-realm"]
-            + (given | select("startingwith", "auth-") | list if item.default_auth else [])) %}
-        {% from "_annotated-access" import resolve_access %}
-        {% set access = result_of(resolve_access, options, ["route"]) %}
-        {% set restricts = options | map("regex_match", "-list$|-block$|-secret$|-url$") | select | list %}
-        {% set unresolved = "auth-url" in options and not access.auth %}
-        {{ emit("default-access", key=item.default_auth | string | lower, value={
-            "closed": access.closed or "client-ca-secret" in given and given.get("client-certificate") != "off",
-            "needs_host": access.auth | dig("name") == "$host",
-            "policy": {"addresses": [["deny", "all"]]} if unresolved
-                else {"options": options, "auth": access.auth} | haptic_access_policy if restricts else {}}) }}
+        {% from "_filters" import translate %}
+        {% do result_of(translate, "haptic_default_access", dict(item, namespace=installation.namespace)) %}
     units/40-annotations:
       template: |
         {# Reads all annotations before any route is rendered, because canaries and client CAs concern other Ingresses too. #}
-        {% from "_annotations" import read_annotations %}
+        {% from "_annotations" import tables_with, translate, settings %}
         {% from "ingress-classes" import each_ingress %}
-        {% set owner = {"metadata": {"namespace": installation.namespace}} %}
-        {% set reading = result_of(read_annotations, default_annotations or {}, owner, "defaults") %}
-        {% if reading.rejected or reading.summary.closed %}
-          {{ fail("spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid: "
-              ~ reading.rejected | join(", "), hint="fix or remove them; docs/reference/annotations.md lists the forms") }}
-        {% endif %}
-        {{ emit("annotation-defaults", value=reading.summary.own) }}
-        {% set has_defaults = annotation_vocabularies | length > 1 or default_annotations %}
-        {{ each_ingress("_annotations-reader", none if has_defaults else "metadata.annotations") }}
+        {% do result_of(translate, "haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
+            "namespace": installation.namespace, "tables": result_of(tables_with, (default_annotations or {}) | map("basename") | list)}) %}
+        {{ each_ingress("_annotations-reader", none if annotation_vocabularies | length > 1 or default_annotations else "metadata.annotations") }}
     units/41-default-access:
       template: |
         {# The routes of Gateways get the access control of `default_annotations`. Client certificates need a listener's own validation. #}

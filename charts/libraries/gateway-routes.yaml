@@ -6,220 +6,42 @@ metadata:
 spec:
   revision: '1'
   templateSnippets:
-    _gateway-backends:
-      template: |
-        {# Routes share a backend, whose key is [namespace, Service, port, protocol, client certificate, retries]. #}
-        {% from "gateway-permissions" import is_granted %}
-
-        {# The access log splits the name at `_`, and finds no Ingress in it. #}
-        {% macro name_backend(key) %}
-          {{ returns(key[0] ~ "__" ~ key[1] ~ "_" ~ key[2] ~ (":" ~ key[3] if key[3] != "http" else "")
-              ~ (":" ~ ((key[4] ~ " " ~ key[5]) | sha256)[:24] if key[4] or key[5] else "")) }}
-        {% endmacro %}
-
-        {# Returns the reason and the message for a reference that the route cannot use. #}
-        {% macro check_reference(route, ref, to) %}
-          {% set label = "Service " ~ to ~ "/" ~ ref.name %}
-          {% if ref.group or (ref.kind or "Service") != "Service" %}
-            {{ returns(["InvalidKind", "the backend " ~ ref.name ~ " is not a Service; refer to a Service"]) }}
-          {% elif to != route.namespace and not is_granted(route.kind, route.namespace, "Service", to, ref.name) %}
-            {{ returns(["RefNotPermitted", "no ReferenceGrant allows " ~ label ~ "; create one in its namespace"]) }}
-          {% else %}
-            {% set service = resources.services.get_single(to, ref.name) %}
-            {% set port = (service | dig("spec", "ports") or []) | selectattr("port", "eq", ref | dig("port"))
-                | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first %}
-            {% if not service %}
-              {{ returns(["BackendNotFound", label ~ " does not exist; create it or fix the reference"]) }}
-            {% elif service | dig("spec", "type") == "ExternalName" %}
-              {{ returns(["InvalidKind", label ~ " is an ExternalName; use a Service with endpoints"]) }}
-            {% elif not port %}
-              {{ returns(["BackendNotFound", label ~ " has no TCP port " ~ (ref.port or "in the reference") ~ "; use one of its ports"]) }}
-            {% elif port.appProtocol and route.kind in ["HTTPRoute", "GRPCRoute"]
-                and not port.appProtocol | regex_match("(?i)^(?:kubernetes\\.io/)?(?:https?|http2|h2c|wss?|grpcs?|grpc-web|tcp)$") %}
-              {{ returns(["UnsupportedProtocol",
-                  label ~ " has the appProtocol " ~ port.appProtocol ~ "; use http, https or kubernetes.io/h2c"]) }}
-            {% endif %}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns the `backend` or the `problem` of a reference. The attachments have one context. #}
-        {% macro resolve_backend(route, attachments, ref, retry) %}
-          {% set to = ref.namespace or route.namespace %}
-          {% set problem = result_of(check_reference, route, ref, to) %}
-          {% if problem or not attachments %}
-            {{ returns({"problem": problem}) }}
-          {% else %}
-            {% set context = attachments[0].context %}
-            {% set key = [to, ref.name, ref.port, context.protocol, context.client, retry] %}
-            {{ emit("gateway-backends", key=key) }}
-            {% for attachment in attachments if context.protocol != "tcp" and collected_keys("gateway-policies", to, ref.name) %}
-              {{ emit("gateway-policy-users", key=[to, ref.name, attachment.gateway]) }}
-            {% endfor %}
-            {{ returns({"backend": result_of(name_backend, key)}) }}
-          {% endif %}
-        {% endmacro %}
     _gateway-host-claims:
       template: |
-        {# Claims a route's host names on each Gateway that admits its namespace. #}
-        {% from "gateway-permissions" import admits %}
-        {% for ref in item | dig("spec", "parentRefs") or [] %}
-          {% set parent_namespace = ref.namespace or item.metadata.namespace %}
-          {% set parent = collected("gateway-listeners", ref.kind or "Gateway", parent_namespace, ref.name or "") | first %}
-          {% for listener in (parent.listeners if parent else []) %}
-            {% if (ref.sectionName or listener.name) == listener.name and admits(listener.namespaces, parent_namespace, item.metadata.namespace) %}
-              {% for host in item.spec.hostnames or [listener.host or ""] %}
-                {{ emit("gateway-route-hosts", key=[parent.gateway, host],
-                    value={"namespace": item.metadata.namespace, "age": item.metadata.creationTimestamp | default("~") ~ item.metadata.namespace}) }}
-              {% endfor %}
-            {% endif %}
-          {% endfor %}
-        {% endfor %}
-    _gateway-owned-hosts:
-      template: |
-        {# Removes the names that an older namespace has, itself or with a wildcard, from `found.hosts`. #}
-        {% for host in found.hosts %}
-          {% set name, oldest = host or listener.host or "", namespace(claim=none) %}
-          {% set labels = name.split(".") %}
-          {% for index in range(labels | length) %}
-            {% set claim = collected("gateway-route-hosts", parent.gateway, "*." ~ labels[index:] | join(".") if index else name) | first %}
-            {% set oldest.claim = claim if claim and (not oldest.claim or claim.age < oldest.claim.age) else oldest.claim %}
-          {% endfor %}
-          {% if oldest.claim and oldest.claim.namespace != route.namespace %}
-            {% set found.hosts = found.hosts | reject("eq", host) | list %}
-            {{ warn("host " ~ (name or "*") ~ " is skipped, because the older namespace " ~ oldest.claim.namespace ~ " has that name", reason="RouteConflict",
-                severity="error", hint="use another host; the setting untrusted_tenants gives each host to one namespace") }}
-          {% endif %}
-        {% endfor %}
-    _gateway-route-access:
-      template: |
-        {# Sets `route.closed` if the route has access control that cannot be enforced, and `route.access` to the operator's default. #}
-        {% set annotations = item.metadata.annotations or {} %}
-        {% set has_defaults = annotation_vocabularies is defined and default_annotations %}
-        {% set exempt = (annotations | dig("haptic.rs/default-auth") or "") | lower == "false" %}
-        {% set access = collected("default-access", "false" if exempt else "true") | first
-            | default({"closed": default_annotations | map("regex_match", "list|auth|client-ca") | max}) if has_defaults else {} %}
-        {# With `$host` in the URL, a client could otherwise choose the authentication server. #}
-        {% if access | dig("needs_host") and (spec.hostnames or [".svc"]) | map("regex_match", "\\.(?:svc|pod)(?:\\.|$)|\\.local$") | max %}
-          {% set access = {"closed": true} %}
-        {% endif %}
-        {# The operator must fix the default, so the route itself stays accepted. #}
-        {% if access | dig("closed") and kind in ["HTTPRoute", "GRPCRoute"] and unenforced_access_control != "serve" %}
-          {% set access = {"policy": {"addresses": [["deny", "all"]]}} %}
-          {% set route.limited = route.limited + ["the route is closed, because haptic cannot enforce the access control in default_annotations on it"] %}
-        {% endif %}
-        {% set state = namespace(keys=[]) %}
-        {% for key, value in annotations | items if value | string | trim and key not in hook("handled-annotations") | split | list %}
-          {% set name = key | regex_search("^(?:haptic\\.rs|(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
-          {% if name and (name | regex_match("^(?:allow|deny|white|black)-?list|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^client-(?:ca|subject)|^oauth$")
-              or name | closest_name(["allow-list", "deny-list", "auth-url", "basic-auth-secret"])
-              or name | regex_match("snippet$|^config-") and value | regex_match("\\b(?:deny|reject|auth\\w*|(?:return|status)\\s+4\\d\\d)\\b")) %}
-            {% set state.keys = state.keys + [key] %}
-          {% elif name and name != "default-auth" %}
-            {{ warn("annotation " ~ key ~ " has no effect on this " ~ kind, reason="IgnoredAnnotation", hint="use a filter of the route, or an Ingress") }}
-          {% endif %}
-        {% endfor %}
-        {% set unenforced = state.keys | sort | list + (["the access control in default_annotations"]
-            if access | dig("closed") or access | dig("policy") and kind not in ["HTTPRoute", "GRPCRoute"] else []) %}
-        {% set route.closed = unenforced and unenforced_access_control != "serve" %}
-        {% set route.access = access if access | dig("policy") and kind in ["HTTPRoute", "GRPCRoute"] else none %}
-        {% if unenforced %}
-          {% set problem = "haptic cannot enforce " ~ unenforced | join(", ") ~ " on this " ~ kind %}
-          {% if route.closed %}
-            {% set route.dropped = route.dropped + ["the route is closed, because " ~ problem
-                ~ "; use an Ingress, or set extraContext.unenforced_access_control to serve"] %}
-          {% else %}
-            {{ warn("the route is open to everybody, because " ~ problem, reason="InvalidValue",
-                hint="enforce access control in the application, or set extraContext.unenforced_access_control to close") }}
-          {% endif %}
-        {% endif %}
-        {% if route.closed %}
-          {% call on_failure() %}
-            {{ map_entry("closed-namespaces.map", key=route.namespace, value="true", guard=true) }}
-            {% for attachment in route.attachments %}
-              {% for host in attachment.hosts %}
-                {% set scope = host ~ "/" if host and host is not startingwith("*") else attachment.id ~ "|" %}
-                {{ map_entry("closed-paths.map", key=(route.namespace ~ "|" ~ scope) | lower, value="true", guard=true) }}
-              {% endfor %}
-            {% endfor %}
-          {% endcall %}
-        {% endif %}
-    _gateway-route-rules:
-      template: |
-        {# Declares `rules` on the listeners of `attachments`, and records their problems in `route`. #}
-        {% from "route-declarations" import declare_route %}
-        {% from "_gateway-backends" import resolve_backend %}
-        {% for rule in rules %}
-          {% set found = namespace(resolved=[]) %}
-          {% for ref, retry in rule | haptic_gateway_references %}
-            {% set found.resolved = found.resolved + [result_of(resolve_backend, route, attachments, ref, retry)] %}
-          {% endfor %}
-          {% set read = {"rule": rule, "field": "spec.rules[" ~ loop.index0 ~ "]", "kind": kind, "name": route.id,
-              "listener": context, "resolved": found.resolved | list, "policy": route | dig("access", "policy") or {},
-              "is_closed": route | dig("closed") | bool} | haptic_gateway_rule %}
-          {% if route.closed and read.invalid_matches %}
-            {{ fail(read.invalid_matches[0], hint="fix the match; until then the namespace's routes for these hosts are closed") }}
-          {% endif %}
-          {% set route.dropped = (route.dropped + [read.error] + read.invalid_matches) | select | list %}
-          {% set route.limited, route.unresolved = (route.limited + read.limited) | list, route.unresolved or read.unresolved %}
-          {% set route.served = route.served + (0 if read.error or route.closed else read.matches | length) %}
-          {% for match in read.matches %}
-            {% for attachment in attachments %}
-              {{ declare_route({"name": route.id, "listener": attachment.id, "hosts": attachment.hosts | list, "match": match,
-                  "targets": read.targets}) }}
-            {% endfor %}
-          {% endfor %}
-        {% endfor %}
-    gateway-backend-tls:
-      template: |
-        {# Without a policy, a port that declares TLS is encrypted but not verified, as for an Ingress. #}
-        {% set server_name = policy.hostname if policy else name ~ "." ~ namespace_name ~ ".svc" %}
-        {% set target.options = dict(target.options, ssl=true, sni="str(" ~ server_name ~ ")",
-            alpn="h2" if http2 else "http/1.1" if is_http else none, verify="required" if policy else "none",
-            verifyhost=server_name if policy else none,
-            ca_file=ca_file("gateway_" ~ namespace_name ~ "_" ~ policy.name ~ "_ca.pem", policy.pem) if policy else none) %}
-        {% if client %}
-          {% from "gateway-certificates" import read_key_pair %}
-          {% set secret_namespace, secret_name = client | split("/") %}
-          {% set out = namespace() %}
-          {# The Gateway has checked its permission to use the Secret. #}
-          {{ read_key_pair(out, {"name": secret_name}, "Gateway", secret_namespace, "InvalidClientCertificateRef") }}
-          {% set target.options = dict(target.options, crt=certificate(out.pair.file, out.pair.certificate, out.pair.key)) %}
-        {% endif %}
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "host_claims") %}
     gateway-backend:
       template: |
         {# Renders the backend with the key `item`. While its BackendTLSPolicy is invalid, it has no servers. #}
-        {% set namespace_name, name, number, protocol, client, retry = item %}
-        {% set check = none %}
-        {% from "_gateway-backends" import name_backend %}
+        {% set namespace_name, name, number, protocol, client, retry, backend_name = item %}
+        {% set check, service, is_http = none, resources.services.get_single(namespace_name, name), protocol in ["http", "grpc"] %}
+        {% from "route-declarations" import declare_backend %}
         {% from "ingress-names" import shortened %}
         {% from "ingress-endpoints" import endpoint_servers %}
-        {% set service = resources.services.get_single(namespace_name, name) %}
         {% set port = service.spec.ports | selectattr("port", "eq", number) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first %}
-        {% set is_http = protocol in ["http", "grpc"] %}
         {% set declared = (port.appProtocol or "") | lower if is_http else "" %}
         {% set policy = collected("gateway-policies", namespace_name, name, port.name or "") | first
             or collected("gateway-policies", namespace_name, name, "") | first if protocol != "tcp" else none %}
-        {% set http2 = protocol == "grpc" or declared in ["kubernetes.io/h2c", "h2c", "http2", "grpc", "grpcs"] %}
-        {% set target = namespace(options={"proto": "h2" if http2 else none}) %}
-        {% if policy and policy.problem %}
-          {% set target.options = none %}
-        {% elif policy or declared in ["https", "wss", "kubernetes.io/wss", "grpcs"] %}
-          {% include "gateway-backend-tls" %}
+        {% set http2, is_invalid = protocol == "grpc" or declared in ["kubernetes.io/h2c", "h2c", "http2", "grpc", "grpcs"], policy and policy.problem %}
+        {% set options = {"proto": "h2" if http2 else none} %}
+        {% if not is_invalid and (policy or declared in ["https", "wss", "kubernetes.io/wss", "grpcs"]) %}
+          {# Without a policy, a port that declares TLS is encrypted but not verified. The Gateway has checked its use of `client`. #}
+          {% from "_secrets" import find, join_pem, declare_key_pair %}
+          {% set server_name = policy.hostname if policy else name ~ "." ~ namespace_name ~ ".svc" %}
+          {% set options = dict(options, ssl=true, sni="str(" ~ server_name ~ ")", alpn="h2" if http2 else "http/1.1" if is_http else none,
+              verify="required" if policy else "none", verifyhost=server_name if policy else none,
+              ca_file=ca_file("gateway_" ~ namespace_name ~ "_" ~ policy.name ~ "_ca.pem", result_of(join_pem, policy.authorities, "ca.crt")) if policy else none,
+              crt=result_of(declare_key_pair, result_of(find, "secrets", *client.split("/")), keep_last=false) if client else none) %}
         {% endif %}
-        {% call backend(result_of(name_backend, item), from="haptic" if is_http else "haptic-tcp", mode="http" if is_http else "tcp",
-            balance="roundrobin" if is_http else "leastconn") %}
+        {% call declare_backend(backend_name, mode="http" if is_http else "tcp", balance="roundrobin" if is_http else "leastconn") %}
           {% if retry %}
             retries {{ retry | split | first }}
             retry-on conn-failure empty-response{% for condition in (retry | split | list)[1:] %} {{ condition }}{% endfor +%}
           {% elif is_http %}
             {% include "ingress-retries" %}
           {% endif %}
-          {% if is_http %}
-            {% include "routing-backend" %}
-          {% endif %}
-          {% if target.options is not none %}
-            {{ endpoint_servers({"name": name}, service, port, target.options) }}
-          {% endif %}
+          {% if is_http %}{% include "routing-backend" %}{% endif %}
+          {% if not is_invalid %}{{ endpoint_servers({"name": name}, service, port, options) }}{% endif %}
         {% endcall %}
     gateway-grpcroute:
       template: |
@@ -231,137 +53,22 @@ spec:
         {% include "gateway-route" %}
     gateway-policy-status:
       template: |
-        {# Reports to each Gateway that has a route to one of the policy's Services. #}
-        {% from "gateway-conditions" import condition %}
-        {% set own = item.metadata.namespace %}
-        {% set found = namespace(gateways=[], problem=none, policy=none) %}
-        {% for target in item | dig("spec", "targetRefs") or [] if not target.group and target.kind == "Service" and target.name %}
-          {% set policies = collected("gateway-policies", own, target.name, target.sectionName or "") %}
-          {% set ports = resources.services.get_single(own, target.name) | dig("spec", "ports") or [] %}
-          {% set found.policy = policies | selectattr("name", "eq", item.metadata.name) | first %}
-          {% set found.gateways = found.gateways + collected_keys("gateway-policy-users", own, target.name) | map("last") | list %}
-          {% if found.policy and (policies | first).name != item.metadata.name %}
-            {% set found.problem = ["Conflicted", "the older policy " ~ (policies | first).name ~ " applies to Service " ~ target.name ~ "; remove one of them"] %}
-          {% elif target.sectionName and target.sectionName not in ports | map("dig", "name") %}
-            {% set found.problem = ["TargetNotFound", "Service " ~ target.name ~ " has no port " ~ target.sectionName ~ "; fix sectionName"] %}
-          {% endif %}
-        {% endfor %}
-        {% if found.gateways and found.policy %}
-          {% set out = namespace(conditions=[]) %}
-          {{ condition(out, "Accepted", found.problem or found.policy.problem) }}
-          {{ condition(out, "ResolvedRefs", found.policy.unresolved) }}
-          {% if item.spec.options %}
-            {{ warn("spec.options has no effect", reason="UnsupportedValue", hint="remove it") }}
-          {% endif %}
-          {% for gateway in (found.gateways | unique | sort)[:16] %}
-            {% set gateway_namespace, gateway_name = gateway | split("/") %}
-            {{ status(item, {"ancestors": [{"controllerName": gateway_controller, "conditions": out.conditions,
-                "ancestorRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "namespace": gateway_namespace, "name": gateway_name}}]}) }}
-          {% endfor %}
-        {% endif %}
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "policy_status") %}
     gateway-policy:
       template: |
-        {# An invalid policy is emitted too, so that its Services are not reached without TLS. #}
-        {% from "gateway-certificates" import read_authorities %}
-        {% set validation = item | dig("spec", "validation") or {} %}
-        {% set authorities = namespace(problem=none, pem="") %}
-        {% call try_part(field="spec.validation.caCertificateRefs") %}
-          {{ read_authorities(authorities, validation.caCertificateRefs or [], "BackendTLSPolicy", item.metadata.namespace, "InvalidKind") }}
-        {% endcall %}
-        {% set problem = ["Invalid", "HAProxy cannot validate subjectAltNames; remove them and use hostname"] if validation.subjectAltNames
-            else ["Invalid", "wellKnownCACertificates is not supported; use caCertificateRefs"] if validation.wellKnownCACertificates
-            else ["Invalid", "validation.hostname must be a lower-case DNS name"]
-              if not (validation.hostname or "") | string | regex_match("^[a-z0-9][a-z0-9.-]{0,252}$")
-            else ["NoValidCACertificate", "the policy has no usable CA certificate; fix caCertificateRefs"] if not authorities.pem
-            else none %}
-        {% set policy = {"name": item.metadata.name, "hostname": validation | dig("hostname"), "pem": authorities.pem,
-            "problem": problem, "unresolved": authorities.problem} %}
-        {% for target in item | dig("spec", "targetRefs") or [] if not target.group and target.kind == "Service" and target.name %}
-          {{ emit("gateway-policies", key=[item.metadata.namespace, target.name, target.sectionName or ""], value=policy) }}
-        {% endfor %}
-    gateway-route-parents:
-      template: |
-        {# Sets `route.parents` to the parents that haptic serves, and `route.attachments` to the listeners that admit the route. #}
-        {% from "gateway-permissions" import admits, covers %}
-        {% for ref in spec.parentRefs or [] if ref | dig("group") in [none, "gateway.networking.k8s.io"] %}
-          {% set parent_namespace = ref.namespace or route.namespace %}
-          {% set parent = collected("gateway-listeners", ref.kind or "Gateway", parent_namespace, ref.name or "") | first %}
-          {% if not parent %}{% continue %}{% endif %}
-          {% set entry = {"parentRef": dict({"group": "gateway.networking.k8s.io", "kind": "Gateway"}, **ref), "controllerName": gateway_controller} %}
-          {{ status(item, {"parents": [dict(entry, conditions=[{"type": "Accepted", "status": "False", "reason": "UnsupportedValue"}])]}, when="failed") }}
-          {% set found = namespace(step=0) %}
-          {% for listener in parent.listeners if (ref.sectionName or listener.name) == listener.name and (ref.port or listener.port) == listener.port %}
-            {% set found.step = [found.step, 1] | max %}
-            {% if kind not in listener.kinds or not admits(listener.namespaces, parent_namespace, route.namespace) %}{% continue %}{% endif %}
-            {% set found.step = [found.step, 2] | max %}
-            {% set found.hosts = [] if spec.hostnames else [""] %}
-            {% for host in (spec.hostnames or []) | unique if not listener.host or covers(listener.host, host) or covers(host, listener.host) %}
-              {% if host | length > 253 or not host | regex_match("^(?:\\*\\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$") %}
-                {{ fail("the host name " ~ host ~ " is not a lower-case DNS name", hint="fix spec.hostnames") }}
-              {% endif %}
-              {% set found.hosts = found.hosts + [host] %}
-            {% endfor %}
-            {% if untrusted_tenants and kind != "TCPRoute" %}
-              {% include "_gateway-owned-hosts" %}
-            {% endif %}
-            {% if not found.hosts %}{% continue %}{% endif %}
-            {% set found.step = 3 %}
-            {% if listener.id not in route.attachments | map(attribute="id") %}
-              {# Only redirects depend on the listener's port. #}
-              {% set default_port = (443 if listener.mode == "https" else 80) if "requestRedirect" in spec | tojson else none %}
-              {% set protocol = {"HTTPRoute": "http", "GRPCRoute": "grpc"} | dig(kind) or ("terminated" if listener.mode == "terminate" else "tcp") %}
-              {% set route.attachments = route.attachments + [{"id": listener.id, "hosts": found.hosts, "valid": listener.valid, "gateway": parent.gateway,
-                  "context": {"protocol": protocol, "client": parent.client if protocol != "tcp" else "",
-                      "default_port": default_port, "port": ":" ~ listener.port if default_port not in [none, listener.port] else none}}] %}
-            {% endif %}
-          {% endfor %}
-          {% set route.parents = route.parents + [{"entry": entry, "problem": [
-              ["NoMatchingParent", "no listener has this sectionName and port; fix spec.parentRefs"],
-              ["NotAllowedByListeners", "no listener allows routes of this kind from this namespace; see its allowedRoutes"],
-              ["NoMatchingListenerHostname", "no listener has a matching host name; fix spec.hostnames"], none][found.step]}] %}
-        {% endfor %}
-    gateway-route-status:
-      template: |
-        {% from "gateway-conditions" import condition, flag %}
-        {% set dropped = route.dropped | unique | join("; ") %}
-        {% set limited = route.limited | unique | join("; ") %}
-        {% set invalid = ["UnsupportedValue", dropped] if not route.served else none %}
-        {% set partial = ["UnsupportedValue", ["Dropped Rule " ~ dropped if dropped, limited] | select | join("; ")]
-            if route.served and (dropped or limited) else none %}
-        {% if partial %}
-          {{ warn(partial[1], reason="UnsupportedValue", severity="error" if dropped else "warning") }}
-        {% endif %}
-        {% for parent in route.parents %}
-          {% set out = namespace(conditions=[]) %}
-          {{ condition(out, "Accepted", parent.problem or invalid, parent.entry.parentRef.kind ~ " " ~ parent.entry.parentRef.name ~ ": " if parent.problem else "") }}
-          {{ condition(out, "ResolvedRefs", route.unresolved, report=loop.first) }}
-          {% if partial and not parent.problem %}
-            {{ flag(out, "PartiallyInvalid", partial) }}
-          {% endif %}
-          {{ status(item, {"parents": [dict(parent.entry, conditions=out.conditions)]}) }}
-        {% endfor %}
-        {% for attachment in route.attachments if not invalid %}
-          {{ emit("gateway-attached-routes", key=[attachment.id]) }}
-        {% endfor %}
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "policy") %}
     gateway-route:
       template: |
-        {# Renders the route `item`. A route reads the listeners that its parents emitted and never the Gateway itself. #}
-        {% set route = namespace(kind=kind, namespace=item.metadata.namespace, parents=[], attachments=[], unresolved=none,
-            id=kind ~ "/" ~ item.metadata.namespace ~ "/" ~ item.metadata.name, dropped=[], limited=[], served=0) %}
-        {% set spec = item.spec or {} %}
-        {% include "gateway-route-parents" %}
-        {% if route.parents %}
-          {% if item.metadata.annotations or default_annotations %}
-            {% include "_gateway-route-access" %}
-          {% endif %}
-          {% set rules = spec.rules or [{}] %}
-          {# Rules are compiled once for each distinct context. Without a listener, they are compiled only for the status. #}
-          {% for context in route.attachments | selectattr("valid") | map(attribute="context") | unique | list or [none] %}
-            {% set attachments = route.attachments | selectattr("valid") | selectattr("context", "eq", context) | list %}
-            {% include "_gateway-route-rules" %}
+        {# Declares the route `item` of the given `kind`. #}
+        {% from "_gateway" import run_stage %}
+        {% from "route-declarations" import declare_route %}
+        {% for rule in result_of(run_stage, "route", kind) %}
+          {% for match in rule.matches %}
+            {% for place in rule.places %}{{ declare_route(dict(place, match=match, targets=rule.targets)) }}{% endfor %}
           {% endfor %}
-          {% include "gateway-route-status" %}
-        {% endif %}
+        {% endfor %}
     gateway-tcproute:
       template: |
         {% set kind = "TCPRoute" %}

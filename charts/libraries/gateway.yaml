@@ -13,7 +13,7 @@ spec:
     - gateway-listeners
     - gateway-routes
     plugins:
-    - routes
+    - gateway-api
   watchedResources:
     gatewayclasses:
       apiVersions:
@@ -329,7 +329,9 @@ spec:
 
         {# The comment causes a reload when the CAs or revocation lists change, which discards all sessions and the table. #}
         {% macro mark_socket(port, name) %}
-        # clients of {{ name }}: {{ ((port.client_authorities ~ (port.client_revocations or "")) | sha256)[:32] }}
+        {% from "_secrets" import join_pem %}
+        {% set text = result_of(join_pem, port.client_authorities, "ca.crt") ~ result_of(join_pem, port.client_revocations, "ca.crl") %}
+        # clients of {{ name }}: {{ (text | sha256)[:32] }}
         acl gateway_validates so_name -m str {{ name }}
         {% if port.client_validation != "AllowInsecureFallback" %}
         acl gateway_mtls so_name -m str {{ name }}
@@ -368,6 +370,22 @@ spec:
         {% if port.client_validation %}
         {{ mark_socket(port, port.socket ~ "/tls") }}
         {% endif %}
+    _gateway:
+      template: |
+        {% from "_filters" import translate %}
+
+        {# Runs a stage of the plugin `gateway-api` for `item`, and returns its value. #}
+        {% macro run_stage(name, kind=none) %}
+          {{ translate("haptic_gateway_" ~ name, {"item": item, "kind": kind, "settings": {"namespace": installation.namespace,
+              "controller": gateway_controller, "bind_address": bind_address, "untrusted_tenants": untrusted_tenants,
+              "unenforced_access_control": unenforced_access_control,
+              "has_defaults": annotation_vocabularies is defined and default_annotations | bool}}) }}
+        {% endmacro %}
+
+        {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
+        {% macro hop_name(gateway, port, mode) %}
+          {{- ([bind_address or "", http_port, gateway, port, mode] | join(" ") | sha256)[:32] }}
+        {%- endmacro %}
     backends/60-gateway:
       template: |
         {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. #}
@@ -427,100 +445,10 @@ spec:
         {% include "gateway-tcp-frontend" %}
         {% endif %}
         {% endif %}
-    gateway-certificates:
-      template: |
-        {% from "gateway-permissions" import is_granted %}
-
-        {# Reads a reference to a TLS Secret into `out.pair`. A Secret with unusable content sets both `out.pair` and `out.problem`. #}
-        {% macro read_key_pair(out, ref, kind, own, reason) %}
-          {% set from = ref.namespace or own %}
-          {% set label = "Secret " ~ from ~ "/" ~ ref.name %}
-          {% set out.pair = none %}
-          {% if ref.group or (ref.kind or "Secret") != "Secret" %}
-            {% set out.problem = [reason, "the certificate " ~ ref.name ~ " is not a Secret; refer to a TLS Secret"] %}
-          {% elif not is_granted(kind, own, "Secret", from, ref.name) %}
-            {% set out.problem = ["RefNotPermitted", "no ReferenceGrant allows " ~ label ~ "; create one in its namespace"] %}
-          {% elif not resources.secrets.get_single(from, ref.name) %}
-            {% set out.problem = [reason, label ~ " does not exist; create it"] %}
-          {% else %}
-            {% set secret = resources.secrets.get_single(from, ref.name) %}
-            {% set out.pair = {"file": from ~ "_" ~ ref.name ~ ".pem", "label": label,
-                "certificate": secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode(invalid="")),
-                "key": secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode(invalid=""))} %}
-            {% set error = certificate_error(out.pair.certificate, out.pair.key) %}
-            {% if error %}
-              {% set out.problem = [reason, label ~ " is not usable: " ~ error] %}
-            {% endif %}
-          {% endif %}
-        {% endmacro %}
-
-        {# Joins the valid CA certificates of `refs` in `out.pem`, and sets `out.problem` if one is invalid. #}
-        {% macro read_authorities(out, refs, kind, own, kind_reason) %}
-          {% set out.pem = "" %}
-          {% for ref in refs %}
-            {% set from = ref.namespace or own %}
-            {% set label = ref.kind ~ " " ~ from ~ "/" ~ ref.name %}
-            {% if ref.group or ref.kind not in ["ConfigMap", "Secret"] %}
-              {% set out.problem = [kind_reason, label ~ " cannot hold a CA certificate; refer to a ConfigMap or Secret"] %}
-            {% elif not is_granted(kind, own, ref.kind, from, ref.name) %}
-              {% set out.problem = ["RefNotPermitted", "no ReferenceGrant allows " ~ label ~ "; create one in its namespace"] %}
-            {% else %}
-              {% set object = (resources.secrets if ref.kind == "Secret" else resources.configmaps).get_single(from, ref.name) %}
-              {% set data = object | dig("data", "ca.crt") or "" %}
-              {% set pem = (object | dig("stringData", "ca.crt") or data | b64decode(invalid="")) if ref.kind == "Secret" else data %}
-              {% set error = "it does not exist" if not object else "it has no key ca.crt" if not pem else ca_error(pem) %}
-              {% if error %}
-                {% set out.problem = ["InvalidCACertificateRef", label ~ " is not usable: " ~ error] %}
-              {% else %}
-                {% set out.pem = out.pem ~ pem | trim ~ "\n" %}
-              {% endif %}
-            {% endif %}
-          {% endfor %}
-        {% endmacro %}
     gateway-class:
       template: |
-        {% from "gateway-conditions" import condition %}
-        {% set problem = ["InvalidParameters", "haptic has no GatewayClass parameters; remove spec.parametersRef"]
-            if item.spec.parametersRef else none %}
-        {% set out = namespace(conditions=[]) %}
-        {{ condition(out, "Accepted", problem) }}
-        {% set features = namespace(list=[]) %}
-        {% for name in [
-            "BackendTLSPolicy", "GRPCRoute", "GRPCRouteNamedRouteRule", "Gateway", "GatewayAddressEmpty",
-            "GatewayBackendClientCertificate", "GatewayFrontendClientCertificateValidation",
-            "GatewayFrontendClientCertificateValidationInsecureFallback", "GatewayHTTPListenerIsolation",
-            "GatewayHTTPSListenerDetectMisdirectedRequests", "GatewayInfrastructure", "GatewayPort8080", "GatewayStaticAddresses",
-            "HTTPRoute", "HTTPRoute303RedirectStatusCode", "HTTPRoute307RedirectStatusCode", "HTTPRoute308RedirectStatusCode",
-            "HTTPRouteBackendProtocolH2C", "HTTPRouteBackendProtocolWebSocket", "HTTPRouteBackendRequestHeaderModification",
-            "HTTPRouteBackendTimeout", "HTTPRouteCORS", "HTTPRouteDestinationPortMatching", "HTTPRouteHostRewrite",
-            "HTTPRouteMethodMatching", "HTTPRouteNamedRouteRule", "HTTPRouteParentRefPort", "HTTPRoutePathRedirect",
-            "HTTPRoutePathRewrite", "HTTPRoutePortRedirect", "HTTPRouteQueryParamMatching", "HTTPRouteRequestMirror",
-            "HTTPRouteRequestMultipleMirrors", "HTTPRouteRequestPercentageMirror", "HTTPRouteRequestTimeout",
-            "HTTPRouteResponseHeaderModification", "HTTPRouteRetry", "HTTPRouteRetryBackendTimeout",
-            "HTTPRouteRetryConnectionError", "HTTPRouteSchemeRedirect", "ListenerSet", "ReferenceGrant", "TCPRoute", "TLSRoute",
-            "TLSRouteModeMixed", "TLSRouteModeTerminate"] %}
-          {% set features.list = features.list + [{"name": name}] %}
-        {% endfor %}
-        {{ status(item, {"conditions": out.conditions, "supportedFeatures": features.list}) }}
-        {{ emit("gateway-classes", key=[item.metadata.name], value=problem is none) }}
-    gateway-conditions:
-      template: |
-        {# A problem is [reason, message], or none. #}
-        {# Appends a condition to `out.conditions`, and reports a problem as a finding unless `report` is false. #}
-        {% macro condition(out, type, problem, subject="", report=true) %}
-          {% set out.conditions = out.conditions + [{"type": type, "status": "False" if problem else "True",
-              "reason": problem[0] if problem else type, "message": problem[1] if problem else ""}] %}
-          {% if problem and report %}
-            {{ warn(subject ~ problem[1], reason=problem[0], severity="error" if type == "Accepted" else "warning") }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Appends a condition that is present only while it is true. #}
-        {% macro flag(out, type, problem) %}
-          {% if problem %}
-            {% set out.conditions = out.conditions + [{"type": type, "status": "True", "reason": problem[0], "message": problem[1]}] %}
-          {% endif %}
-        {% endmacro %}
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "class") %}
     gateway-http-frontend:
       template: |
         {% from "frontend-macros" import with_shortcuts %}
@@ -540,46 +468,6 @@ spec:
         backend gateway-clients from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
         {% endif %}
-    gateway-permissions:
-      template: |
-        {# The macros that answer a question print `true` or nothing. #}
-        {% macro is_granted(kind, from, to_kind, to, name) %}
-          {%- if from == to %}true
-          {%- elif resources.referencegrants is defined %}
-            {%- for grant in resources.referencegrants.fetch(to) %}
-              {%- for source in grant | dig("spec", "from") or []
-                  if [source | dig("group"), source | dig("kind"), source | dig("namespace")] == ["gateway.networking.k8s.io", kind, from] %}
-                {%- for target in grant.spec.to or []
-                    if not target.group and target | dig("kind") == to_kind and (target.name or name) == name %}true
-                {%- endfor %}
-              {%- endfor %}
-            {%- endfor %}
-          {%- endif %}
-        {%- endmacro %}
-
-        {# Tests whether `policy`, which has `from` and `selector` and belongs to an object in `own`, admits the namespace `name`. #}
-        {% macro admits(policy, own, name) %}
-          {%- if policy.from == "All" or (policy.from == "Same" and own == name) %}true
-          {%- elif policy.from == "Selector" and policy.selector is mapping %}
-            {%- set labels = dict(resources.namespaces.get_single(name) | dig("metadata", "labels") or {}, **{"kubernetes.io/metadata.name": name}) %}
-            {%- set result = namespace(matches=true) %}
-            {%- for key, value in (policy.selector.matchLabels or {}) | items if labels | dig(key) != value %}
-              {%- set result.matches = false %}
-            {%- endfor %}
-            {%- for term in policy.selector.matchExpressions or [] %}
-              {%- set listed = labels | dig(term.key) in (term | dig("values") or []) %}
-              {%- if not {"In": listed, "NotIn": not listed, "Exists": term.key in labels, "DoesNotExist": term.key not in labels}[term.operator] %}
-                {%- set result.matches = false %}
-              {%- endif %}
-            {%- endfor %}
-            {%- if result.matches %}true{% endif %}
-          {%- endif %}
-        {%- endmacro %}
-
-        {# Tests whether a host name, which may be empty or a wildcard, matches everything that `other` matches. #}
-        {% macro covers(name, other) %}
-          {%- if not name or name == other or (name is startingwith("*.") and other is endingwith(name[1:])) %}true{% endif %}
-        {%- endmacro %}
     gateway-tcp-frontend:
       template: |
         {% from "log-macros" import log_connections %}

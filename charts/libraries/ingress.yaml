@@ -8,6 +8,8 @@ spec:
   requires:
     libraries:
     - base
+    plugins:
+    - routes
   recommends:
     libraries:
     - ssl
@@ -19,6 +21,7 @@ spec:
       - metadata.namespace
       - metadata.name
       enableValidationWebhook: true
+      addressList: loadBalancer.ingress
     ingressclasses:
       apiVersion: networking.k8s.io/v1
       resources: ingressclasses
@@ -248,181 +251,270 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
-    _ingress-bypassed:
+    _filters:
       template: |
-        {% set namespace_name, spec = item.metadata.namespace, item.spec %}
-        {% from "_ingress-guards" import restricting_keys, close_paths %}
-        {% set keys = restricting_keys(item | dig("metadata", "annotations") or {}) | split | reject("in", hook("handled-annotations") | split | list)
-            | reject("eq", "haptic.rs/backend-snippet") | list %}
-        {% set found = namespace(keys=keys) %}
-        {% for rule in spec | dig("rules") or [] if (annotation_vocabularies | default({})) | length > 1 %}
-          {% for name in (rule | dig("http", "paths") or []) | map("dig", "backend", "service", "name") | select %}
-            {% set found.keys = found.keys + restricting_keys(resources.services.get_single(namespace_name, name) | dig("metadata", "annotations") or {})
-                | split | reject("in", found.keys) | list %}
-          {% endfor %}
-        {% endfor %}
-        {% if found.keys %}
-          {{ close_paths() }}
-          {{ warn("the routes are closed with 403, because the override of the snippet `ingress` does not enforce " ~ found.keys | sort | join(", "),
-              reason="RouteClosed", hint="remove the override, or base it on the current text from `haptic library export ingress`") }}
-        {% endif %}
-    _ingress-guards:
-      template: |
-        {# Macros that close an Ingress without its options. They need `item`, `namespace_name` and `spec`. #}
-        {# Prints the keys that restrict access, among these annotations and the operator's defaults. #}
-        {% macro restricting_keys(annotations) %}
-          {% set prefix = "^(?:(?:haptic\\.rs|(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/)?" %}
-          {% set defaults = default_annotations if default_annotations is mapping else {} %}
-          {% for key, value in dict(defaults, **annotations) | items if value | string | trim %}
-            {% if key | regex_match(prefix ~ "(?:(?:allow|deny|white|black)-?list(?:-source-range)?|(?:basic-)?auth-(?:url|type|secret|tls-secret)|client-ca(?:-secret)?|oauth)$")
-                or key | regex_match(prefix ~ "(?:[a-z-]*snippet|config-[a-z-]*)$")
-                  and value | string | regex_match("\\b(?:deny|internal|reject|tarpit|silent-drop|auth\\w*|(?:return|status)\\s+4\\d\\d)\\b") %}
-              {{ key }}
+        {# Makes the function calls that a filter has returned. #}
+        {% macro apply(calls) %}
+          {% for name, first, arguments in calls %}
+            {% if name == "emit" %}{{ emit(first, **arguments) }}
+            {% elif name == "status" %}{{ status(item, first, **arguments) }}
+            {% elif name == "crt_list_entry" %}{{ crt_list_entry(first, arguments.certificate, sni=arguments.sni) }}
+            {% elif name == "resource" %}{{ resource(first) }}
+            {% elif name == "on_failure" %}{% call on_failure() %}{{ apply(first) }}{% endcall %}
+            {% else %}{{ {"map_entry": map_entry, "warn": warn, "fail": fail}[name](first, **arguments) }}
             {% endif %}
           {% endfor %}
         {% endmacro %}
 
-        {# Closes whatever a pattern or a string prefix may cover, within the namespace. #}
-        {% macro close_prefix(host, text) %}
-          {% set prefix = text | regex_prefix | regex_search("^/[A-Za-z0-9/_~-]{0,255}") or "/" %}
-          {{ map_entry("closed-paths.map", key=(namespace_name ~ "|" ~ host ~ prefix) | lower, value="true", guard=true) }}
-          {{ map_entry("closed-namespaces.map", key=namespace_name, value="true", guard=true) }}
-        {% endmacro %}
-
-        {% macro close_path(host, path, has_patterns) %}
-          {% set text = encode_url_path(path | dig("path") or "/") %}
-          {% set is_literal = text | length <= 4096 and text | regex_match("^/(?:[A-Za-z0-9._~!&,;=:@/-]|%[0-9A-Fa-f]{2})*$") %}
-          {% if not is_literal or text != "/" and (has_patterns or path | dig("pathType") == "ImplementationSpecific") %}
-            {{ close_prefix(host, text) }}
+        {# Calls a filter until it has the results of all its lookups, and returns its value. #}
+        {% macro translate(filter, input, found=[]) %}
+          {% set result = [[input, found]] | map(filter) | first %}
+          {% if result.lookups %}
+            {% from "_lookups" import look_up %}
+            {{ translate(filter, input, found + result.lookups | zip(results_of(look_up, result.lookups)) | list) }}
+          {% else %}
+            {{ apply(result.calls) }}{{ returns(result.value) }}
           {% endif %}
-          {% set text = normalize_url_path(text) if normalize_paths else text %}
-          {% set stem = text | regex_replace("/+$", "") %}
-          {% for map, key in ([["path-exact.map", text]] if path | dig("pathType") == "Exact"
-              else [["path-prefix-exact.map", stem], ["path-prefix.map", stem ~ "/"]]) %}
-            {% if is_literal and key %}
-              {{ map_entry(map, key=[host, key], value="haptic-closed", guard=true) }}
-            {% endif %}
-          {% endfor %}
+        {% endmacro %}
+    _ingress-filters:
+      template: |
+        {# Calls the filters of the plugin `routes` for the Ingress `item`. #}
+        {% from "_filters" import translate %}
+        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
+
+        {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
+
+        {% macro owned_spec() %}{{ translate("haptic_ingress_owned_spec", {"metadata": metadata, "spec": item.spec or {}}) }}{% endmacro %}
+
+        {% macro close_paths(spec, when) %}
+          {{ translate("haptic_ingress_guards", {"namespace": metadata.namespace, "spec": spec, "annotations": annotations, "when": when,
+              "default_annotations": default_annotations if default_annotations is mapping else {}, "normalize_paths": normalize_paths is true,
+              "facts": results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none}) }}
         {% endmacro %}
 
-        {# Closes every path, also under the aliases of its host. #}
-        {% macro close_paths() %}
-          {% set keys = (item | dig("metadata", "annotations") or {}) | list + (default_annotations if default_annotations is mapping else {}) | list %}
-          {% set has_patterns = keys | map("regex_match", "(?:use-regex|rewrite-target|path-type)$") | select | list %}
-          {% for rule in spec | dig("rules") or ([{}] if spec | dig("defaultBackend") else []) %}
-            {% set own = rule | dig("host") or "" %}
-            {% for host in [own] + collected_keys("ingress-aliases", namespace_name, own) | map("last") | list
-                if host | length <= 253 and host | regex_match("^(?:\\*\\.)?[a-z0-9.-]*$") %}
-              {% if annotation_vocabularies is defined %}
-                {{ map_entry("decoded-hosts.map", key=host or "*", value="true", guard=true) }}
-              {% endif %}
-              {% for path in rule | dig("http", "paths") or [] %}
-                {{ close_path(host, path, has_patterns) }}
-              {% endfor %}
-              {% if spec | dig("defaultBackend") %}
-                {{ map_entry("host-default.map", key=host or "*", value="haptic-closed", guard=true) }}
-              {% endif %}
-            {% endfor %}
-          {% endfor %}
+        {% macro plan_routes(spec, balance, summary, shares_hosts=false) %}
+          {% set facts = results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else [] %}
+          {% set context = {"summary": summary, "is_closed": state.closed | bool, "balance": balance, "policy": state.policy,
+              "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}}
+              if summary or facts | select | first else none %}
+          {{ translate("haptic_ingress_routes",
+              {"metadata": metadata, "spec": spec, "facts": facts, "context": context, "shares_hosts": shares_hosts}) }}
         {% endmacro %}
     _ingress-host-claims:
       template: |
-        {% set spec, options = item.spec, collected("ingress-options", item.metadata.namespace, item.metadata.name) | first | default(none) | dig("options") or {} %}
-        {% set hosts = (spec | dig("rules") or ([{}] if spec | dig("defaultBackend") else [])) | map("dig", "host") | map("default", "", true) | list %}
-        {% set redirected = (options.get("redirect-from") or []) + (hosts | select | map("regex_replace", "^www\\.(.*)$|^(.*)$", "${1}www.${2}")
-            | map("regex_replace", "(.)www\\.$", "$1") | list if options.get("www-redirect") else []) %}
-        {% set names = hosts + redirected + (options.get("host-aliases") or [])
-            + ([] | chain(*(spec | dig("tls") or []) | map("dig", "hosts") | select | list)) | list %}
-        {% for host in names | unique %}
-          {{ emit("ingress-host-claims", key=host, value={"namespace": item.metadata.namespace,
-              "age": item.metadata.creationTimestamp | default("~") ~ item.metadata.namespace,
-              "has_default": host in redirected or host in hosts and spec | dig("defaultBackend") is not none}) }}
-        {% endfor %}
-        {{ emit("ingress-claimed-hosts", key=[item.metadata.namespace, item.metadata.name], value=names | unique | list) }}
+        {% from "_ingress-filters" import translate, metadata %}
+        {% set options = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) | dig("options") %}
+        {% do result_of(translate, "haptic_ingress_host_claims", {"metadata": metadata, "spec": item.spec, "options": options}) %}
     _ingress-host-owner:
       template: |
-        {# The oldest claim of a name or of its wildcard wins. The empty name stands for rules without a host. #}
-        {% set host, wildcard = item[0], item[0] | regex_replace("^[^.]+", "*") %}
-        {% set own, wider, widest = collected("ingress-host-claims", host) | first, collected("ingress-host-claims", wildcard) | first | default(none),
-            collected("ingress-host-claims", "") | first | default(none) %}
-        {% set owner = wider.namespace if wider and wider.age < own.age else own.namespace %}
-        {{ emit("ingress-host-owners", key=host, value=owner) }}
-        {# The host's other paths must not reach another namespace's wildcard, or its rules without a host. #}
-        {% if host | regex_match("^[a-z0-9*.-]{1,253}$") and [wider, widest] | select | rejectattr("namespace", "eq", owner) | list
-            and (not wider or wider.namespace != owner or host == wildcard)
-            and not collected("ingress-host-claims", host) | selectattr("namespace", "eq", owner) | selectattr("has_default") | list %}
-          {{ map_entry("host-default.map", key=host, value="haptic-default", guard=true) }}
+        {% from "_filters" import translate %}
+        {% do result_of(translate, "haptic_ingress_host_owner", item[0]) %}
+    _ingress-older-overrides:
+      template: |
+        {# An older override of `ingress-path` or `ingress-rules` writes the name of a backend into the route maps. For an Ingress with
+           options, this `map_entry` writes the whole target instead, so that no policy is lost. #}
+        {% from "route-declarations" import encode_route %}
+        {% set write_entry = map_entry %}
+
+        {% macro map_entry(map, key, value, join=none, order=[], backends=[], guard=false) %}
+          {% set path = state.plan.paths | selectattr("route.match.type", "eq", "default") | first if map == "host-default.map" else state.path %}
+          {% if not state.plan.annotated or "|" in value | string
+              or map not in ["path-exact.map", "path-prefix-exact.map", "path-prefix.map", "host-default.map"] %}
+            {{ write_entry(map, key=key, value=value, join=join, order=order, backends=backends, guard=guard) }}
+          {% elif not path %}
+            {{ write_entry(map, key=key, value="haptic-closed" if state.summary | dig("guarded") else value) }}
+          {% else %}
+            {% call(target) with_target(path) %}
+              {% set is_kept = target.backend == "haptic-closed" or value == name_of(path.backend) | trim %}
+              {% set encoded = result_of(encode_route, dict(path.route, targets=[target if is_kept else dict(target, backend=value)])) %}
+              {% if encoded.problem %}{{ fail(encoded.problem, hint="fix or shorten the settings of the route") }}{% endif %}
+              {{ write_entry(map, key=key, value=encoded.route.value, backends=encoded.route.backends, guard=encoded.route.guard) }}
+            {% endcall %}
+          {% endif %}
+        {% endmacro %}
+
+        {% from "ingress-path" import route as own_route %}
+
+        {# Such an override knows only exact paths and prefixes, and one host at a time. #}
+        {% macro route(host, path, state=state) %}
+          {% set state.path = path %}
+          {% if "ingress-path" not in find_templates("map_entry\\(") %}{{ own_route(host, path) }}
+          {% elif path.route.match.type not in ["exact", "prefix"] or path.route.match.ignore_case %}{{ declare_path(path) }}
+          {% else %}{% for name in path.route.hosts %}{{ own_route(name, path) }}{% endfor %}
+          {% endif %}
+          {% set state.path = none %}
+        {% endmacro %}
+    _ingress-other-path:
+      template: |
+        {# Returns the translation of a path that an override of `ingress-rules` takes from `spec`, or has built itself. #}
+        {% macro translated(host, path, plan_routes, balance, state) %}
+          {% set known = state.plan.paths | selectattr("host", "eq", host) | selectattr("path", "eq", path.path or "/")
+              | selectattr("pathType", "eq", path.pathType or none) | selectattr("backend", "eq", path.backend) | first %}
+          {% set summary = dict(state.summary or {}, options=state.options) if state.plan.annotated else none %}
+          {% set plan = none if known else result_of(plan_routes, {"rules": [{"host": host, "http": {"paths": [path]}}]}, balance, summary) %}
+          {{ returns(known or dict(plan.paths[0], annotated=plan.annotated)) }}
+        {% endmacro %}
+    _ingress-routes:
+      template: |
+        {# Translates the paths, and declares them through `ingress-rules` and `ingress-path`. #}
+        {% set state.plan, state.routed = result_of(plan_routes, spec, balance, state.summary, not untrusted_tenants), 0 %}
+        {% if state.plan.annotated %}
+          {% from "_annotated-target" import with_target, close_failed_path, declare_other_routes %}
+          {% set state.options, state.policy = state.options or {}, {} %}
+        {% else %}
+          {# Declares the backend of a path, and passes its target to the call block. #}
+          {% macro with_target(path) %}
+            {% if path.problem %}{{ fail(path.problem.message, hint=path.problem.hint) }}{% endif %}
+            {% set name = name_of(path.backend) | trim %}
+            {{ declare(name, path.backend | dig("service")) }}
+            {% set state.declared = state.declared if name in state.declared else state.declared + [name] %}
+            {{ caller({"backend": name}) }}
+          {% endmacro %}
+          {% if state.closed %}{% do result_of(close_paths, spec, "now") %}{% endif %}
         {% endif %}
-    _ingress-owned-hosts:
-      template: |
-        {# Sets `state.spec` to the rules and certificates for the hosts that the namespace owns. #}
-        {% set hosts = namespace(foreign=[], rules=[], tls=[]) %}
-        {% for host in collected("ingress-claimed-hosts", namespace_name, item.metadata.name) | first | default([]) %}
-          {% set owner = collected("ingress-host-owners", host) | first %}
-          {% if owner != namespace_name %}
-            {% set hosts.foreign = hosts.foreign + [host] %}
-            {{ warn(("host " ~ host ~ " is" if host else "rules without a host are") ~ " skipped, because the older namespace " ~ owner ~ " has that name",
-                reason="RouteConflict", severity="error", hint="use another host; the setting untrusted_tenants gives each host to one namespace") }}
+
+        {% macro declare_path(path) %}
+          {% call(target) with_target(path) %}{{ declare_route(dict(path.route, targets=[target]), on_error="fail") }}{% endcall %}
+        {% endmacro %}
+
+        {% if find_templates("map_entry\\(") | select("in", ["ingress-path", "ingress-rules"]) | first %}
+          {% from "_ingress-older-overrides" import map_entry, route as route_path %}
+        {% else %}
+          {% from "ingress-path" import route as route_path %}
+        {% endif %}
+
+        {# An error costs only its path. A default backend and a closed path are not left to an override. #}
+        {% macro route(host, path) %}
+          {% if not path.route %}
+            {% from "_ingress-other-path" import translated %}
+            {% set path = result_of(translated, host, path, plan_routes, balance, state) %}
           {% endif %}
-        {% endfor %}
-        {% for rule in item.spec | dig("rules") or [] if (rule | dig("host") or "") not in hosts.foreign %}
-          {% set hosts.rules = hosts.rules + [rule] %}
-        {% endfor %}
-        {% for tls in item.spec | dig("tls") or [] %}
-          {% set names = (tls | dig("hosts") or hosts.rules | map("dig", "host") | select) | reject("in", hosts.foreign) | list %}
-          {% set hosts.tls = hosts.tls + ([dict(tls, hosts=names)] if names else []) %}
-          {% if not names and not hosts.foreign %}
-            {{ warn("spec.tls[" ~ loop.index0 ~ "] is skipped, because it names no host", reason="InvalidValue", severity="error", hint="list its hosts") }}
+          {% set before = state.routed %}
+          {% call try_part(field=path.field) %}
+            {% set is_own = path.host is none or path.route.match.type == "default" or path.target and path.target.index is none %}
+            {{ declare_path(path) if is_own else route_path(path.host, path) }}
+            {% set state.routed = state.routed + 1 %}
+          {% endcall %}
+          {% if state.routed == before %}
+            {# A failed part has discarded its backends. #}
+            {% set state.declared = [] %}
+            {% if state.plan.annotated %}{{ close_failed_path(path) }}{% endif %}
           {% endif %}
-        {% endfor %}
-        {% set state.spec = dict(item.spec if hosts.rules or not hosts.foreign else {}, rules=hosts.rules | list, tls=hosts.tls | list) %}
-    _ingress-paths:
-      template: |
-        {# Tells `_ingress-sharing` the host and the whole segments of each path. The key is DOMAIN, LABEL, SEGMENT…, `/`. #}
-        {% set own = namespace(entries=[]) %}
-        {% for rule in (spec | dig("rules") or []) + state.extra_hosts | list if rule is string or rule | dig("host") %}
-          {% set host = rule if rule is string else rule.host %}
-          {% for path in ([{}] if rule is string else rule | dig("http", "paths") or []) %}
-            {% set start = (path | dig("path") or "/") | regex_search("^(?:/[A-Za-z0-9._~%@:-]+){0,8}") %}
-            {% set entry = {"key": [host.partition(".")[2], host.partition(".")[0]] + start.split("/")[1:] + ["/"],
-                "route": host ~ (start or "/"), "exact": path | dig("pathType") == "Exact", "namespace": namespace_name,
-                "name": item.metadata.name, "age": state.created ~ namespace_name} %}
-            {% set own.entries = own.entries + [entry] %}
-            {{ emit("ingress-paths", key=entry.key, value=entry) }}
-          {% endfor %}
-        {% endfor %}
-        {{ emit("ingress-own-paths", key=[namespace_name, item.metadata.name], value=own.entries | list) }}
+        {% endmacro %}
+
+        {% include "ingress-rules" %}
+        {% if state.plan.annotated %}{{ declare_other_routes() }}{% endif %}
     _ingress-sharing:
       template: |
-        {# Warns both sides where a newer Ingress takes requests from one of another namespace. It reads only the paths above and
-           below its own, so that a host can have many tenants. #}
+        {# Warns both sides where a newer Ingress takes requests from one of another namespace. #}
+        {% set age, above, below = collected("ingress-own-paths", item.metadata.namespace, item.metadata.name) | first | default(["", [], []]) %}
         {% set hint = "use separate hosts unless this is intended; the setting untrusted_tenants gives each host to one namespace" %}
-        {% set found = namespace(takes=none, loses=none) %}
-        {% for own in collected("ingress-own-paths", item.metadata.namespace, item.metadata.name) | first | default([]) %}
-          {% set domain, label, segments = own.key[0], own.key[1], own.key[2:-1] %}
-          {% for name in [label, "*"] | unique if not found.takes %}
-            {% for depth in range(segments | length + (1 if own.exact or name != label else 0)) if not found.takes %}
-              {% set other = collected("ingress-paths", domain, name, *(segments[:depth] + ["/"])) | rejectattr("exact") | first | default(none) %}
-              {% set found.takes = [own, other] if other and other.namespace != own.namespace and other.age < own.age else none %}
-            {% endfor %}
-          {% endfor %}
-          {% if not own.exact and not found.loses %}
-            {% for other in (collected("ingress-paths", domain) if label == "*" else collected("ingress-paths", domain, label, *segments))
-                | rejectattr("namespace", "eq", own.namespace) | selectattr("age", "gt", own.age)
-                if other.key[2:-1][:segments | length] == segments and (other.exact or other.key != own.key) %}
-              {% set found.loses = [own, other] %}
-              {% break %}
-            {% endfor %}
+        {% for key, route in above %}
+          {% set other = collected("ingress-paths", key) | selectattr("prefix") | first %}
+          {% if other and other.namespace != item.metadata.namespace and other.age < age %}
+            {{ warn(route ~ " takes requests from " ~ other.route ~ " of the older Ingress " ~ other.namespace ~ "/" ~ other.name,
+                reason="HostShared", hint=hint) }}{% break %}
           {% endif %}
         {% endfor %}
-        {% if found.takes %}
-          {{ warn(found.takes[0].route ~ " takes requests from " ~ found.takes[1].route ~ " of the older Ingress "
-              ~ found.takes[1].namespace ~ "/" ~ found.takes[1].name, reason="HostShared", hint=hint) }}
-        {% endif %}
-        {% if found.loses %}
-          {{ warn(found.loses[0].route ~ " loses the requests for " ~ found.loses[1].route ~ " to the newer Ingress "
-              ~ found.loses[1].namespace ~ "/" ~ found.loses[1].name, reason="HostShared", hint=hint) }}
-        {% endif %}
+        {% for key, route, start in below %}
+          {% set others = collected("ingress-paths", key) | rejectattr("namespace", "eq", item.metadata.namespace) %}
+          {% set other = others and others | selectattr("age", "gt", age) | selectattr("start", "startingwith", start)
+              | rejectattr("prefix", "eq", route) | first %}
+          {% if other %}
+            {{ warn(route ~ " loses the requests for " ~ other.route ~ " to the newer Ingress " ~ other.namespace ~ "/" ~ other.name,
+                reason="HostShared", hint=hint) }}{% break %}
+          {% endif %}
+        {% endfor %}
+    _lookups:
+      template: |
+        {# The lookups that filters can request. plugins/translation/src/lookups.rs describes them. #}
+        {% macro look_up(query) %}
+          {% set kind, name, key, path = query %}
+          {% if kind in ["object", "objects"] and resources[name] is undefined %}
+          {% elif kind == "object" %}{{ returns(resources[name].get_single(*key) | dig(*path)) }}
+          {% elif kind == "objects" %}{{ returns(resources[name].fetch(*key) | map("dig", *path) | list) }}
+          {% elif kind == "collected" %}{{ returns(collected(name, key)) }}
+          {% elif kind == "first" %}{{ returns(collected(name, key) | first | default(none) | dig(*path)) }}
+          {% elif kind == "count" %}{{ returns(collected(name, key) | length) }}
+          {% elif kind == "keys" %}{{ returns(collected_keys(name, key)) }}
+          {% elif kind == "setting" %}{{ returns(extraContext | dig(name, *path)) }}
+          {% elif kind == "setting-keys" %}{{ returns((extraContext | dig(name, *path) or {}) | list) }}
+          {% elif kind == "hook" %}{{ returns(hook("handled-annotations") | split | list) }}
+          {% elif kind == "filter" %}{{ returns(key[:1] | map(name, *key[1:]) | first | dig(*path) if name is filter else none) }}
+          {% elif kind == "tables" %}{% from "_annotations" import tables_with %}{{ returns(result_of(tables_with, key)) }}
+          {% elif kind == "raw-text" %}{{ returns(result_of(allows_raw_text, name)) }}
+          {% else %}{% from "_secrets" import inspect %}{{ returns(result_of(inspect, kind, name, *key)) }}
+          {% endif %}
+        {% endmacro %}
+
+        {% macro allows_raw_text(field) %}
+          {% call try_part(field=field) %}
+            {% if untrusted_tenants %}
+              {{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}
+            {% endif %}
+            {{ "" | raw }}{{ returns(true) }}
+          {% endcall %}
+        {% endmacro %}
+    _secrets:
+      template: |
+        {# Reads keys and certificates, which never reach a plugin. #}
+        {% macro find(resource, namespace_name, name) %}
+          {{ returns(resources[resource].get_single(namespace_name, name) if resources[resource] is defined else none) }}
+        {% endmacro %}
+
+        {# Returns the text under a key of a Secret or ConfigMap. Without `invalid`, data that is not text is an error. #}
+        {% macro read(object, key, invalid=none) %}
+          {% set data = object | dig("data", key) or "" %}
+          {{ returns(data if object | dig("kind") == "ConfigMap" else object | dig("stringData", key) or data | b64decode(invalid=invalid)) }}
+        {% endmacro %}
+
+        {# Declares the key pair of a Secret, and returns its path. #}
+        {% macro declare_key_pair(secret, name=none, invalid=none, keep_last=true) %}
+          {{ returns(certificate(name or secret.metadata.namespace ~ "_" ~ secret.metadata.name ~ ".pem",
+              result_of(read, secret, "tls.crt", invalid), result_of(read, secret, "tls.key", invalid), keep_last=keep_last)) }}
+        {% endmacro %}
+
+        {# Returns the PEM text under a key of all sources, which are [resource, namespace, name]. #}
+        {% macro join_pem(sources, key) %}
+          {% macro text_of(source) %}{{ returns(result_of(read, result_of(find, *source), key) | trim ~ "\n") }}{% endmacro %}
+          {{ returns(results_of(text_of, sources) | join) }}
+        {% endmacro %}
+
+        {# Returns the result of a lookup of the kind `authority`, `key-pair` or `certificate`. #}
+        {% macro inspect(kind, subject, namespace_name, name) %}
+          {% set object = result_of(find, subject if kind == "authority" else "secrets", namespace_name, name) %}
+          {% if object and kind == "authority" %}
+            {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
+            {{ returns({"has_certificates": ca | bool, "error": ca_error(ca),
+                "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
+          {% elif object and kind == "key-pair" %}
+            {{ returns({"error": certificate_error(result_of(read, object, "tls.crt", ""), result_of(read, object, "tls.key", ""))}) }}
+          {% elif object %}
+            {% call try_part(field=subject, severity="warning") %}
+              {% set path = result_of(declare_key_pair, object, invalid="") %}
+              {{ returns({"path": path, "names": certificate_names(path)}) }}
+            {% endcall %}
+          {% endif %}
+        {% endmacro %}
+    _service-backend:
+      template: |
+        {# Declares the servers of a Service port outside of an Ingress. #}
+        {% macro service_servers(service, protocol=none, mode="http", options={}) %}
+          {% set namespace_name, check, state = service.namespace, none, namespace(policy={"protocol": protocol} if protocol else {}) %}
+          {% from "ingress-names" import shortened %}
+          {% from "ingress-endpoints" import endpoint_servers %}
+          {% from "ingress-service" import servers %}
+          {{ servers({"name": service.name, "port": {"name" if service.port is string else "number": service.port}}, mode, options) }}
+        {% endmacro %}
+
+        {% macro service_body(service, protocol) %}
+          {% if protocol not in [none, "http", "https", "h2c", "h2", "grpc", "grpcs"] %}
+            {{ fail("the protocol " ~ protocol ~ " is unknown", hint="use http, https, h2c, h2, grpc or grpcs") }}
+          {% endif %}
+          {% include "ingress-retries" %}
+          {% include ["route-policies-backend", "routing-backend"] ignore missing %}
+          {{ service_servers(service, protocol) }}
+        {% endmacro %}
     backends/40-ingress-closed:
       template: |
         backend haptic-closed from haptic
@@ -441,52 +533,23 @@ spec:
     ingress-annotations:
       template: |
         {# Reads the haptic.rs/ annotations into `balance`, `check` and `settings`, the body of every backend of the Ingress. #}
-        {% macro annotation(name, pattern, otherwise) %}
-          {%- set value = annotations | dig("haptic.rs/" ~ name) %}
-          {%- if value is none %}{{ otherwise }}
-          {%- elif value | regex_match("^(?:" ~ pattern ~ ")$") %}{{ value }}
-          {%- else %}{{ fail("annotation haptic.rs/" ~ name ~ " is not valid: it must match " ~ pattern,
-              reason="InvalidValue", hint="fix or remove the annotation") }}
-          {%- endif %}
-        {%- endmacro %}
-
-        {% macro timeout(name) %}
-          {%- set value = annotation(name, "[0-9]{1,9}(?:us|ms|s|m|h|d)?", "") | trim %}
-          {%- if value | regex_match("[0-9]$") %}
-            {#- HAProxy counts milliseconds and nginx seconds. A bare response timeout below 1000 is almost certainly meant as seconds. #}
-            {%- set unit = "s" if name == "timeout-server" and value | int < 1000 else "ms" %}
-            {{- warn("annotation haptic.rs/" ~ name ~ " has no unit and is read as " ~ value ~ unit, reason="InvalidValue",
-                hint="add a unit: ms, s, m or h") }}
-            {{- value }}{{ unit }}
-          {%- else %}{{ value }}
-          {%- endif %}
-        {%- endmacro %}
-
-        {% set balance = "roundrobin" %}
-        {% set check = annotations | dig("haptic.rs/check") == "true" or none %}
         {# Annotations apply to every path, so a bad one fails the whole Ingress. A closed Ingress must keep its routes. #}
-        {% if annotations and not state.closed %}
-          {% set balance = annotation("load-balance", "roundrobin|leastconn|random|first|source|uri", "roundrobin") | trim %}
-          {% if annotations | dig("haptic.rs/check") not in [none, "true", "false"] %}
-            {{ warn("annotation haptic.rs/check is neither true nor false and is read as false", reason="InvalidValue",
-                hint="write true or false") }}
-          {% endif %}
-        {% endif %}
+        {% set read = annotations | haptic_basic_annotations if annotations and not (state.closed or state.has_only_options) else none %}
+        {% set balance = read.balance if read else "roundrobin" %}
+        {% set check = annotations | dig("haptic.rs/check") == "true" or none %}
         {% set settings %}
-          {% if annotations and not state.closed %}
-            {% if annotations | dig("haptic.rs/timeout-server") %}
-              timeout server {{ timeout("timeout-server") }}
-            {% endif %}
-            {% if annotations | dig("haptic.rs/timeout-connect") %}
-              timeout connect {{ timeout("timeout-connect") }}
-            {% endif %}
-            {% if annotations | dig("haptic.rs/request-header") %}
+          {% if read %}
+            {% for finding in read.warnings %}{{ warn(finding.message, reason=finding.reason, hint=finding.hint) }}{% endfor %}
+            {% if read.error %}{{ fail(read.error, hint=read.hint) }}{% endif %}
+            {% for kind, time in read.timeouts %}
+              timeout {{ kind }} {{ time }}
+            {% endfor %}
+            {% if annotations["haptic.rs/request-header"] %}
               http-request set-header X-Haptic-Note {{ annotations["haptic.rs/request-header"] | log_format }}
             {% endif %}
-            {% if annotations | dig("haptic.rs/backend-snippet") %}
-              {% if untrusted_tenants %}
-                {{ fail("the setting untrusted_tenants does not allow haptic.rs/backend-snippet", hint="remove the annotation") }}
-              {% endif %}
+            {% if annotations["haptic.rs/backend-snippet"] and untrusted_tenants %}
+              {{ fail("the setting untrusted_tenants does not allow haptic.rs/backend-snippet", hint="remove the annotation") }}
+            {% elif annotations["haptic.rs/backend-snippet"] %}
               {{ annotations["haptic.rs/backend-snippet"] | raw }}
             {% endif %}
           {% endif %}
@@ -494,25 +557,21 @@ spec:
     ingress-backend:
       template: |
         {# `declare(name, ref)` declares a backend, unless an earlier path of the Ingress has declared it. #}
+        {% if declare_backend is undefined %}{% from "route-declarations" import declare_backend %}{% endif %}
         {% macro declare(name, ref) %}
           {% if "passthrough" in state.policy %}
             {# A client that sent another SNI name must connect again. #}
-            {% call backend(name, from="haptic", balance="roundrobin") %}
-              http-request return status 421
-            {% endcall %}
+            {% call declare_backend(name) %}http-request return status 421{% endcall %}
             {{ map_entry("https-redirect.map", key=name, value="true") }}
           {% elif not state.closed and name not in state.declared %}
-            {% call backend(name, from="haptic", balance=balance, hash_type="consistent" if balance in ["source", "uri"] else none) %}
-              {% include "ingress-retries" %}
+            {% call declare_backend(name, balance=balance) %}
+              {% if not has_own_retries %}{% include "ingress-retries" %}{% endif %}
               {{ settings }}
               {{ servers(ref) }}
             {% endcall %}
-            {% if "redirect" in state.policy %}
-              {{ map_entry("https-redirect.map", key=name, value=state.policy.redirect) }}
-            {% endif %}
-            {% if "hsts" in state.policy %}
-              {{ map_entry("hsts.map", key=name, value=state.policy.hsts) }}
-            {% endif %}
+            {% for field, map in [["redirect", "https-redirect.map"], ["hsts", "hsts.map"]] if field in state.policy %}
+              {{ map_entry(map, key=name, value=state.policy[field]) }}
+            {% endfor %}
           {% endif %}
         {% endmacro %}
     ingress-classes:
@@ -534,48 +593,28 @@ spec:
       template: |
         {# `endpoint_servers(ref, service, service_port, options)` declares one server for each endpoint of a Service port. #}
         {% macro endpoint_servers(ref, service, service_port, options={}) %}
-          {% set slices = resources.endpointslices.fetch(namespace_name, ref.name) %}
-          {% set options = dict({"check": check}, **options) %}
+          {% set slices, wanted = resources.endpointslices.fetch(namespace_name, ref.name), service_port.name or "" %}
+          {% set options, seen = dict({"check": check}, **options), namespace(port=false) %}
           {% if slices | length > 1 %}
             {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
             {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
           {% endif %}
-          {% set seen = namespace(ready=false, port=false) %}
-          {% for slice in slices %}
-            {% for endpoint in slice | dig("endpoints") or [] %}
-              {% if endpoint | dig("conditions", "ready") in [none, true] %}
-                {% set seen.ready = true %}
-              {% endif %}
-            {% endfor %}
-          {% endfor %}
-          {% for slice in slices if slice | dig("addressType") in ["IPv4", "IPv6"] %}
-            {% for port in slice | dig("ports") or []
-                if port | dig("port") is not none and port | dig("protocol") in [none, "TCP"] and (port | dig("name") or "") == (service_port | dig("name") or "") %}
+          {% set has_ready = [] | chain(*slices | map("dig", "endpoints") | select) | map("dig", "conditions", "ready") | reject("false") | list %}
+          {% for slice in slices if slice.addressType in ["IPv4", "IPv6"] %}
+            {% for port in slice.ports or [] if port | dig("port") is not none and (port.protocol or "TCP") == "TCP" and (port.name or "") == wanted %}
               {% set seen.port = true %}
-              {% for endpoint in slice | dig("endpoints") or [] if endpoint | dig("addresses") %}
-                {% set ready = endpoint | dig("conditions", "ready") in [none, true] %}
-                {% set serving = endpoint | dig("conditions", "serving") in [none, true] %}
-                {% set terminating = endpoint | dig("conditions", "terminating") == true %}
-                {% set address = endpoint.addresses[0] %}
-                {% set name = endpoint | dig("targetRef", "name") or (address ~ "-" ~ port.port) %}
-                {% if name | length > 250 %}
-                  {% set name = shortened(name) %}
-                {% endif %}
-                {% if ready %}
-                  {{ server(name, address, port.port, weight=server_weight, merge=true, **options) }}
-                {% elif terminating and serving and not seen.ready %}
-                  {# No endpoint is ready, so terminating endpoints that still serve keep getting traffic. #}
-                  {{ server(name, address, port.port, weight=server_weight, merge=true, **options) }}
-                {% elif terminating %}
-                  {# Drains the endpoint: open connections finish, and it gets no new ones. #}
-                  {{ server(name, address, port.port, weight=server_weight, merge=true, disabled=true, **options) }}
+              {% for endpoint in slice.endpoints or [] if endpoint | dig("addresses") %}
+                {% set conditions, name = endpoint.conditions or {}, endpoint | dig("targetRef", "name") or endpoint.addresses[0] ~ "-" ~ port.port %}
+                {% if conditions.ready is not false or conditions.terminating %}
+                  {# A terminating endpoint is drained, unless it still serves and no other is ready. #}
+                  {{ server(shortened(name) if name | length > 250 else name, endpoint.addresses[0], port.port, weight=server_weight, merge=true,
+                      disabled=conditions.ready is false and (conditions.serving is false or has_ready | bool), **options) }}
                 {% endif %}
               {% endfor %}
             {% endfor %}
           {% endfor %}
-          {% if seen.ready and not seen.port %}
-            {% set wanted = service_port | dig("name") or "" %}
-            {% set meant = wanted | closest_name([] | chain(*slices | map("dig", "ports") | select | list) | map("dig", "name") | select | reject("eq", wanted) | list) %}
+          {% if has_ready and not seen.port %}
+            {% set meant = wanted | closest_name([] | chain(*slices | map("dig", "ports") | select) | map("dig", "name") | select | reject("eq", wanted) | list) %}
             {{ warn("no IPv4 or IPv6 EndpointSlice of Service " ~ namespace_name ~ "/" ~ ref.name ~ " has a TCP port "
                 ~ ("named `" ~ wanted ~ "`" if wanted else "without a name") ~ ("; did you mean `" ~ meant ~ "`?" if meant else ""),
                 reason="UnresolvedReference", hint="give the port the same name in the Service and its EndpointSlices; until then clients get 503") }}
@@ -666,93 +705,45 @@ spec:
         {% endif %}
     ingress-path:
       template: |
-        {# `route(host, path)` declares the backend and the map entries of one path. #}
+        {# `route(host, path)` declares the backend and the route of one path. #}
         {% macro route(host, path) %}
-          {% set text = encode_url_path(path | dig("path") or "/") %}
-          {% if not text | regex_match("^/(?:[A-Za-z0-9._~!$&()*+,;=:@/^|\\[\\]\\\\-]|%[0-9A-Fa-f]{2})*$") %}
-            {{ fail("a path must start with / and contain only URL path characters", reason="InvalidValue",
-                hint="fix spec.rules[].http.paths[].path; write other characters as %XX") }}
-          {% elif path.pathType == "ImplementationSpecific" and text | regex_match("[\\\\^$*()\\[\\]|]") %}
-            {{ warn("path " ~ text ~ " looks like a pattern; it is taken literally, as a prefix", reason="InvalidValue") }}
-          {% endif %}
-          {% if normalize_paths is defined and normalize_paths %}
-            {% set text = normalize_url_path(text) %}
-          {% endif %}
-          {% set name = name_of(path.backend) | trim %}
-          {{ declare(name, path.backend | dig("service")) }}
-          {% if path.pathType == "Exact" %}
-            {{ map_entry("path-exact.map", key=[host, text], value=name) }}
-          {% else %}
-            {% set prefix = text | regex_replace("/+$", "") %}
-            {% if prefix %}
-              {{ map_entry("path-prefix-exact.map", key=[host, prefix], value=name) }}
-            {% endif %}
-            {{ map_entry("path-prefix.map", key=[host, prefix, "/"], value=name) }}
-          {% endif %}
-          {# Last, because an error above discards the backend. #}
-          {% if name not in state.declared %}
-            {% set state.declared = state.declared + [name] %}
-          {% endif %}
+          {% call(target) with_target(path) %}
+            {{ declare_route(dict(path.route, targets=[target]), on_error="fail") }}
+          {% endcall %}
         {% endmacro %}
     ingress-policy:
       template: |
         {# Reads the annotations for redirects, HSTS, passthrough and the backend's protocol into `state.policy`. #}
-        {% set name = "[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?" %}
-        {% for key, annotation, pattern in [
-            ["redirect", "haptic.rs/https-redirect", "true|false"],
-            ["hsts", "haptic.rs/hsts", "false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?"],
-            ["protocol", "haptic.rs/backend-protocol", "http|https|h2c|h2|grpc|grpcs"],
-            ["ca", "haptic.rs/backend-ca-secret", name],
-            ["client", "haptic.rs/backend-client-secret", name],
-            ["server_name", "haptic.rs/backend-server-name", name],
-            ["passthrough", "haptic.rs/tls-passthrough", "true|false"]] if annotation in annotations and not state.closed %}
-          {% set value = annotations[annotation] | trim | lower if pattern == "true|false" else annotations[annotation] %}
-          {% if not value | regex_match("^(?:" ~ pattern ~ ")$") %}
-            {{ fail("annotation " ~ annotation ~ " is not valid: it must match " ~ pattern, hint="fix or remove the annotation") }}
-          {% elif key != "passthrough" or value == "true" %}
-            {% set state.policy = dict(state.policy, **{key: value}) %}
-          {% endif %}
-        {% endfor %}
-        {% if "passthrough" in state.policy and not (tls_passthrough is defined and tls_passthrough) %}
+        {% if not (state.closed or state.has_only_options) %}
+          {% with read = annotations | haptic_basic_annotations %}
+            {% if read.policy_error %}{{ fail(read.policy_error, hint=read.hint) }}{% endif %}
+            {% set state.policy = dict(state.policy, **read.policy) %}
+          {% endwith %}
+        {% endif %}
+        {% if "passthrough" in state.policy and not tls_passthrough %}
           {{ fail("annotation haptic.rs/tls-passthrough is not enabled", hint="load the library ssl and set extraContext.tls_passthrough") }}
         {% endif %}
     ingress-protocol:
       template: |
         {# Sets `target.options` to the server keywords for the protocol of `target.port`, or to none if a Secret is missing. #}
-        {% set policy = state.policy %}
-        {% set by_port = {"https": "https", "wss": "https", "kubernetes.io/wss": "https", "h2c": "h2c", "kubernetes.io/h2c": "h2c",
-            "http2": "h2c", "grpc": "h2c", "grpcs": "h2"} if use_app_protocol else {} %}
-        {% set protocol = policy | dig("protocol") or by_port | dig((target.port | dig("appProtocol") or "") | lower) or "http" %}
-        {% if protocol in ["https", "h2", "grpcs"] %}
-          {% set name = policy | dig("server_name") or target.server_name %}
-          {% set files = namespace(ca=none, client=none, missing=false) %}
-          {% for key, field in [["ca", policy | dig("ca_key") or "ca.crt"], ["client", "tls.crt"]] if key in policy %}
-            {% set reference = policy[key] if "/" in policy[key] else namespace_name ~ "/" ~ policy[key] %}
-            {% set secret = resources.secrets.get_single(*reference.split("/")) if resources.secrets is defined else none %}
-            {% set pem = secret | dig("stringData", field) or ((secret | dig("data", field) or "") | b64decode) %}
-            {% set file_name = reference | replace("/", "_") ~ "_" ~ key ~ ("_tls" if key == "ca" and field != "ca.crt" else "") ~ ".pem" %}
-            {% if not pem %}
-              {% set files.missing = true %}
-              {{ warn("Secret " ~ reference ~ " does not exist or has no " ~ field, reason="UnresolvedReference",
-                  hint="create the Secret and load the library ssl; until then clients get 503") }}
-            {% elif key == "ca" %}
-              {% set files.ca = ca_file(file_name, pem) %}
-            {% else %}
-              {% set files.client = certificate(file_name, pem,
-                  secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode), keep_last=true) %}
-            {% endif %}
-          {% endfor %}
-          {% set target.options = none if files.missing else {"ssl": true, "sni": "str(" ~ name ~ ")", "check_sni": name if check or target.keywords | dig("check") else none,
-              "alpn": "http/1.1" if protocol == "https" else "h2", "proto": none if protocol == "https" else "h2",
-              "verify": "required" if files.ca else "none", "ca_file": files.ca, "verifyhost": name if files.ca else none,
-              "crt": files.client} %}
-        {% elif "ca" in policy or "client" in policy or "server_name" in policy %}
-          {% set target.options = none %}
-          {{ warn("the Ingress has TLS settings for its backends, but the protocol of Service " ~ namespace_name ~ "/" ~ target.name ~ " is " ~ protocol,
-              reason="InvalidValue", severity="error", hint="set haptic.rs/backend-protocol to https, h2 or grpcs; until then clients get 503") }}
-        {% elif protocol != "http" %}
-          {% set target.options = {"proto": "h2"} %}
+        {% from "_secrets" import find, read, declare_key_pair %}
+        {% set protocol = {"policy": state.policy, "app_protocol": target.port | dig("appProtocol") if use_app_protocol else none,
+            "namespace": namespace_name, "service": target.name, "server_name": target.server_name,
+            "has_check": (check or target.keywords | dig("check")) | bool} | haptic_backend_protocol %}
+        {% set target.options = protocol.keywords %}
+        {% if protocol.problem %}
+          {{ warn(protocol.problem.message, reason="InvalidValue", severity="error", hint=protocol.problem.hint) }}
         {% endif %}
+        {% for wanted in protocol.files %}
+          {% set secret = result_of(find, "secrets", *wanted.secret) %}
+          {% set pem = result_of(read, secret, wanted.key) %}
+          {% if not pem %}
+            {{ warn("Secret " ~ wanted.secret | join("/") ~ " does not exist or has no " ~ wanted.key, reason="UnresolvedReference",
+                hint="create the Secret and load the library ssl; until then clients get 503") }}
+          {% endif %}
+          {% set path = pem and (result_of(declare_key_pair, secret, wanted.name) if wanted.keyword == "crt" else ca_file(wanted.name, pem)) %}
+          {% set target.options = dict(target.options, **{wanted.keyword: path}) if path and target.options else none %}
+        {% endfor %}
     ingress-retries:
       template: |
         {# A backend may close an idle connection just as HAProxy reuses it. #}
@@ -762,45 +753,13 @@ spec:
         {% endif %}
     ingress-rules:
       template: |
-        {# Declares the routes of an Ingress without options. #}
-        {% set default_backend %}
-        {% if spec | dig("defaultBackend") %}
-          {% call try_part(field="spec.defaultBackend") %}
-            {% set name = name_of(spec.defaultBackend) | trim %}
-            {{ declare(name, spec.defaultBackend | dig("service")) }}
-            {% if not spec | dig("rules") %}
-              {{ map_entry("host-default.map", key="*", value=name) }}
-            {% endif %}
-            {{ name }}
-          {% endcall %}
-        {% endif %}
-        {% endset %}
-        {% for rule in spec | dig("rules") or [] %}
-          {% set field = "spec.rules[" ~ loop.index0 ~ "]" %}
-          {% set host = rule | dig("host") or "" %}
-          {% if host and (host | length > 253 or not (host | regex_match(host_pattern))) %}
-            {% call try_part(field=field) %}
-              {{ fail("host is not a lower-case DNS name: " ~ host, reason="InvalidValue", hint="fix spec.rules[].host") }}
-            {% endcall %}
-          {% else %}
-            {% for path in rule | dig("http", "paths") or [] %}
-              {% call try_part(field=field ~ ".http.paths[" ~ loop.index0 ~ "]") %}
-                {{ route(host, path) }}
-              {% endcall %}
-            {% endfor %}
-            {% if default_backend | trim %}
-              {{ map_entry("host-default.map", key=host or "*", value=default_backend | trim) }}
-            {% endif %}
-          {% endif %}
+        {# Loops over the paths of all rules, and then over the default backend for each host. #}
+        {% for path in state.plan.paths %}
+          {{ route(path.host, path) }}
         {% endfor %}
     ingress-service:
       template: |
         {# `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`. #}
-        {% macro no_port(ref, wanted) %}
-          {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " has no port " ~ wanted ~ " for TCP", reason="UnresolvedReference",
-              hint="use a port of the Service; until then clients get 503") }}
-        {% endmacro %}
-
         {# An include inside a macro sees only the variables that the macro names. #}
         {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check) %}
           {% include "ingress-protocol" %}
@@ -816,192 +775,147 @@ spec:
         {% endmacro %}
 
         {% macro servers(ref, mode="http", options={}, address=none) %}
-          {% set service = resources.services.get_single(namespace_name, ref.name) %}
-          {% set wanted = ref | dig("port", "name") or ref | dig("port", "number") %}
-          {% set matching = namespace(port=none) %}
-          {% for port in service | dig("spec", "ports") or [] if port | dig("protocol") in [none, "TCP"] %}
-            {% if matching.port is none and (port.port == wanted or port | dig("name") == wanted) %}
-              {% set matching.port = port %}
-            {% endif %}
-          {% endfor %}
+          {% set service, wanted = resources.services.get_single(namespace_name, ref.name), ref | dig("port", "name") or ref | dig("port", "number") %}
+          {% set port = (service | dig("spec", "ports") or []) | selectattr("name" if wanted is string else "port", "eq", wanted)
+              | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first | default(none) %}
           {% set external = service | dig("spec", "type") == "ExternalName" %}
-          {% set number = ref | dig("port", "number") if external and matching.port is none else matching.port | dig("port") %}
-          {% if not service %}
-            {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " does not exist", reason="UnresolvedReference",
-                hint="create the Service or fix the backend; until then clients get 503") }}
-          {% elif not number %}
-            {{ no_port(ref, wanted) }}
-          {% elif external and mode == "tcp" %}
-            {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " is an ExternalName, which works only for HTTP",
-                reason="UnresolvedReference", hint="use a Service with endpoints") }}
-          {% elif not (external or address or state.policy or matching.port | dig("appProtocol")) or mode == "tcp" %}
-            {{ endpoint_servers(ref, service, matching.port, options) }}
+          {% set number = ref | dig("port", "number") if external and port is none else port | dig("port") %}
+          {% if not number or external and mode == "tcp" %}
+            {% set problem, hint = ["does not exist", "create the Service or fix the backend; until then clients get 503"] if not service
+                else ["has no port " ~ wanted ~ " for TCP", "use a port of the Service; until then clients get 503"] if not number
+                else ["is an ExternalName, which works only for HTTP", "use a Service with endpoints"] %}
+            {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " " ~ problem, reason="UnresolvedReference", hint=hint) }}
+          {% elif not (external or address or state.policy or port.appProtocol) or mode == "tcp" %}
+            {{ endpoint_servers(ref, service, port, options) }}
           {% else %}
-            {% set target = namespace(name=ref.name, port=matching.port, number=number, options={}, keywords=options, address=address,
-                server_name=(service | dig("spec", "externalName") or "") | lower | regex_replace("\\.$", "") if external
-                  else ref.name ~ "." ~ namespace_name ~ ".svc") %}
-            {{ protocol_and_servers(ref, service, target, external) }}
+            {% set server_name = (service.spec.externalName or "") | lower | regex_replace("\\.$", "") if external else ref.name ~ "." ~ namespace_name ~ ".svc" %}
+            {{ protocol_and_servers(ref, service,
+                namespace(name=ref.name, port=port, number=number, options={}, keywords=options, address=address, server_name=server_name), external) }}
           {% endif %}
         {% endmacro %}
     ingress-tls:
       template: |
         {# The certificates of an Ingress. A bad Secret affects only its own entry of spec.tls. #}
+        {% from "_secrets" import find, declare_key_pair %}
         {% for tls in spec.tls %}
-          {% set field = "spec.tls[" ~ loop.index0 ~ "]" %}
-          {% if tls | dig("secretName") %}
-            {% set secret_name = namespace_name ~ "/" ~ tls.secretName %}
-            {% set secret = resources.secrets.get_single(namespace_name, tls.secretName) if resources.secrets is defined else none %}
-            {% if resources.secrets is undefined %}
-              {{ warn(field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
-            {% elif not secret %}
-              {{ warn("Secret " ~ secret_name ~ " does not exist", reason="UnresolvedReference",
-                  hint="create the Secret; until then its hosts get the default certificate") }}
-            {% else %}
-              {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
-              {% set placeholder = not (secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt")) %}
-              {% call try_part(field=field ~ " (Secret " ~ secret_name ~ ")", severity="warning" if placeholder else "error") %}
-                {% set wanted = tls | dig("hosts") or ((spec | dig("rules") or []) | map("dig", "host") | select | list) %}
-                {% set hosts = wanted | map("regex_search", host_pattern) | select | list %}
-                {% if hosts | length < wanted | length %}
-                  {{ warn(field ~ ": hosts that are not lower-case DNS names are skipped: " ~ wanted | reject("in", hosts) | join(", "),
-                      reason="InvalidValue", severity="error", hint="fix the hosts") }}
-                {% endif %}
-                {% if hosts or not wanted %}
-                  {% set pem = certificate(namespace_name ~ "_" ~ tls.secretName ~ ".pem",
-                      secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
-                      secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode),
-                      keep_last=true) %}
-                  {# Without any host, the names in the certificate apply. #}
-                  {% if state | dig("options") is none and not (annotation_vocabularies is defined and hosts | select("startingwith", "*.") | list) %}
-                    {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
-                  {% else %}
-                    {% with visible = [pem, hosts, spec, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
-                  {% endif %}
-                {% endif %}
-              {% endcall %}
-            {% endif %}
+          {% if not tls | dig("secretName") %}{% continue %}{% endif %}
+          {% set field, secret_name = "spec.tls[" ~ loop.index0 ~ "]", namespace_name ~ "/" ~ tls.secretName %}
+          {% set secret = result_of(find, "secrets", namespace_name, tls.secretName) %}
+          {% if resources.secrets is undefined %}
+            {{ warn(field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
+          {% elif not secret %}
+            {{ warn("Secret " ~ secret_name ~ " does not exist", reason="UnresolvedReference",
+                hint="create the Secret; until then its hosts get the default certificate") }}
+          {% else %}
+            {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
+            {% set placeholder = not (secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt")) %}
+            {% call try_part(field=field ~ " (Secret " ~ secret_name ~ ")", severity="warning" if placeholder else "error") %}
+              {% set wanted = tls.hosts or (spec.rules or []) | map("dig", "host") | select | list %}
+              {% set hosts = wanted | map("regex_search", host_pattern) | select | list %}
+              {% if hosts | length < wanted | length %}
+                {{ warn(field ~ ": hosts that are not lower-case DNS names are skipped: " ~ wanted | reject("in", hosts) | join(", "),
+                    reason="InvalidValue", severity="error", hint="fix the hosts") }}
+              {% endif %}
+              {# Without any host, the names in the certificate apply. #}
+              {% set pem = result_of(declare_key_pair, secret) if hosts or not wanted else none %}
+              {% if pem and (state | dig("options") is not none or annotation_vocabularies is defined and hosts | select("startingwith", "*.") | first) %}
+                {% with visible = [pem, hosts, spec, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
+              {% elif pem %}
+                {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
+              {% endif %}
+            {% endcall %}
           {% endif %}
         {% endfor %}
     ingress-unhandled-annotations:
       template: |
         {# Reports annotations that have no effect, and sets `state.closed` if one of them restricts access. A library that
            implements annotations prints their keys in a snippet of the hook `handled-annotations`. #}
-        {% set handled = hook("handled-annotations") | split | list + (state.handled | default([])) %}
-        {% set known = ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check", "https-redirect",
-            "hsts", "backend-protocol", "backend-ca-secret", "backend-client-secret", "backend-server-name", "tls-passthrough"] %}
-        {% set access = ["allow-list", "deny-list", "auth-url", "basic-auth-secret", "client-ca-secret", "client-certificate", "client-subject-pattern"] %}
-        {% set foreign_access = ["whitelist-source-range", "allowlist-source-range", "denylist-source-range", "whitelist", "allowlist", "allow-list",
-            "blacklist", "denylist", "deny-list", "auth-url", "auth-type", "auth-secret", "auth-tls-secret", "auth-tls-match-cn", "client-ca"] %}
-        {% set native = known + access + ((annotation_vocabularies | default({})) | dig("haptic", "keys") or {}) | list %}
-        {% set found = namespace(access=[], foreign=[], unknown=[]) %}
-        {% for key, value in annotations | items if key not in handled %}
-          {% set name = key | regex_search("^(?:(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
-          {% if name is not none %}
-            {% set text = value | string | trim %}
-            {% if name in ["whitelist-source-range", "allowlist-source-range", "whitelist", "allowlist", "allow-list"] %}
-              {# cert-manager's solver allows every address. #}
-              {% set networks = text | split(",") | map("trim") | list %}
-              {% set restricts = text and not ("0.0.0.0/0" in networks and "::/0" in networks) %}
-            {% elif name in ["auth-tls-secret", "auth-tls-verify-client"] %}
-              {% set restricts = text and annotations | dig(key | replace("auth-tls-secret", "auth-tls-verify-client")) != "off" %}
-            {% elif name == "enable-global-auth" %}
-              {% set restricts = text | lower in ["true", "t", "1"] %}
-            {% elif name | regex_match("snippet$|^config-") %}
-              {% set restricts = text | regex_match("(?:^|[\\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request\\w*|"
-                  ~ "ssl_verify_client|access_by_lua\\w*|(?:return|status)\\s+4\\d\\d)(?:[\\s;{]|$)") %}
-            {% else %}
-              {% set restricts = text and name in ["auth-url", "auth-type", "auth-secret", "auth-tls-match-cn", "client-ca", "oauth",
-                  "denylist-source-range", "blacklist", "denylist", "deny-list"] %}
-            {% endif %}
-            {% set meant = name | closest_name(foreign_access) if text and name not in foreign_access else none %}
-            {% if restricts or meant %}
-              {% set found.access = found.access + [key ~ ("" if restricts else " (did you mean " ~ key | replace(name, meant) ~ "?)")] %}
-            {% else %}
-              {% set found.foreign = found.foreign + [key] %}
-            {% endif %}
-          {% elif key is startingwith("haptic.rs/") and key[10:] not in known %}
-            {% set name = key[10:] %}
-            {% set meant = name | closest_name(native) or ("allow-list" if name | regex_match("^(?:allow|white)-?list") else "deny-list"
-                if name | regex_match("^(?:deny|black|block)-?list") else "basic-auth-secret" if name in ["auth-secret", "basic-auth"] else none) %}
-            {% set label = key ~ (" (did you mean haptic.rs/" ~ meant ~ "?)" if meant and meant != name else "") %}
-            {% if value | string | trim and meant in access %}
-              {% set found.access = found.access + [label] %}
-            {% else %}
-              {% set found.unknown = found.unknown + [label] %}
-            {% endif %}
+        {% with keys = annotations | reject("in", hook("handled-annotations") | split | list) | reject("in", state.handled or []) | list %}
+          {% if keys %}
+            {% from "_filters" import translate %}
+            {% set state.closed = result_of(translate, "haptic_unhandled_annotations",
+                {"annotations": annotations, "keys": keys, "unenforced_access_control": unenforced_access_control}) or state.closed %}
           {% endif %}
-        {% endfor %}
-        {% if found.access and unenforced_access_control == "serve" %}
-          {{ warn("the routes are open to everybody, because no loaded library enforces " ~ found.access | sort | join(", "),
-              reason="InvalidValue", hint="enforce access control in the application, or set extraContext.unenforced_access_control to close") }}
-        {% elif found.access %}
-          {% set state.closed = true %}
-          {{ warn("the routes are closed with 403, because no loaded library enforces " ~ found.access | sort | join(", "),
-              reason="InvalidValue", severity="error",
-              hint="load a library that enforces it, remove the annotation, or set extraContext.unenforced_access_control to serve") }}
-        {% endif %}
-        {% if found.foreign %}
-          {{ warn("annotations of another ingress controller have no effect: " ~ found.foreign | sort | join(", "),
-              hint="load the library for that controller, or remove them") }}
-        {% endif %}
-        {% if found.unknown %}
-          {{ warn("unknown annotations have no effect: " ~ found.unknown | sort | join(", "), reason="InvalidValue",
-              hint="docs/reference/annotations.md lists the keys" if annotation_vocabularies is defined
-                else "load the library annotations, or use one of haptic.rs/" ~ known | join(", ")) }}
-        {% endif %}
+        {% endwith %}
     ingress:
       template: |
         {# Renders one Ingress, `item`. It prints nothing; it declares backends, map entries and certificates.
            Each `ingress-*` snippet can be overridden on its own. It sees the variables and macros that are defined above its import. #}
-        {% set namespace_name = item.metadata.namespace %}
-        {% set annotations = item | dig("metadata", "annotations") or {} %}
+        {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
         {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
-        {% set state = namespace(closed=false, declared=[], policy={}, options=none, handled=[], extra_hosts={}, spec=item.spec,
-            created=item.metadata.creationTimestamp | default("~")) %}
-        {% if untrusted_tenants %}
-          {% include "_ingress-owned-hosts" %}
-        {% endif %}
-        {% set spec = state.spec %}
+        {% set state = namespace(closed=false, declared=[], policy={}, options=none, summary=none) %}
+        {% from "_ingress-filters" import owned_spec, close_paths, plan_routes %}
+        {% set spec = result_of(owned_spec) if untrusted_tenants else item.spec %}
         {# First, so that a protected Ingress is closed whichever later step fails. #}
-        {% from "_ingress-guards" import restricting_keys, close_paths %}
-        {% set is_restricted = (annotations or default_annotations) and restricting_keys(annotations) | trim %}
-        {% if is_restricted %}
-          {% call on_failure() %}{{ close_paths() }}{% endcall %}
-        {% endif %}
         {% if annotation_vocabularies is defined %}
-          {% include "annotated-options" %}
-          {% if not is_restricted and (state.closed or state | dig("protected")) %}
-            {% call on_failure() %}{{ close_paths() }}{% endcall %}
-          {% endif %}
+          {% include "_annotated-options" %}
+        {% elif annotations or default_annotations %}
+          {% do result_of(close_paths, spec, "failed-and-restricted") %}
         {% endif %}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}
+          {% set state.policy = {} if state.closed else state.policy %}
           {% include "ingress-policy" %}
         {% endif %}
         {% from "ingress-annotations" import balance, check, settings %}
         {% from "ingress-names" import shortened, name_of %}
         {% from "ingress-endpoints" import endpoint_servers %}
         {% from "ingress-service" import servers %}
+        {% from "route-declarations" import declare_backend, declare_route %}
         {% from "ingress-backend" import declare %}
-        {% from "ingress-path" import route %}
-
-        {% if state.options is none %}
-          {% if state.closed %}
-            {{ close_paths() }}
-          {% endif %}
-          {% include "ingress-rules" %}
-        {% else %}
-          {% include "annotated-ingress" %}
-        {% endif %}
-        {% if tls_passthrough is defined and tls_passthrough and not state.options | dig("canary") %}
+        {% include "_ingress-routes" %}
+        {% if tls_passthrough and not state.options | dig("canary") %}
           {% include "ingress-passthrough" %}
         {% endif %}
         {% if spec | dig("tls") and not state.policy | dig("passthrough") and not state.options | dig("canary") %}
           {% include "ingress-tls" %}
         {% endif %}
-        {% if not untrusted_tenants and not state.options | dig("canary") %}
-          {% include "_ingress-paths" %}
-        {% endif %}
+    route-declarations:
+      template: |
+        {# The calls that declare routes and their backends. docs/reference/routes.md describes their arguments. #}
+
+        {# Returns the map entries of a route, or its problem. #}
+        {% macro encode_route(route) %}
+          {% set support = "policies" if annotation_vocabularies is defined
+              else "filters" if "routing-rules" in find_templates("txn\\.filters") else "backends" %}
+          {{ returns([route, normalize_paths is true, support] | haptic_route_entries) }}
+        {% endmacro %}
+
+        {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
+        {% macro declare_route(route, on_error="close") %}
+          {% set result = result_of(encode_route, route) %}
+          {% set declared = result.route %}
+          {% if result.problem and (on_error == "fail" or not declared) %}
+            {{ fail(result.problem, hint="fix or shorten the settings of the route") }}
+          {% elif result.problem %}
+            {{ warn("the route is closed with 403: " ~ result.problem, reason="RouteClosed", severity="error",
+                hint="fix the object or the template; docs/reference/routes.md lists the fields") }}
+          {% endif %}
+          {% for entry in declared.entries %}
+            {{ map_entry(entry.map, key=entry.key, join=entry.join or none, guard=declared.guard, value=entry.value or declared.value,
+                order=none if entry.value else declared.order, backends=none if entry.value else declared.backends) }}
+          {% endfor %}
+          {% if route.listener and route.hosts | select("startingwith", "*.") | list %}
+            {{ emit("routing-wildcards", key=["routes.map", route.listener]) }}
+          {% endif %}
+        {% endmacro %}
+
+        {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
+        {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http") %}
+          {% set body = caller if caller is defined else none %}
+          {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
+              hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
+            {% if body %}{{ body() }}{% else %}{% from "_service-backend" import service_body %}{{ service_body(service, protocol) }}{% endif %}
+          {% endcall %}
+        {% endmacro %}
+
+        {# Sends the requests for a host name to a listener. `socket` is the name of a bind and starts with `routes:`. #}
+        {% macro add_listener(socket, host, listener) %}
+          {{ map_entry("listeners.map", key=[socket, "|", host], value=listener) }}
+          {% if host is startingwith("*.") %}
+            {{ emit("routing-wildcards", key=["listeners.map", socket]) }}
+          {% endif %}
+        {% endmacro %}
     routed/10-closed-paths:
       template: |
         {# Closes the paths under a prefix, but only where a route of the same namespace would serve them. #}
@@ -1010,22 +924,9 @@ spec:
         acl haptic_closed_path {{ (owner ~ "," ~ key ~ "," ~ closed) | literal }} -m found
         {% endfor %}
         http-request deny deny_status 403 if { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_path
-    units/45-ingress-override:
-      template: |
-        {# An override of the snippet `ingress` may be older than the annotations that restrict access, and would ignore them. #}
-        {% from "ingress-classes" import each_ingress %}
-        {% if "ingress" not in find_templates("annotated-options" if annotation_vocabularies is defined else "ingress-unhandled-annotations") %}
-        {% if unenforced_access_control == "close" %}
-          {{ each_ingress("_ingress-bypassed") }}
-        {% endif %}
-        {% endif %}
     units/46-ingress-host-owners:
       template: |
         {% if untrusted_tenants %}
-          {% if "ingress" not in find_templates("_ingress-owned-hosts") %}
-            {{ fail("the override of the snippet `ingress` does not enforce spec.extraContext.untrusted_tenants",
-                hint="remove the override, or base it on the current text from `haptic library export ingress`") }}
-          {% endif %}
           {% from "ingress-classes" import each_ingress %}
           {{ each_ingress("_ingress-host-claims") }}
           {{ render_each("_ingress-host-owner", collected_keys("ingress-host-claims")) }}

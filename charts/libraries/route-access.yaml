@@ -341,182 +341,29 @@ spec:
           end
         end)
   templateSnippets:
-    _annotated-access:
-      template: |
-        {# Macros that look up what the access control in `options` needs. #}
-        {% from "_annotated-references" import is_permitted, read_secret, read_client_ca, share_service, locate %}
-
-        {# Returns whether anybody can log in. #}
-        {% macro declare_users(secret, format) %}
-          {% from "_annotations" import report %}
-          {% set data = result_of(read_secret, secret, "basic-auth-secret") %}
-          {% if data is not none %}
-            {% set users = {"secret": secret, "format": format, "data": data if format == "map" else data | select_keys(["auth"])}
-                | haptic_read_passwords %}
-            {% for key, value in users.entries %}
-              {{ map_entry("credentials.map", key=key, value=value) }}
-            {% endfor %}
-            {% for hash in users.hashes %}
-              {{ emit("password-hashes", key=secret.partition("/")[0], value=hash) }}
-            {% endfor %}
-            {{ report(users.findings) }}
-            {{ returns(users.entries | bool) }}
-          {% endif %}
-        {% endmacro %}
-
-        {% macro locate_auth(options, hosts) %}
-          {% set url = options["auth-url"] %}
-          {% if "auth-service" in options %}
-            {% set shared = result_of(share_service, options, "auth-service", url | regex_search("^https?") or "http") %}
-            {{ returns({"backend": shared, "host": url | regex_search("://([^/?]*)"),
-                "path": url | regex_replace("^[^/]*//[^/?]*", "")} if shared else none) }}
-          {% else %}
-            {{ returns(result_of(locate, options, "auth-url", hosts)) }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns whether all hosts verify their clients with this Secret. #}
-        {% macro verifies_clients(secret, hosts) %}
-          {% if not secret %}
-            {{ warn("the Ingress asks for client certificates, but names no CA", reason="InvalidValue", severity="error",
-                hint="add the annotation for the CA's Secret") }}
-          {% elif result_of(read_client_ca, secret) %}
-            {{ returns(true) }}
-            {% for host in hosts %}
-              {% set used = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
-              {% if used != secret %}
-                {{ warn("host " ~ host ~ " already verifies clients with Secret " ~ used if used
-                    else "client certificates need a host in every rule",
-                    reason="RouteConflict" if used else "InvalidValue", severity="error", hint="use one CA for each host") }}
-                {{ returns(false) }}
-              {% endif %}
-            {% endfor %}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns the text as configuration, if the operator allows that. #}
-        {% macro accept_directives(text) %}
-          {% call try_part(field="the annotation with HAProxy directives") %}
-            {% if untrusted_tenants %}
-              {{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}
-            {% endif %}
-            {{ returns(text | raw) }}
-          {% endcall %}
-        {% endmacro %}
-
-        {# Returns the destination `auth`, the backend's `directives`, and whether the routes are `closed`. #}
-        {% macro resolve_access(options, hosts) %}
-          {% set closes, access = unenforced_access_control == "close", namespace(enforced=true) %}
-          {% for option in ["backend-ca-secret", "backend-client-secret"] if "/" in options.get(option, "") %}
-            {% set access.enforced = result_of(is_permitted, "Secret", options[option], option, options[option]) and access.enforced %}
-          {% endfor %}
-          {% set text = options.get("backend-directives") %}
-          {% set directives = result_of(accept_directives, text) if text else none %}
-          {% if text and not directives and closes and text | regex_match("\\b(?:deny|reject|tarpit|silent-drop|auth|return|redirect|lua)\\b") %}
-            {% set access.enforced = false %}
-          {% endif %}
-          {% if "basic-auth-secret" in options %}
-            {% set format = options.get("basic-auth-format", "htpasswd") %}
-            {% set access.enforced = result_of(declare_users, options["basic-auth-secret"], format) and access.enforced %}
-          {% endif %}
-          {% set auth = result_of(locate_auth, options, hosts) if "auth-url" in options else none %}
-          {% if "auth-url" in options %}
-            {% set access.enforced = auth and access.enforced %}
-          {% elif options.get("default-auth") and closes %}
-            {% set access.enforced = false %}
-            {{ warn("the Ingress asks for the default authentication, but there is none", reason="UnresolvedReference",
-                hint="set an auth-url in the setting default_annotations, or remove the annotation") }}
-          {% endif %}
-          {% if options.get("client-certificate") != "off"
-              and options | select_keys(["client-certificate", "client-ca-secret", "client-subject-pattern"]) %}
-            {% set access.enforced = result_of(verifies_clients, options.get("client-ca-secret"), hosts) and access.enforced %}
-          {% endif %}
-          {{ returns({"closed": not access.enforced, "auth": auth, "directives": directives}) }}
-        {% endmacro %}
-
-        {# Returns that with the backend `fallback` and the destination `mirror`, or none if the routes must be closed. #}
-        {% macro resolve_references(options, hosts) %}
-          {% call try_part(field="metadata.annotations") %}
-            {% set access = result_of(resolve_access, options, hosts) %}
-            {% set fallback = result_of(share_service, options, "fallback-service") if "fallback-service" in options else none %}
-            {% set mirror = result_of(locate, options, "mirror-url", hosts) if "mirror-url" in options else none %}
-            {% if options.get("error-statuses") and "fallback-service" not in options %}
-              {{ warn("the backend's errors are not replaced, because no Service has the error pages", reason="IgnoredAnnotation",
-                  hint="set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting default_annotations") }}
-            {% endif %}
-            {{ returns(none if access.closed else dict(access, fallback=fallback, mirror=mirror)) }}
-          {% endcall %}
-        {% endmacro %}
-    _annotated-borrowed-certificates:
-      template: |
-        {# A client CA needs a crt-list entry. Without a certificate of its own, a host uses that of its namespace or the default one. #}
-        {% for host in hosts %}
-          {% set found = namespace(own=false, secret=none) %}
-          {% for other in [item] + resources.ingresses.fetch(namespace_name) if not found.secret %}
-            {% for tls in other | dig("spec", "tls") or [] if tls | dig("secretName") and not found.secret %}
-              {% set names = tls | dig("hosts") or (other | dig("spec", "rules") or []) | map("dig", "host") | list %}
-              {% if host in names or host | regex_replace("^[^.]*", "*") in names %}
-                {% set found.own, found.secret = found.own or other.metadata.name == item.metadata.name, found.secret or [namespace_name, tls.secretName] %}
-              {% endif %}
-            {% endfor %}
-          {% endfor %}
-          {% set source = found.secret or ([default_certificate.namespace, default_certificate.name] if default_certificate | dig("name") else none) %}
-          {% set secret = resources.secrets.get_single(*source) if source and not found.own else none %}
-          {% if secret %}
-            {% call try_part(field="the certificate for host " ~ host) %}
-              {% with visible = [state, namespace_name],
-                  hosts = [host], spec = {}, pem = certificate(source | join("_") ~ ".pem",
-                  secret | dig("stringData", "tls.crt") or ((secret | dig("data", "tls.crt") or "") | b64decode),
-                  secret | dig("stringData", "tls.key") or ((secret | dig("data", "tls.key") or "") | b64decode), keep_last=true) %}
-                {% include "annotated-certificate" %}
-              {% endwith %}
-            {% endcall %}
-          {% elif not found.own %}
-            {{ warn("host " ~ host ~ " cannot request client certificates, because it has no server certificate", reason="UnresolvedReference",
-                hint="add the host to spec.tls, or set default_certificate; until then clients without a certificate are rejected") }}
-          {% endif %}
-        {% endfor %}
     annotated-certificate:
       template: |
         {# Declares the crt-list entries of the certificate `pem` for `hosts`. A host with a client CA requests a certificate but
            does not require one, because its other Ingresses may need none. #}
-        {% from "_annotated-references" import read_client_ca %}
-        {# HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one, and with it the wildcard's CA. #}
-        {% macro older_names(hosts) %}
-          {% for host in hosts | select("startingwith", "*.") %}
-            {% for other in (collected("ingress-ca-hosts", host) | rejectattr("namespace", "eq", namespace_name)
-                | selectattr("created", "lt", state | dig("created") or "") | list)[:100 // hosts | length] %}
-              !{{ other.host }}
-            {% endfor %}
-          {% endfor %}
-        {% endmacro %}
-        {% set names = namespace(all=hosts or certificate_names(pem), plain=[]) %}
-        {% for host in (spec | dig("rules") or []) | map("dig", "host") | select
-            if host | regex_replace("^[^.]*", "*") in names.all and collected("ingress-hosts", namespace_name, host) | selectattr("ca") | list %}
-          {% set names.all = names.all + [host] %}
-        {% endfor %}
-        {% for extra, host in state.extra_hosts | items if host in names.all or host | regex_replace("^[^.]*", "*") in names.all %}
-          {% set names.all = names.all + [extra] %}
-        {% endfor %}
-        {% for host in names.all | unique %}
-          {% set reference = collected("ingress-hosts", namespace_name, host) | map("dig", "ca") | select | first | default(none) %}
-          {% if reference %}
-            {% set client, name = result_of(read_client_ca, reference), reference | replace("/", "_") %}
-            {{ crt_list_entry("https.crtlist", pem, sni=[host] + older_names([host]) | split | list, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", client.ca).strip()
-                ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", client.crl).strip() if client.crl else "")) }}
-            {% set version = ((client.ca ~ (client.crl or "")) | sha256)[:16] %}
-            {{ map_entry("client-cas.map", key=host, value=reference, guard=true) }}
-            {{ map_entry("client-cas.map", key=[host, "|", certificate_fingerprint(pem)], value=reference, guard=true) }}
-            {{ map_entry("client-ca-versions.map", key=reference, value=version, guard=true) }}
+        {% from "_ingress-filters" import translate, metadata %}
+        {% from "_secrets" import find, read %}
+        {% for entry in result_of(translate, "haptic_ingress_certificate", {"metadata": metadata, "spec": spec,
+            "names": hosts or certificate_names(pem), "extra_hosts": state | dig("plan", "annotated", "extra_hosts") or {}}) %}
+          {% if entry.ca %}
+            {% set secret, name = result_of(find, "secrets", *entry.ca.split("/")), entry.ca | replace("/", "_") %}
+            {% set ca, crl = result_of(read, secret, "ca.crt"), result_of(read, secret, "ca.crl") %}
+            {% set version = ((ca ~ crl) | sha256)[:16] %}
+            {{ crt_list_entry("https.crtlist", pem, sni=entry.sni, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", ca).strip()
+                ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", crl).strip() if crl else "")) }}
+            {{ map_entry("client-cas.map", key=entry.sni[0], value=entry.ca, guard=true) }}
+            {{ map_entry("client-cas.map", key=[entry.sni[0], "|", certificate_fingerprint(pem)], value=entry.ca, guard=true) }}
+            {{ map_entry("client-ca-versions.map", key=entry.ca, value=version, guard=true) }}
             {# Only a reload empties the session cache, so that valid clients verify their certificates again. #}
-            {% set path = file("client-ca_" ~ name ~ ".version", version) %}
+            {% do file("client-ca_" ~ name ~ ".version", version) %}
           {% else %}
-            {% set names.plain = names.plain + [host] %}
+            {{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}
           {% endif %}
         {% endfor %}
-        {% if names.plain or not names.all %}
-          {{ crt_list_entry("https.crtlist", pem, sni=names.plain + older_names(names.plain) | split | list) }}
-        {% endif %}
     annotation-password:
       template: |
         {% set total = namespace(cost=0) %}

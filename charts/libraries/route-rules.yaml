@@ -311,18 +311,6 @@ spec:
           request:reply(status, { ["content-type"] = { content_type } }, text)
         end
   templateSnippets:
-    _annotated-redirects:
-      template: |
-        {# Declares the redirects for requests that no path takes. #}
-        {% set redirects, own = {"hosts": hosts, "options": options} | haptic_ingress_redirects, {"name": route_name, "shared": true} %}
-        {% for source, host, target in redirects.hosts if result_of(free_hosts, [source]) %}
-          {{ declare_route(dict(own, hosts=[source], match={"type": "default"}, targets=[target])) }}
-          {% set state.extra_hosts = dict(state.extra_hosts, **{source: host}) %}
-        {% endfor %}
-        {% set with_root = paths | selectattr("is_root") | map(attribute="host") | list %}
-        {% for host in hosts if redirects.root and references and host | regex_match(host_pattern) and host not in with_root %}
-          {{ declare_route(dict(own, hosts=[host], match={"type": "root"}, targets=[redirects.root])) }}
-        {% endfor %}
     global/92-route-rules:
       template: |
         {% set maps = ["path-exact.map", "path-prefix-exact.map", "path-prefix.map", "host-default.map", "closed-paths.map"] %}

@@ -8,8 +8,6 @@ spec:
   requires:
     libraries:
     - base
-    plugins:
-    - routes
   files:
     route-checks.lua:
       template: |
@@ -652,54 +650,6 @@ spec:
         lua-load-per-thread general/routing.lua
         lua-load-per-thread general/route-filters.lua
         set-var proc.mirror_token uuid
-    route-declarations:
-      template: |
-        {# The calls that declare routes and their backends. docs/reference/routes.md describes their arguments. #}
-
-        {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
-        {% macro declare_route(route, on_error="close") %}
-          {% set result = {"route": route, "normalize_paths": normalize_paths | default(false) | bool,
-              "has_policies": annotation_vocabularies is defined} | haptic_route_entries %}
-          {% set declared = result.route %}
-          {% if result.problem and (on_error == "fail" or not declared) %}
-            {{ fail(result.problem, hint="fix or shorten the settings of the route") }}
-          {% elif result.problem %}
-            {{ warn("the route is closed with 403: " ~ result.problem, reason="RouteClosed", severity="error",
-                hint="fix the object or the template; docs/reference/routes.md lists the fields") }}
-          {% endif %}
-          {% for entry in declared.entries %}
-            {{ map_entry(entry.map, key=entry.key, value=entry.value or declared.value, join=entry.join, guard=declared.guard,
-                order=[] if entry.value else declared.order, backends=[] if entry.value else declared.backends) }}
-          {% endfor %}
-          {% if route.listener and route.hosts | select("startingwith", "*.") | list %}
-            {{ emit("routing-wildcards", key=["routes.map", route.listener]) }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Declares a backend with the endpoints of a Service port. It needs the library `annotations`. #}
-        {% macro declare_backend(name, service, protocol=none, balance="roundrobin") %}
-          {% set namespace_name, check, options = service.namespace, none, {} %}
-          {% set state = namespace(policy={"protocol": protocol} if protocol else {}) %}
-          {% if protocol not in [none, "http", "https", "h2c", "h2", "grpc", "grpcs"] %}
-            {{ fail("the protocol " ~ protocol ~ " is unknown", hint="use http, https, h2c, h2, grpc or grpcs") }}
-          {% endif %}
-          {% from "ingress-names" import shortened %}
-          {% from "ingress-endpoints" import endpoint_servers %}
-          {% from "ingress-service" import servers %}
-          {% set rules %}{% include "annotated-profile" %}{% endset %}
-          {% call backend(name, from="haptic", balance=balance, hash_type="consistent" if balance in ["source", "uri"] else none) %}
-            {{ rules }}
-            {{ servers({"name": service.name, "port": {"name" if service.port is string else "number": service.port}}) }}
-          {% endcall %}
-        {% endmacro %}
-
-        {# Sends the requests for a host name to a listener. `socket` is the name of a bind and starts with `routes:`. #}
-        {% macro add_listener(socket, host, listener) %}
-          {{ map_entry("listeners.map", key=[socket, "|", host], value=listener) }}
-          {% if host is startingwith("*.") %}
-            {{ emit("routing-wildcards", key=["listeners.map", socket]) }}
-          {% endif %}
-        {% endmacro %}
     routed/00-select-target:
       template: |
         {% from "routing-rules" import select_target, http_rule %}

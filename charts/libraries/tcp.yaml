@@ -65,22 +65,18 @@ spec:
         {% endfor %}
     tcp-backend:
       template: |
-        {% set namespace_name = entry.namespace %}
-        {% set state = namespace(policy={}) %}
-        {% set check = none %}
-        {% from "ingress-names" import shortened %}
-        {% from "ingress-endpoints" import endpoint_servers %}
-        {% from "ingress-service" import servers %}
-        {% set port = {"name": entry.service_port} if entry.service_port is string else {"number": entry.service_port} %}
+        {% from "route-declarations" import declare_backend %}
+        {% from "_service-backend" import service_servers %}
         {% set declared %}
         {% call try_part(field="the TCP service " ~ name) %}
-          {% call backend("tcp-service:" ~ name, from="haptic-tcp", mode="tcp", balance="leastconn") %}
-            {{ servers({"name": entry.service, "port": port}, mode="tcp", options={"send_proxy_v2": entry | dig("send_proxy")}) }}
+          {% call declare_backend("tcp-service:" ~ name, mode="tcp", balance="leastconn") %}
+            {{ service_servers({"namespace": entry.namespace, "name": entry.service, "port": entry.service_port}, mode="tcp",
+                options={"send_proxy_v2": entry | dig("send_proxy")}) }}
           {% endcall %}
           true
         {% endcall %}
         {% endset %}
         {# The frontend needs its backend even if the tenant's endpoints are unusable. #}
         {% if not declared | trim %}
-          {% call backend("tcp-service:" ~ name, from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
+          {% call declare_backend("tcp-service:" ~ name, mode="tcp", balance="leastconn") %}{% endcall %}
         {% endif %}

@@ -133,6 +133,21 @@ def report_times(tests: list[TestResult]) -> None:
     print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
 
 
+def compile_plugins() -> None:
+    """Fills the plugin cache that the end-to-end tests share, so that the first ones do not all compile the same modules."""
+    binary, plugins = os.environ.get("HAPTIC_BIN"), os.environ.get("HAPTIC_PLUGINS_DIR")
+    if not binary or not plugins:
+        return
+    shared = Path(binary).with_name("e2e-plugin-cache")
+    shared.mkdir(mode=0o700, exist_ok=True)
+    with tempfile.TemporaryDirectory() as cache:
+        (Path(cache) / "haptic").mkdir()
+        (Path(cache) / "haptic/plugin-cache").symlink_to(shared.resolve())
+        for name in ("routes", "gateway-api"):
+            command = [binary, "plugin", "inspect", f"{plugins}/{name}.wasm"]
+            subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stdout=subprocess.DEVNULL, check=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--local", action="store_true", help="run only the tests of `make check`")
@@ -148,6 +163,8 @@ def main() -> None:
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
             sys.exit(f"error: the tests need {MIN_FREE_BYTES >> 30} GiB of free space in {directory}: try `make clean`")
+    if any(suite.label.startswith("e2e") for suite in suites):
+        compile_plugins()
     print(f"running {len(suites)} suites; their output is in {LOGS}", flush=True)
 
     started = time.monotonic()

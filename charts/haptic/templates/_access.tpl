@@ -119,10 +119,10 @@ the admission webhook may have to fetch an object that is not in its cache yet.
 {{- end -}}
 {{- $kind := printf "%s/%s" $group $resource.resources -}}
 {{- $clusterScoped := has $kind (include "haptic.clusterScopedResources" . | fromYamlArray) -}}
-{{- $hasStatus := and $withStatus (eq $kind "networking.k8s.io/ingresses") -}}
-{{- $declaresStatus := kindIs "map" $resource.status -}}
+{{- $listsAddresses := and $withStatus (or $resource.addressList (eq $kind "networking.k8s.io/ingresses")) -}}
+{{- $writesStatus := or $listsAddresses (kindIs "map" $resource.status) -}}
 {{- $verbs := list "list" "watch" -}}
-{{- if or $hasStatus $declaresStatus (eq ($resource.store | default "") "on-demand") (and $hasWebhook $byNames (not $clusterScoped)) -}}
+{{- if or $writesStatus (eq ($resource.store | default "") "on-demand") (and $hasWebhook $byNames (not $clusterScoped)) -}}
 {{- $verbs = prepend $verbs "get" -}}
 {{- end -}}
 {{- range ternary (list "") ($resource.namespaces | default (list "")) $clusterScoped -}}
@@ -134,11 +134,8 @@ the admission webhook may have to fetch an object that is not in its cache yet.
 {{- $eventScope := ternary (ternary "" "default" $clusterWide) . $clusterScoped -}}
 {{- if not (hasKey $scopes $eventScope) -}}{{- $_ := set $scopes $eventScope dict -}}{{- end -}}
 {{- $_ := set (get $scopes $eventScope) "events.k8s.io|events|" (list "create" "patch") -}}
-{{- if $declaresStatus -}}
+{{- if $writesStatus -}}
 {{- $_ := set $rules (printf "%s|%s/status|%s" $group $resource.resources $name) (list "patch") -}}
-{{- end -}}
-{{- if $hasStatus -}}
-{{- $_ := set $rules "networking.k8s.io|ingresses/status|" (list "patch") -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

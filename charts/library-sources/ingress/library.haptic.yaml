@@ -4,7 +4,7 @@ metadata:
   name: ingress
 spec:
   revision: "1"
-  requires: {libraries: [base]}
+  requires: {libraries: [base], plugins: [routes]}
   recommends: {libraries: [ssl]}
   watchedResources:
     ingresses:
@@ -12,6 +12,7 @@ spec:
       resources: ingresses
       indexBy: ["metadata.namespace", "metadata.name"]
       enableValidationWebhook: true
+      addressList: loadBalancer.ingress
     ingressclasses:
       apiVersion: networking.k8s.io/v1
       resources: ingressclasses

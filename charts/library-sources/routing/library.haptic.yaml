@@ -5,4 +5,4 @@ metadata:
   name: routing
 spec:
   revision: "1"
-  requires: {libraries: [base], plugins: [routes]}
+  requires: {libraries: [base]}

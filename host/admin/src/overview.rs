@@ -18,7 +18,12 @@ use std::{fmt, sync::Arc};
 pub use document::StatusDocument;
 use haptic_kubernetes::{Leadership, States};
 use haptic_model::Finding;
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, explain::Explainer, plugin_loader::PluginState};
+use haptic_pipeline::{
+    clock::WallClock,
+    compiled::ActiveConfig,
+    explain::{Explainer, RouteTracer},
+    plugin_loader::PluginState,
+};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     events::{Event, EventKind, Render},
@@ -45,6 +50,7 @@ pub struct ProcessInfo {
     pub plugins: watch::Receiver<Arc<Vec<PluginState>>>,
     /// `None` in standalone mode, where the configuration's state comes from events.
     pub config_state: Option<watch::Receiver<Arc<ConfigState>>>,
+    pub tracer: RouteTracer,
 }
 
 /// Information about the active iteration.
@@ -147,16 +153,18 @@ impl Overview {
 
     /// Runs `query` on the deployed render, or else on the newest one. Returns `None` if nothing has been rendered yet.
     /// This can be slow for a large configuration.
-    pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>) -> T) -> Option<T> {
+    pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>, &RouteTracer) -> T) -> Option<T> {
+        let process = self.0.process.read().clone()?;
         let iteration = self.0.iteration.read().clone()?;
         let render = self.0.record.lock().searchable_render(is_leader(Some(&iteration)))?;
         let compiled = iteration.compiled.get();
-        Some(query(Explainer {
+        let explainer = Explainer {
             rendered: &render.output.rendered,
             snapshot: &render.snapshot,
             renderer: &compiled.pipeline.renderer,
             sources: &compiled.sources,
-        }))
+        };
+        Some(query(explainer, &process.tracer))
     }
 
     fn record_event(&self, event: Event, clock: &WallClock) {

@@ -140,9 +140,9 @@ impl Search {
         let search = self.truncated();
         let search_line = !search.line.trim().is_empty();
         let search_route = !search.host.trim().is_empty() || !search.path.trim().is_empty();
-        overview.explain(|explained: Explainer<'_>| SearchResults {
+        overview.explain(|explained: Explainer<'_>, tracer| SearchResults {
             lines: search_line.then(|| explained.lines(&search.line)),
-            route: search_route.then(|| explained.route(&RouteQuery::new(&search.host, &search.path))),
+            route: search_route.then(|| explained.route(tracer, &RouteQuery::new(&search.host, &search.path))),
         })
     }
 }

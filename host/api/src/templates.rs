@@ -107,6 +107,12 @@ pub struct WatchedResource {
     /// controller writes to the same lists. Default: not allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<StatusOwnership>,
+    /// The list in the status of these objects that gets the addresses of `controller.ingressStatus` while they are
+    /// served, such as `loadBalancer.ingress`. Its items have the field `ip` or `hostname`. Default: the list that a
+    /// bundled library names for the same resource, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = r"^[A-Za-z0-9]+(\.[A-Za-z0-9]+)*$"))]
+    pub address_list: Option<String>,
 }
 
 /// How the objects of a watched resource are cached.

@@ -46,6 +46,7 @@ use haptic_model::{Finding, MinorVersion};
 use haptic_pipeline::{
     check::Checkers,
     clock::WallClock,
+    explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
 };
@@ -182,6 +183,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         manifests: findings.clone(),
         plugins: gate.plugins.subscribe(),
         config_state: Some(config_state.subscribe()),
+        tracer: RouteTracer::new(&gate.loader),
     });
     let observers =
         Observers { clock: options.clock.clone(), history: options.history, metrics, traces: options.traces };

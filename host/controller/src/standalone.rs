@@ -26,6 +26,7 @@ use haptic_pipeline::{
     check::Checkers,
     clock::WallClock,
     compiled::ActiveConfig,
+    explain::RouteTracer,
     load_gate::LoadContext,
     plugin_loader::{FETCH_TIMEOUT, FetcherSetupError, PluginLoader, create_fetcher},
     quarantine::Quarantine,
@@ -162,6 +163,7 @@ pub async fn run_standalone(
         manifests: findings.subscribe(),
         plugins: gate.plugins.subscribe(),
         config_state: None,
+        tracer: RouteTracer::new(&gate.loader),
     });
     let health = options.health.iteration(ITERATION);
     let rejected = |errors: &[Finding]| {

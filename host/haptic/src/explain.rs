@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Args, ValueEnum};
-use haptic_pipeline::explain::{Explainer, RouteQuery};
+use haptic_pipeline::explain::{Explainer, RouteQuery, RouteTracer};
 
 use crate::{
     exit,
@@ -18,7 +18,7 @@ use crate::{
 /// text.
 ///
 /// `haptic explain --standalone DIR --host shop.example --path /cart` looks up the route maps as the frontend would,
-/// and shows the matching entry, its object and its servers.
+/// and shows the matching entry, its object, policies and servers, and why a route is closed or an object ignored.
 ///
 /// Passwords are masked, and files with private keys are not searched. A running controller offers the same queries on
 /// its status page and at /debug/explain.
@@ -77,10 +77,11 @@ impl ExplainOptions {
             let result = explained.lines(line);
             (result.total > 0, result.to_string(), serde_json::to_string_pretty(&result)?)
         } else {
+            let tracer = RouteTracer::new(&offline::plugin_loader()?);
             let host = self.host.as_deref().unwrap_or_default();
-            let result = explained.route(&RouteQuery::new(host, self.path.as_deref().unwrap_or_default()));
+            let result = explained.route(&tracer, &RouteQuery::new(host, self.path.as_deref().unwrap_or_default()));
             (
-                result.entry.is_some() || !result.listeners.is_empty(),
+                result.trace.entry.is_some() || !result.trace.listeners.is_empty(),
                 result.to_string(),
                 serde_json::to_string_pretty(&result)?,
             )

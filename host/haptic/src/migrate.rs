@@ -118,11 +118,12 @@ impl MigrateOptions {
         let mut controller = Controller::find(input, &self.classes, config_map)?;
         let selection = Selection::new(input, &self.classes, &controller)?;
         let protection = Protection::new(input, &installations, &selection)?;
-        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &protection.libraries());
+        let loader = crate::offline::plugin_loader()?;
+        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &protection.libraries(), &loader);
         let mut notes = report::missing_input(input, &controller, &vocabularies);
         let mut settings = Settings::translate(input, &controller, &vocabularies);
         protection.carry(&mut settings, &vocabularies, &mut notes);
-        let mut preview = Preview::new(input, &selection, &vocabularies)?;
+        let mut preview = Preview::new(input, &selection, &vocabularies, loader)?;
 
         if let Some(probe) = settings.probe() {
             let findings = preview.render(&settings.context_without_annotations(), &[probe])?;
@@ -143,6 +144,7 @@ impl MigrateOptions {
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
         protection.describe(&mut controller);
+        vocabularies.check()?;
         Ok(Report::new(controller, settings.reports, reports, &findings, notes, values))
     }
 }

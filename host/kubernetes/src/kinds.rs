@@ -42,7 +42,6 @@ pub const CFG: Kind = own("HAProxyCfg", "haproxycfgs");
 pub const MAP_FILE: Kind = own("HAProxyMapFile", "haproxymapfiles");
 pub const GENERAL_FILE: Kind = own("HAProxyGeneralFile", "haproxygeneralfiles");
 pub const CRT_LIST_FILE: Kind = own("HAProxyCRTListFile", "haproxycrtlistfiles");
-pub const INGRESS: Kind = Kind { api_version: "networking.k8s.io/v1", name: "Ingress", resources: "ingresses" };
 pub const SERVICE: Kind = Kind { api_version: "v1", name: "Service", resources: "services" };
 pub const SECRET: Kind = Kind { api_version: "v1", name: "Secret", resources: "secrets" };
 pub const POD: Kind = Kind { api_version: "v1", name: "Pod", resources: "pods" };

@@ -34,6 +34,28 @@ pub trait OutputOwners: Debug + Send + Sync {
 
     /// Returns the parts of a joined map entry in line order. The list is empty for any other entry.
     fn entry_parts(&self, map: &str, key: &str) -> Vec<EntryPart>;
+
+    /// Returns the templates whose function calls declared a part of a unit's output.
+    fn writers(&self, unit: &str, part: DeclaredPart<'_>) -> BTreeSet<Arc<str>>;
+
+    /// Returns the objects whose units have declared or printed anything but a status.
+    fn objects_with_output(&self) -> BTreeSet<&ObjectRef>;
+}
+
+/// A part of a render that a template function writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeclaredPart<'a> {
+    MapEntry {
+        map: &'a str,
+        key: &'a str,
+    },
+    CrtListEntry {
+        list: &'a str,
+        line: &'a str,
+    },
+    Backend(&'a str),
+    /// The servers of a backend.
+    Servers(&'a str),
 }
 
 /// One claim within a joined map entry.

@@ -32,7 +32,8 @@ use haptic_render::TemplateSet;
 use haptic_store::{RawChange, RawKey, RawObject};
 pub use locate::TemplateSources;
 pub(crate) use merge::merge_values;
-pub use settings::{Pacing, Reporting, Settings};
+pub(crate) use requirements::builtin_plugin;
+pub use settings::{AddressList, Pacing, Reporting, Settings};
 
 use crate::http::HttpSources;
 

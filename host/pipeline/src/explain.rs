@@ -7,17 +7,21 @@
 //! `/debug/explain` and `haptic explain` return the same results.
 
 mod lines;
+mod lookups;
+mod notes;
 mod route;
-mod tables;
 mod text;
 
-use haptic_model::{ObjectRef, Rendered, SourceLocation};
+use std::sync::Arc;
+
+use haptic_model::{DeclaredPart, File, ObjectRef, Origin, Rendered, SourceLocation};
 use haptic_render::Renderer;
 use haptic_store::Snapshot;
 pub use lines::{LineMatch, LineResult, MAX_MATCHES};
-pub use route::{RouteQuery, RouteResult};
+pub use route::{RouteQuery, RouteResult, RouteTracer};
 use serde::Serialize;
 
+use self::lines::{declared_part, generating_call};
 use crate::{compiled::find, config::TemplateSources};
 
 /// A render together with its inputs.
@@ -62,26 +66,36 @@ const MAX_TEMPLATE_LINES: usize = 6;
 // === impl Explainer ===
 
 impl Explainer<'_> {
-    /// Finds the origin of `text`, which is line `line` of `file`. For a line that a template function generates
-    /// entirely, `call` is the function call to look for in the template.
-    fn author(&self, file: &str, line: u32, text: &str, call: Option<&str>) -> LineOrigin {
-        let Some(origin) = self.rendered.sources.origin(file, line) else {
+    /// Finds the origin of `text`, which is line `line` of `file`, under the header `section`.
+    fn author(&self, file: &File, line: u32, text: &str, section: Option<&str>) -> LineOrigin {
+        let Some(origin) = self.rendered.sources.origin(file.path.as_str(), line) else {
             return LineOrigin { templates: self.search_all_templates(text), ..LineOrigin::default() };
         };
         let template = self.renderer.display(&origin.template);
-        let candidates = self.renderer.with_includes(&origin.template);
-        let search = |find_lines: &dyn Fn(&str) -> Vec<u32>| -> Vec<TemplateLine> {
+        let search = |candidates: &[Arc<str>], find_lines: &dyn Fn(&str) -> Vec<u32>| -> Vec<TemplateLine> {
             let lines = candidates.iter().flat_map(|name| find_lines(name).into_iter().map(move |line| (name, line)));
             let lines = lines.take(MAX_TEMPLATE_LINES);
             lines.map(|(name, line)| self.template_line(&self.renderer.display(name), line)).collect()
         };
-        let mut templates = search(&|name| self.renderer.lines_like(name, text));
-        // An encoded target has its route after a `|`.
-        if templates.is_empty() && file.starts_with("maps/") && text.split(' ').skip(1).any(|it| it.contains('|')) {
-            templates = search(&|name| self.renderer.lines_with(name, "{{ declare_route("));
+        let calls =
+            |name: &str| generating_call(file, text).map_or(Vec::new(), |call| self.renderer.lines_with(name, call));
+        // A call that names another map cannot have written the entry.
+        let own = format!("map_entry(\"{}\"", file.path.as_str().trim_start_matches("maps/"));
+        let calls = |name: &str| {
+            let (named, own) = (self.renderer.lines_with(name, "map_entry(\""), self.renderer.lines_with(name, &own));
+            calls(name).into_iter().filter(|line| own.contains(line) || !named.contains(line)).collect()
+        };
+        let writers = self.writers(origin, declared_part(file, text, section));
+        let included = self.renderer.with_includes(&origin.template);
+        let mut templates = search(&writers, &calls);
+        if templates.is_empty() {
+            templates = writers.iter().map(|name| self.template_line(&self.renderer.display(name), 0)).collect();
         }
-        if let Some(call) = call.filter(|_| templates.is_empty()) {
-            templates = search(&|name| self.renderer.lines_with(name, call));
+        if templates.is_empty() {
+            templates = search(&included, &|name| self.renderer.lines_like(name, text));
+        }
+        if templates.is_empty() {
+            templates = search(&included, &calls);
         }
         if templates.is_empty() {
             templates = self.search_all_templates(text);
@@ -95,6 +109,13 @@ impl Explainer<'_> {
             object_at: object.and_then(|object| self.manifest_location(object)),
             templates,
         }
+    }
+
+    fn writers(&self, origin: &Origin, part: Option<DeclaredPart<'_>>) -> Vec<Arc<str>> {
+        let (Some(owners), Some(unit), Some(part)) = (&self.rendered.owners, &origin.unit, part) else {
+            return Vec::new();
+        };
+        owners.writers(unit, part).into_iter().collect()
     }
 
     /// Searches all templates, because text outside of units can come from any snippet.

@@ -18,6 +18,8 @@ pub mod declared;
 pub mod execute;
 pub mod explain;
 pub mod http;
+#[cfg(test)]
+mod library_tests;
 pub mod load_gate;
 pub mod plugin_loader;
 pub mod quarantine;

@@ -1,11 +1,13 @@
 //! Loads the plugins of a candidate. Remote modules are fetched by background tasks ([`Modules`]). A load verifies and
 //! uses the modules that are available, and reports the missing ones. It blocks, but never on the network.
 
+mod builtin;
 mod module;
 mod state;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
+pub use builtin::{BuiltinError, BuiltinPlugin};
 use bytes::Bytes;
 use haptic_api as api;
 use haptic_model::{Digest, Finding, FindingCode, ports::FailurePolicy};

@@ -25,6 +25,7 @@ const SERVER_KEYWORDS: &[&str] = &["balance", "default-server", "hash-type"];
 #[derive(Debug, Default)]
 pub(crate) struct OpenBackend {
     servers: Vec<ServerRecord>,
+    server_writer: Option<Arc<str>>,
 }
 
 struct ProfileOptions {
@@ -66,8 +67,9 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     sink::config_lines(&text).map_err(Cause::unsafe_value)?;
     sink::config_lines(&profile.text).map_err(Cause::unsafe_value)?;
     let digest = Digest::of(text.as_bytes());
-    let section = Arc::new(BackendSection { record: Arc::new(record), text, digest });
     try_with(|session| {
+        let (writer, server_writer) = (session.names.current(state), open.server_writer);
+        let section = Arc::new(BackendSection { record: Arc::new(record), text, digest, writer, server_writer });
         let records = session.records();
         records.add_profile(&profile);
         records.add_backend(&section)
@@ -96,7 +98,7 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
 /// Declares a server inside a `backend`. In a keyword, `_` is written as `-`. `true` writes the bare keyword, and
 /// `none` or `false` omits it. Declaring a name again with different settings is an error, unless `merge` is set. Then
 /// the first declaration that is not disabled wins.
-pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn server(state: &State, name: &str, address: &str, port: &Value, kwargs: Kwargs) -> Result<Value, Error> {
     sink::name(name).map_err(Cause::unsafe_value)?;
     let weight: Option<u16> = kwargs.get("weight")?;
     let disabled: Option<bool> = kwargs.get("disabled")?;
@@ -127,9 +129,11 @@ pub(crate) fn server(name: &str, address: &str, port: &Value, kwargs: Kwargs) ->
         keywords,
     };
     try_with(|session| {
+        let writer = session.names.current(state);
         let Some(open) = session.frame().backend.as_mut() else {
             return Err(Cause::usage("`server` works only inside `{% call backend(…) %}`"));
         };
+        open.server_writer = writer;
         match open.servers.iter_mut().find(|known| known.name == record.name) {
             // Two EndpointSlices may list the same endpoint while it moves between them.
             Some(known) if *known == record => Ok(()),

@@ -4,7 +4,7 @@
 
 mod headers;
 pub(crate) mod joins;
-mod lists;
+pub(crate) mod lists;
 mod methods;
 mod patterns;
 mod syntax;
@@ -44,7 +44,6 @@ pub(crate) const FILTERS: &[(&str, &str)] = &[
     ("regex_prefix", "returns the literal text that every match of the pattern starts with; empty if it is invalid"),
     ("regex_split", "regex_split(pattern): splits the string at every match"),
     ("regex_syntax_error", "returns why the string is not a usable pattern, or none; it compiles nothing"),
-    ("select_keys", "select_keys(names): returns the entries of a map that have one of these names"),
     ("sha1", "returns the SHA-1 digest as hex; use it only where another system requires it"),
     (
         "sort_by",
@@ -73,7 +72,6 @@ pub(crate) fn register(env: &mut Environment<'static>, cache: &Patterns) {
     env.add_filter("md5", text::md5);
     env.add_filter("regex_prefix", syntax::regex_prefix);
     env.add_filter("regex_syntax_error", syntax::regex_syntax_error);
-    env.add_filter("select_keys", lists::select_keys);
     env.add_filter("sha1", text::sha1);
     env.add_filter("sort_by", lists::sort_by);
     env.add_filter("unix_time", text::unix_time);

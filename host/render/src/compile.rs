@@ -91,7 +91,7 @@ pub(crate) struct FileSource {
 
 /// The templates by engine name, used to look up their display names and sources.
 #[derive(Debug, Default)]
-pub(crate) struct Names(BTreeMap<String, Template>);
+pub(crate) struct Names(BTreeMap<Arc<str>, Template>);
 
 pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Result<Compiled, Vec<Finding>> {
     static NEXT_ID: AtomicU64 = AtomicU64::new(1);
@@ -109,13 +109,13 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
     let write_access = Arc::new(write_access);
     declare::register(&mut env, &write_access, &set.extra_context);
     let (templates, files) = named(set.clone(), &mut findings);
-    let names = Arc::new(Names(templates));
+    let names = Arc::new(Names(templates.into_iter().map(|(name, template)| (name.into(), template)).collect()));
     for (name, template) in &names.0 {
         if template.source.contains(sink::MARK) {
             let finding =
                 Finding::error(FindingCode::ConfigInvalid, "a template must not contain the character U+0001");
             findings.push(finding.at(Arc::clone(&template.name), 0, 0));
-        } else if let Err(error) = env.add_template_owned(name.clone(), template.source.to_string()) {
+        } else if let Err(error) = env.add_template_owned(name.to_string(), template.source.to_string()) {
             findings.push(failure::finding(&names, &error, None));
         }
     }
@@ -290,19 +290,25 @@ impl Names {
         self.0.get(name)
     }
 
+    /// Returns the engine name of the template that contains the running code. In a macro, that is where it is defined.
+    pub(crate) fn current(&self, state: &State) -> Option<Arc<str>> {
+        self.0.get_key_value(state.name()).map(|(name, _)| Arc::clone(name))
+    }
+
     /// Returns the snippets of a hook, sorted by name.
     pub(crate) fn hook_snippets(&self, hook: &str) -> Vec<Arc<str>> {
         let prefix = format!("{hook}/");
         let from = self.0.range::<str, _>((Bound::Included(prefix.as_str()), Bound::Unbounded));
-        from.map(|(name, _)| name)
-            .take_while(|name| name.starts_with(&prefix))
-            .map(|name| name.as_str().into())
-            .collect()
+        from.map(|(name, _)| name).take_while(|name| name.starts_with(&prefix)).cloned().collect()
     }
 
     /// Returns the engine names of the templates whose text contains a match.
     pub(crate) fn matching(&self, pattern: &regex::Regex) -> Vec<String> {
-        self.0.iter().filter(|(_, template)| pattern.is_match(&template.source)).map(|(name, _)| name.clone()).collect()
+        self.0
+            .iter()
+            .filter(|(_, template)| pattern.is_match(&template.source))
+            .map(|(name, _)| name.to_string())
+            .collect()
     }
 
     pub(crate) fn templates(&self) -> impl Iterator<Item = &Template> {

@@ -75,6 +75,12 @@ impl Key {
         self.0.len()
     }
 
+    /// Returns the first argument if the key holds it as JSON, so that it is serialized only once.
+    pub(crate) fn first_json(&self) -> Option<&str> {
+        let (length, rest) = self.0[size_of::<u32>()..].strip_prefix(b"j")?.split_first_chunk()?;
+        str::from_utf8(rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?).ok()
+    }
+
     pub(crate) fn name(&mut self, name: &str) {
         self.part(b'n', name.as_bytes());
     }

@@ -24,7 +24,7 @@ use crate::{
 /// The maximum length of a pattern in bytes. Matching itself takes linear time.
 const MAX_PATTERN: usize = 4096;
 /// The capacity of the compiled pattern cache.
-const MAX_PATTERNS: usize = 512;
+pub(crate) const MAX_PATTERNS: usize = 512;
 
 /// The prefix of the filters that the bundled libraries call for every path. Their input costs fuel, also if the result
 /// is cached, because a plugin's own limits apply only to one call.
@@ -206,7 +206,7 @@ impl PluginFilter {
         positional: &[Value],
         named: &[(&str, Value)],
     ) -> Result<Value, Error> {
-        let value = json(value)?;
+        let value = key.first_json().map_or_else(|| json(value), |text| Ok(text.to_owned()))?;
         let positional = positional.iter().map(json).collect::<Result<Vec<_>, _>>()?;
         let named = named.iter().map(|(name, argument)| Ok(((*name).to_owned(), json(argument)?)));
         let named = named.collect::<Result<Vec<_>, Error>>()?;

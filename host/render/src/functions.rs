@@ -8,6 +8,7 @@ use minijinja::{
 
 use crate::{
     bind, blocks,
+    builtins::lists,
     failure::Cause,
     fallback, macro_result,
     map_entry::map_entry,
@@ -92,7 +93,9 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "result_of",
         "result_of(macro, argument…): calls a macro, and returns the value that it passes to `returns`, or none",
     ),
+    ("results_of", "results_of(macro, items): returns the result of the macro for each item, as `result_of` does"),
     ("returns", "returns(value): sets the result of a macro that `result_of` has called"),
+    ("select_keys", "select_keys(map, names): returns the entries of a map that have one of these names"),
     (
         "server",
         "server(name, address, port, weight=1, disabled=false, merge=false, keyword=value …): declares a server",
@@ -131,6 +134,8 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("crl_file", tls::crl_file);
     env.add_function("file", file);
     env.add_function("result_of", macro_result::result_of);
+    env.add_function("results_of", macro_result::results_of);
+    env.add_function("select_keys", lists::select_keys);
     env.add_function("returns", macro_result::returns);
     env.add_function("fail", fail);
     env.add_function("warn", warn);

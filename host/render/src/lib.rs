@@ -57,7 +57,6 @@ pub use compile::is_newer_builtin;
 pub use memo::Memo;
 pub use quarantine::{Quarantined, content_at};
 pub use trace::{Span, Tracer};
-pub use url_path::normalize_path;
 pub use write_access::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};
 
 /// The templates to compile, already merged from the libraries and the configuration. Keys are snippet or file names.

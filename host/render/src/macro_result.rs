@@ -1,4 +1,4 @@
-//! `result_of` and `returns`, which let a macro return a value instead of text.
+//! `result_of`, `results_of` and `returns`, which let a macro return a value instead of text.
 
 use std::cell::RefCell;
 
@@ -7,7 +7,7 @@ use minijinja::{
     value::{Rest, ValueOrKwargs},
 };
 
-use crate::{failure::Cause, session::safe};
+use crate::{builtins::lists::items, failure::Cause, session::safe};
 
 thread_local! {
     /// The result of the innermost `result_of` on this thread, or `None` outside of any.
@@ -16,8 +16,17 @@ thread_local! {
 
 /// `result_of(macro, arguments…)`: calls the macro, and returns the last value that it passed to `returns`, or none.
 pub(crate) fn result_of(state: &mut State, callee: Value, arguments: Rest<ValueOrKwargs>) -> Result<Value, Error> {
+    call(state, &callee, &arguments.into_values())
+}
+
+/// `results_of(macro, items)`: returns the result of the macro for each item.
+pub(crate) fn results_of(state: &mut State, callee: Value, list: &Value) -> Result<Value, Error> {
+    items(state, list, "results_of")?.into_iter().map(|item| call(state, &callee, &[item])).collect()
+}
+
+fn call(state: &mut State, callee: &Value, arguments: &[Value]) -> Result<Value, Error> {
     let outer = RESULT.replace(Some(Value::from(())));
-    let text = callee.call(state, &arguments.into_values());
+    let text = callee.call(state, arguments);
     let result = RESULT.replace(outer);
     if !text?.as_str().is_some_and(|text| text.trim().is_empty()) {
         let cause = Cause::usage("`result_of` needs a macro that prints nothing, because its text would be lost");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::{BackendNames, FilePath};
-use minijinja::{Error, Value, value::Kwargs};
+use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     failure::Cause,
@@ -24,9 +24,11 @@ pub(crate) struct MapClaim {
     pub(crate) backends: Option<BackendNames>,
     /// Whether the entry restricts access.
     pub(crate) guard: bool,
+    /// The template that called `map_entry`.
+    pub(crate) writer: Option<Arc<str>>,
 }
 
-pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let key: Value = kwargs.get("key")?;
     let value: Value = kwargs.get("value")?;
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
@@ -47,7 +49,8 @@ pub(crate) fn map_entry(map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let backends = backend_names(backends.into_iter().map(Arc::from));
     try_with(|session| {
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
-        let claim = MapClaim { join, order, backends, guard, ..MapClaim::plain(map, key.into(), value.into()) };
+        let writer = session.names.current(state);
+        let claim = MapClaim { join, order, backends, guard, writer, ..MapClaim::plain(map, key.into(), value.into()) };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -76,6 +79,6 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        Self { map, key, value, join: None, order: Box::default(), backends: None, guard: false }
+        Self { map, key, value, join: None, order: Box::default(), backends: None, guard: false, writer: None }
     }
 }

@@ -61,6 +61,10 @@ pub(crate) struct BackendSection {
     pub(crate) record: Arc<BackendRecord>,
     pub(crate) text: Arc<str>,
     pub(crate) digest: Digest,
+    /// The template that called `backend`.
+    pub(crate) writer: Option<Arc<str>>,
+    /// The template that declared the last server.
+    pub(crate) server_writer: Option<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +85,8 @@ pub(crate) struct CrtListClaim {
     pub(crate) sni: Vec<Arc<str>>,
     /// Negative filters, each with its `!`.
     pub(crate) exclusions: Vec<Arc<str>>,
+    /// The template that called `crt_list_entry`.
+    pub(crate) writer: Option<Arc<str>>,
 }
 
 /// The output of one unit. Parts that are unchanged since the last render keep their pointers, so that assembly can

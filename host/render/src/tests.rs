@@ -7,7 +7,6 @@ mod fixture;
 mod http;
 mod isolation;
 mod joined;
-mod libraries;
 mod macro_results;
 mod metered_filters;
 mod parts;

@@ -3,7 +3,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use haptic_model::{File, FileKind, FilePath, FindingCode};
-use minijinja::{Error, Value, value::Kwargs};
+use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     certificates::{self, CertificateError},
@@ -23,7 +23,7 @@ pub(crate) fn crt_list_file(name: &str) -> Result<Value, Error> {
     Ok(safe(path.as_str()))
 }
 
-pub(crate) fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> Result<Value, Error> {
+pub(crate) fn crt_list_entry(state: &State, list: &str, certificate: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let sni: Option<Value> = kwargs.get("sni")?;
     let options = kwargs.get::<Option<String>>("options")?.unwrap_or_default();
     kwargs.assert_all_used()?;
@@ -51,7 +51,8 @@ pub(crate) fn crt_list_entry(list: &str, certificate: &str, kwargs: Kwargs) -> R
         session.check_quarantine(|quarantined| quarantined.entry(&list, certificate.as_str(), &options))?;
         let file = session.records().files.iter().find(|file| file.path == certificate);
         let algorithm = file.and_then(|file| certificates::key_algorithm(&file.content));
-        let claim = CrtListClaim { list, certificate, algorithm, options: options.into(), sni, exclusions };
+        let writer = session.names.current(state);
+        let claim = CrtListClaim { list, certificate, algorithm, options: options.into(), sni, exclusions, writer };
         session.records().crt_list_entries.push(claim);
         Ok(())
     })?;

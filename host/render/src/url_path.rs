@@ -17,7 +17,7 @@ pub(crate) fn encode_path(path: &str) -> String {
 
 /// Normalizes an absolute path according to RFC 3986, section 6.2.2, and merges repeated slashes. The `normalize-uri`
 /// rules of the `base` library do the same to requests.
-pub fn normalize_path(path: &str) -> String {
+pub(crate) fn normalize_path(path: &str) -> String {
     let path = normalize_escapes(&encode_path(path));
     let mut segments = Vec::new();
     for segment in path.split('/') {

@@ -1,5 +1,5 @@
 //! The StatusApplier for cluster mode (leader-only). It writes the conditions of the configuration and its plugins, the
-//! load balancer status of Ingresses, the statuses and objects that templates declare, and Events about findings.
+//! addresses of served objects, the statuses and objects that templates declare, and Events about findings.
 //!
 //! A collector gathers the stages' events into `StatusInputs`. Each pass writes one kind of object from the newest
 //! inputs, with its own rate limit and backoff, so a slow API server delays no event and one rejected write blocks no
@@ -8,17 +8,17 @@
 //! ```text
 //! events, state, findings, plugins ─▶ StatusInputs ─┬▶ ConfigPass ─▶ HAProxyTemplateConfig.status
 //!                                                   ├▶ PluginPass ─▶ HAProxyPlugin.status
-//!                                                   ├▶ IngressPass ─▶ Ingress.status.loadBalancer
+//!                                                   ├▶ AddressPass ─▶ the addressList of objects
 //!                                                   ├▶ StatusWriter ─▶ the status of any watched kind
 //!                                                   ├▶ ObjectWriter ─▶ owned objects
 //!                                                   └▶ EventPass ─▶ Events
 //! ```
 
+mod address_pass;
 mod conditions;
 mod config_pass;
 mod declared;
 mod event_pass;
-mod ingress_pass;
 mod inputs;
 mod load_balancer;
 mod pass;
@@ -38,10 +38,10 @@ use tokio::sync::watch;
 
 use crate::{
     applier::{
+        address_pass::AddressPass,
         config_pass::ConfigPass,
         declared::{Driver, ObjectWriter, StatusWriter, Watches, report_abandoned},
         event_pass::EventPass,
-        ingress_pass::IngressPass,
         inputs::StatusInputs,
         pass::run_pass,
         plugin_pass::PluginPass,
@@ -83,7 +83,7 @@ pub struct ClusterStatusApplier {
     settings: WriteSettings,
     config: ConfigPass,
     plugin: PluginPass,
-    ingress: IngressPass,
+    addresses: AddressPass,
     statuses: StatusWriter,
     objects: ObjectWriter,
     event: EventPass,
@@ -154,7 +154,7 @@ impl ClusterStatusApplier {
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
             statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
             objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), lease),
-            ingress: IngressPass::new(api.clone(), compiled, own_writes),
+            addresses: AddressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
             access,
             watches,
@@ -179,7 +179,7 @@ impl ClusterStatusApplier {
         let writers = (
             run_pass(self.config, subscribe(), min_interval, settings.failures()),
             run_pass(self.plugin, subscribe(), min_interval, settings.failures()),
-            run_pass(self.ingress, subscribe(), min_interval, settings.failures()),
+            run_pass(self.addresses, subscribe(), min_interval, settings.failures()),
             run_pass(self.event, subscribe(), min_interval, settings.failures()),
             Driver::new(self.statuses, settings.clone())
                 .run(subscribe(), |findings| inputs.send_modify(|inputs| inputs.status_findings = findings)),

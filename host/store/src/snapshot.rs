@@ -261,6 +261,11 @@ impl Snapshot {
         self.resources.values().flat_map(move |state| state.objects.values().take_while(is_wanted))
     }
 
+    /// Returns the objects of a resource as they are stored, without fetching any.
+    pub fn of_resource(&self, resource: &str) -> impl Iterator<Item = &Arc<Object>> {
+        self.resources.get(resource).into_iter().flat_map(|state| state.objects.values())
+    }
+
     /// Returns all objects, sorted by index key, namespace and name.
     pub fn list(&self, resource: &str) -> Result<Arc<[Arc<Object>]>, ReadError> {
         let state = self.state(resource)?;

@@ -95,6 +95,10 @@ impl Match {
         self.tests.iter().try_for_each(Test::validate)
     }
 
+    pub fn has_pattern(&self) -> bool {
+        self.ignore_case || matches!(self.kind, PathType::Regex | PathType::Root)
+    }
+
     pub fn lookup(&self) -> Lookup {
         let (path, literal) = (&self.path, text::word_prefix(&self.path, "/_~-"));
         let pattern =
@@ -174,7 +178,7 @@ impl Lookup {
     }
 
     /// Returns the maps of plain paths with the route's keys, without the host.
-    pub(crate) fn keys(&self) -> Vec<(&'static str, String)> {
+    pub fn keys(&self) -> Vec<(&'static str, String)> {
         let stem = self.path.trim_end_matches('/');
         let (key, has_stem) = match self.kind {
             PathType::Regex | PathType::Root => return Vec::new(),

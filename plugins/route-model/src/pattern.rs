@@ -47,6 +47,25 @@ pub fn count_groups(pattern: &str) -> usize {
     regex!(r"\\.").replace_all(pattern, "x").split('(').skip(1).filter(|rest| !rest.starts_with('?')).count()
 }
 
+/// Returns the literal text that every match starts with. It is empty if the expression is invalid.
+pub fn literal_prefix(pattern: &str) -> String {
+    fn push(node: &Ast, prefix: &mut String) -> bool {
+        match node {
+            Ast::Literal(literal) => prefix.push(literal.c),
+            Ast::Assertion(_) => {}
+            Ast::Group(group) => return group.flags().is_none_or(|it| it.items.is_empty()) && push(&group.ast, prefix),
+            Ast::Concat(concat) => return concat.asts.iter().all(|node| push(node, prefix)),
+            _ => return false,
+        }
+        true
+    }
+    let mut prefix = String::new();
+    if let Ok(parsed) = Parser::new().parse(pattern) {
+        push(&parsed, &mut prefix);
+    }
+    prefix
+}
+
 /// Returns whether the expression has a `|` outside of all groups and classes.
 pub(crate) fn has_alternatives(pattern: &str) -> bool {
     let mut depth = 0;

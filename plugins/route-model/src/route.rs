@@ -7,7 +7,8 @@ use crate::{CLOSED_BACKEND, Lookup, Match, PathType, Target, Test, text};
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Route {
-    /// `NAMESPACE/NAME`, or on a listener `KIND/NAMESPACE/NAME`.
+    /// `NAMESPACE/NAME`, or on a listener `KIND/NAMESPACE/NAME`. Without one, the value is only the backend's name.
+    #[serde(default)]
     pub name: String,
     /// The empty name stands for every host.
     pub hosts: Vec<String>,
@@ -39,7 +40,9 @@ pub struct RouteEntries {
 pub struct MapEntry {
     pub map: &'static str,
     pub key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub join: Option<char>,
 }
 
@@ -51,9 +54,21 @@ impl Route {
         self.targets.iter().any(|target| !target.policy.is_empty() || target.filters.needs_policy_rules())
     }
 
+    /// Returns whether the name of its backend is all that HAProxy must know of the route.
+    pub fn is_plain(&self) -> bool {
+        let is_bare = |target: &Target| *target == Target { weight: target.weight, ..Target::new(&target.backend) };
+        self.listener.is_none()
+            && matches!(&self.targets[..], [target] if is_bare(target))
+            && self.matching.tests.is_empty()
+            && !self.matching.has_pattern()
+    }
+
     /// Validates the route and returns its entries. `lookup` is that of its match, which may have been normalized.
     pub fn entries(&self, lookup: &Lookup) -> Result<RouteEntries, String> {
         self.validate(lookup)?;
+        if self.name.is_empty() {
+            return Ok(self.plain_entries(lookup));
+        }
         let mut entries = RouteEntries {
             backends: self.targets.iter().flat_map(Target::backends).map(str::to_owned).collect(),
             guard: self.targets.iter().any(|target| target.restricts_access() || target.backend == CLOSED_BACKEND),
@@ -74,6 +89,15 @@ impl Route {
         Ok(entries)
     }
 
+    fn plain_entries(&self, lookup: &Lookup) -> RouteEntries {
+        let value = self.targets[0].backend.clone();
+        let mut entries = RouteEntries { guard: value == CLOSED_BACKEND, value, ..RouteEntries::default() };
+        for (map, path) in lookup.keys() {
+            self.hosts.iter().for_each(|host| entries.add(map, key_of(host, &path), None));
+        }
+        entries
+    }
+
     fn validate(&self, lookup: &Lookup) -> Result<(), String> {
         let is_name = |host: &str| text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-");
         if let Some(host) = self.hosts.iter().find(|host| !is_name(host)) {
@@ -85,6 +109,8 @@ impl Route {
         let is_conditional = self.targets.len() > 1 || !self.matching.tests.is_empty();
         let problem = match &self.listener {
             _ if self.hosts.is_empty() || self.targets.is_empty() => "a route needs a host and a target",
+            _ if self.name.is_empty() && self.is_plain() => return Ok(()),
+            _ if self.name.is_empty() => "a route with filters, a policy, tests or a pattern needs a name",
             Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
             None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
             // The check of a path's other readings does not evaluate tests and weights in these maps.
@@ -122,8 +148,7 @@ impl Route {
     }
 
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {
-        let key_of =
-            |path: &str| if host.is_empty() && path.is_empty() { "*".to_owned() } else { [host, path].concat() };
+        let key_of = |path: &str| key_of(host, path);
         entries.check_readings(key_of(""));
         for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
         {
@@ -145,6 +170,11 @@ impl Route {
             entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
         }
     }
+}
+
+/// Returns the key for a host's path, or for the host itself.
+fn key_of(host: &str, path: &str) -> String {
+    if host.is_empty() && path.is_empty() { "*".to_owned() } else { [host, path].concat() }
 }
 
 // === impl RouteEntries ===

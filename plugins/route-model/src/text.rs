@@ -74,7 +74,7 @@ pub fn encode_path(path: &str) -> String {
     encode_unless(path, |byte| byte.is_ascii())
 }
 
-pub(crate) fn decode(text: &str) -> Option<String> {
+pub fn decode(text: &str) -> Option<String> {
     percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 

@@ -1,53 +1,53 @@
 //! Reads annotations into options: which table has a key, which table wins, and how defaults apply.
 
+pub(crate) mod basic;
+pub(crate) mod defaults;
 mod forms;
 mod haproxy_forms;
 mod haproxy_ingress;
 mod haproxytech;
 mod ingress_nginx;
 mod nginx_snippets;
+mod pending;
+pub(crate) mod precedence;
 mod reader;
 mod table;
+pub(crate) mod unhandled;
 
-use std::collections::BTreeMap;
+use serde::Deserialize;
+use serde_json::json;
+use translation::{Finding, Reason, Translation, distinct, parse};
 
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-
+pub(crate) use self::table::Table;
 use self::{
+    pending::{Pending, Resolved},
     reader::TableReader,
-    table::{Annotation, Table},
+    table::Annotation,
 };
 use crate::{
-    distinct,
-    finding::{Finding, Reason},
     ingress::Spec,
     options::{OptionMap, restricts_access},
-    parse,
 };
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+/// The option to which every table adds. For all others, the table of the lowest rank wins.
+const CUMULATIVE: &str = "deny-list";
+
 pub(crate) struct Input {
-    annotations: OptionMap,
-    /// The tables by rank. Each needs only the keys that occur in `annotations`.
-    tables: Vec<Table>,
-    origin: Origin,
-    namespace: String,
-    #[serde(default)]
-    spec: Spec,
+    pub(crate) annotations: OptionMap,
+    /// The tables. Each needs only the keys that occur in `annotations`.
+    pub(crate) tables: Vec<Table>,
+    pub(crate) origin: Origin,
+    pub(crate) namespace: String,
+    pub(crate) spec: Spec,
     /// The options of the setting `default_annotations`.
-    #[serde(default)]
-    defaults: OptionMap,
-    settings: Settings,
-    /// The results of the [`Pending`] steps, in the second call.
-    #[serde(default)]
+    pub(crate) defaults: OptionMap,
+    pub(crate) settings: Settings,
+    /// The results of the [`Pending`] lookups, in the second pass.
     resolved: Resolved,
 }
 
-#[derive(Deserialize, PartialEq)]
-#[serde(rename_all = "lowercase")]
-enum Origin {
+#[derive(PartialEq)]
+pub(crate) enum Origin {
     Ingress,
     Defaults,
     /// An Ingress, with these keys of a Service laid over its own.
@@ -59,58 +59,36 @@ enum Origin {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Settings {
+pub(crate) struct Settings {
     unenforced_access_control: String,
     max_header_bytes: u64,
     https_redirect: bool,
     hsts: String,
+    pub(crate) tls_passthrough: bool,
 }
 
-/// The steps that only a template can take. If there are any, it must call the filter again with their results.
-#[derive(Default, PartialEq, Serialize)]
-struct Pending {
-    /// The nginx snippets to translate, by context.
-    snippets: BTreeMap<&'static str, String>,
-    /// The path whose Service is oauth2-proxy.
-    oauth_path: Option<String>,
-    /// The entries of the setting `annotation_forms` that findings quote.
-    forms: Vec<String>,
-    /// The patterns and texts to match with Unicode support, which the plugin omits for its size.
-    matches: Vec<[String; 2]>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Resolved {
-    snippets: BTreeMap<String, nginx_snippets::Translation>,
-    oauth_service: Option<crate::ingress::ServiceRef>,
-    forms: Value,
-    matches: Vec<[String; 2]>,
-}
-
-#[derive(Default, Serialize)]
+#[derive(Default)]
 pub(crate) struct Reading {
-    summary: Summary,
+    pub(crate) summary: Summary,
     /// The keys that are unknown, unsupported or invalid.
     rejected: Vec<String>,
     findings: Vec<Finding>,
-    pending: Option<Pending>,
 }
 
-#[derive(Default, Serialize)]
-struct Summary {
+#[derive(Default)]
+pub(crate) struct Summary {
     /// The options with all defaults. `None` if the library `ingress` reads all the annotations itself.
-    options: Option<OptionMap>,
+    pub(crate) options: Option<OptionMap>,
     /// The options without defaults.
-    own: OptionMap,
+    pub(crate) own: OptionMap,
     /// Whether an option restricts access.
-    protected: bool,
+    pub(crate) protected: bool,
     /// Whether a restriction cannot be enforced.
-    closed: bool,
+    pub(crate) closed: bool,
     /// The keys that the library `ingress` must not report as unknown.
-    handled: Vec<String>,
+    pub(crate) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
-    protection: OptionMap,
+    pub(crate) protection: OptionMap,
 }
 
 /// What the tables have found so far.
@@ -124,9 +102,23 @@ struct Progress {
     is_extended: bool,
 }
 
-pub(crate) fn read(input: Input) -> Result<Reading, String> {
+/// Reads the annotations, and reports their findings.
+pub(crate) fn read(translation: &mut Translation, input: &mut Input) -> translation::Result<Reading> {
+    input.tables.sort_by_key(Table::rank);
+    input.resolved = Resolved::default();
+    let (mut reading, pending) = read_tables(input)?;
+    if pending != Pending::default() {
+        input.resolved = pending.resolve(translation, input)?;
+        reading = read_tables(input)?.0;
+    }
+    reading.findings.iter().for_each(|finding| translation.warn(finding));
+    Ok(reading)
+}
+
+fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
     let mut progress = Progress::default();
     let (annotations, shadowed) = table::candidates(&input.annotations, &input.tables);
+    let shadowed: Vec<String> = shadowed.into_keys().collect();
     progress.reading.summary.handled.clone_from(&shadowed);
     progress.ignored = shadowed;
     let fallback = table::fallback_rank(&annotations, &input.tables);
@@ -134,7 +126,7 @@ pub(crate) fn read(input: Input) -> Result<Reading, String> {
     // The lowest rank comes last, so that its options win.
     for table in input.tables.iter().rev() {
         let own: Vec<&Annotation<'_>> = annotations.iter().filter(|it| table.reads(it.prefix, fallback)).collect();
-        if let Some(options) = TableReader::new(&input, table, &mut progress).read(&own)? {
+        if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
             progress.reading.combine(options, table, &input.origin)?;
             controller = if table.is_native() { controller } else { Some(table) };
         }
@@ -149,9 +141,9 @@ pub(crate) fn read(input: Input) -> Result<Reading, String> {
     if input.origin == Origin::Defaults {
         reading.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
-        reading.summary.apply_defaults(&input, controller)?;
+        reading.summary.apply_defaults(input, controller)?;
     }
-    Ok(Reading { pending: Some(pending).filter(|pending| *pending != Pending::default()), ..reading })
+    Ok((reading, pending))
 }
 
 /// Makes a list in `options` start with the items of the same list in `earlier`.
@@ -162,14 +154,32 @@ fn extend_list(name: &str, earlier: &OptionMap, options: &mut OptionMap) -> Resu
     Ok(())
 }
 
+// === impl Input ===
+
+impl Input {
+    pub(crate) fn new(annotations: OptionMap, tables: Vec<Table>, namespace: &str, settings: Settings) -> Self {
+        let (spec, defaults, resolved) = Default::default();
+        Self {
+            annotations,
+            tables,
+            origin: Origin::Ingress,
+            namespace: namespace.to_owned(),
+            spec,
+            defaults,
+            settings,
+            resolved,
+        }
+    }
+}
+
 // === impl Reading ===
 
 impl Reading {
     fn combine(&mut self, mut options: OptionMap, table: &Table, origin: &Origin) -> Result<(), String> {
         let own = &mut self.summary.own;
-        extend_list("deny-list", own, &mut options)?;
+        extend_list(CUMULATIVE, own, &mut options)?;
         for (name, value) in options {
-            let is_reported = *origin == Origin::Ingress && name != "deny-list" && restricts_access(&name);
+            let is_reported = *origin == Origin::Ingress && name != CUMULATIVE && restricts_access(&name);
             if is_reported && own.get(&name).is_some_and(|earlier| *earlier != value) {
                 let message = format!(
                     "annotations of two controllers set {name} differently, and only the one under {} applies",

@@ -1,18 +1,24 @@
 //! The filter behind `declare_route`.
 
-use route_model::{CLOSED_BACKEND, Route, RouteEntries};
+use haptic_plugin_sdk::FilterError;
+use route_model::{CLOSED_BACKEND, Route, RouteEntries, text};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+use translation::decode;
 
-use crate::parse;
-
+/// A route, whether paths are normalized, and what the loaded libraries support.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Declaration {
-    route: Value,
-    normalize_paths: bool,
-    /// Whether the libraries that apply policies and regex paths are loaded.
-    has_policies: bool,
+struct Declaration<R>(R, bool, Support);
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Support {
+    /// The library `base` looks up only the name of a backend.
+    Backends,
+    /// The library `routing` applies filters, tests and weights.
+    Filters,
+    /// The library `annotations` applies policies and regex paths.
+    Policies,
 }
 
 #[derive(Serialize)]
@@ -22,30 +28,34 @@ pub(crate) struct Declared {
     problem: Option<String>,
 }
 
-pub(crate) fn of_route(declaration: Declaration) -> Result<Declared, String> {
-    let problem = match declaration.entries(&declaration.route) {
+pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
+    let problem = match entries(declaration) {
         Ok(entries) => return Ok(Declared { route: Some(entries), problem: None }),
         Err(problem) => problem,
     };
-    let mut closed = declaration.route.as_object().ok_or("a route must be a map")?.clone();
+    let Declaration::<Map<String, Value>>(mut closed, normalizes, support) = decode(declaration)?;
     closed.retain(|field, _| ["name", "hosts", "listener", "match"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
     if let Some(hosts) = closed.get_mut("hosts").and_then(Value::as_array_mut) {
-        hosts.retain(|host| host.as_str().is_some_and(|host| host.is_empty() || route_model::text::is_host(host)));
+        hosts.retain(|host| host.as_str().is_some_and(|host| host.is_empty() || text::is_host(host)));
     }
     if let Some(matching) = closed.get_mut("match").and_then(Value::as_object_mut) {
         matching.retain(|field, _| ["type", "path", "ignore_case"].contains(&field.as_str()));
     }
-    Ok(Declared { route: declaration.entries(&closed.into()).ok(), problem: Some(problem) })
+    Ok(Declared { route: entries(&json!([closed, normalizes, support]).to_string()).ok(), problem: Some(problem) })
 }
 
-impl Declaration {
-    fn entries(&self, route: &Value) -> Result<RouteEntries, String> {
-        let route: Route = parse(route)?;
-        let lookup = route.matching.lookup();
-        if !self.has_policies && (route.needs_policy_rules() || lookup.pattern.is_some()) {
-            return Err("the route's policy, filters or regex path need the library annotations".to_owned());
-        }
-        route.entries(&if self.normalize_paths { lookup.normalized() } else { lookup })
+fn entries(declaration: &str) -> Result<RouteEntries, String> {
+    let Declaration::<Route>(mut route, normalizes, support) = decode(declaration).map_err(|it| it.to_string())?;
+    if support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
+        return Err("the route's policy, filters or regex path need the library annotations".to_owned());
     }
+    if support == Support::Backends {
+        if !route.is_plain() {
+            return Err("the route's filters, tests, weights or listener need the library routing".to_owned());
+        }
+        route.name.clear();
+    }
+    let lookup = route.matching.lookup();
+    route.entries(&if normalizes { lookup.normalized() } else { lookup })
 }

@@ -2,26 +2,41 @@
 
 pub(crate) mod access;
 pub(crate) mod backend;
+pub(crate) mod canary;
+pub(crate) mod certificates;
+mod facts;
+pub(crate) mod guards;
 mod headers;
-pub(crate) mod passwords;
-pub(crate) mod paths;
-pub(crate) mod redirects;
-pub(crate) mod target;
-pub(crate) mod url;
+pub(crate) mod owners;
+mod passwords;
+mod paths;
+pub(crate) mod plan;
+mod redirects;
+pub(crate) mod references;
+mod sharing;
+pub(crate) mod summary;
+mod target;
+mod url;
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use translation::{decode, non_empty, text_of};
 
-/// The fields of an Ingress that routes depend on.
+/// The fields of an Ingress that routes depend on. A field whose wrong type affects only its path is a JSON value.
 #[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct Spec {
     rules: Option<Vec<Rule>>,
-    default_backend: Option<Backend>,
+    default_backend: Value,
+    tls: Option<Vec<Tls>>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 struct Rule {
-    host: Option<String>,
+    host: Value,
     http: Option<Http>,
 }
 
@@ -30,48 +45,123 @@ struct Http {
     paths: Option<Vec<Path>>,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct Path {
-    pub(crate) path: Option<String>,
-    path_type: Option<String>,
-    backend: Option<Backend>,
+    path: Value,
+    path_type: Value,
+    pub(crate) backend: Value,
 }
 
-#[derive(Deserialize)]
-struct Backend {
-    service: Option<ServiceRef>,
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Tls {
+    hosts: Value,
+    secret_name: Value,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct ServiceRef {
     pub(crate) name: String,
     #[serde(default)]
-    port: serde_json::Value,
+    port: Value,
 }
 
+/// Returns the wildcard for the first label of a host.
+fn wildcard_of(host: &str) -> String {
+    format!("*{}", host.find('.').map_or("", |dot| &host[dot..]))
+}
+
+// === impl Spec ===
+
 impl Spec {
+    /// Parses the spec of another Ingress, whose errors must not affect this one.
+    pub(crate) fn of(spec: &Value) -> Option<Self> {
+        decode(&spec.to_string()).ok()
+    }
+
     /// Returns the host of each rule, which is empty for a rule without one.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = &str> {
-        self.rules.iter().flatten().map(|rule| rule.host.as_deref().unwrap_or_default())
+        self.rules().map(Rule::host)
     }
 
     pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
-        self.rules.iter().flatten().flat_map(Rule::paths)
+        self.rules().flat_map(Rule::paths)
     }
 
-    pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceRef> {
-        self.paths().flat_map(|path| &path.backend).chain(&self.default_backend).flat_map(|backend| &backend.service)
+    pub(crate) fn services(&self) -> impl Iterator<Item = ServiceRef> {
+        self.paths().map(|path| &path.backend).chain([&self.default_backend]).filter_map(ServiceRef::of)
+    }
+
+    /// Returns the distinct hosts that have rules or the default backend.
+    fn served_hosts(&self) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let hosts: Vec<_> = self.hosts().filter(|host| seen.insert(*host)).map(str::to_owned).collect();
+        if hosts.is_empty() && self.has_default_backend() { vec![String::new()] } else { hosts }
+    }
+
+    fn has_default_backend(&self) -> bool {
+        self.default_backend.as_object().is_some_and(|fields| !fields.is_empty())
+    }
+
+    /// Returns each path with the host of its rule.
+    fn host_paths(&self) -> impl Iterator<Item = (&str, &Path)> {
+        self.rules().flat_map(|rule| rule.paths().map(|path| (rule.host(), path)))
+    }
+
+    fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().flatten()
+    }
+
+    /// Returns each entry of `tls` with its hosts, which are those of the rules unless it lists any.
+    fn certificates(&self) -> impl Iterator<Item = (&Tls, Vec<&str>)> {
+        let of_rules = || self.hosts().filter(|host| !host.is_empty()).collect();
+        self.tls.iter().flatten().map(move |tls| (tls, non_empty(tls.hosts().collect()).unwrap_or_else(of_rules)))
     }
 }
 
+// === impl Rule ===
+
 impl Rule {
+    /// Returns the host. One that is not a string is an invalid name.
+    fn host(&self) -> &str {
+        if self.host.is_null() { "" } else { self.host.as_str().unwrap_or("(not a string)") }
+    }
+
     fn paths(&self) -> impl Iterator<Item = &Path> {
         self.http.iter().flat_map(|http| &http.paths).flatten()
     }
 }
 
+// === impl Path ===
+
+impl Path {
+    pub(crate) fn written(&self) -> Option<String> {
+        (!self.path.is_null()).then(|| text_of(&self.path))
+    }
+
+    /// Returns the path as it is written, or its default.
+    fn text(&self) -> String {
+        self.written().filter(|text| !text.is_empty()).unwrap_or_else(|| "/".to_owned())
+    }
+}
+
+// === impl Tls ===
+
+impl Tls {
+    fn hosts(&self) -> impl Iterator<Item = &str> {
+        self.hosts.as_array().into_iter().flatten().filter_map(Value::as_str)
+    }
+}
+
+// === impl ServiceRef ===
+
 impl ServiceRef {
+    pub(crate) fn of(backend: &Value) -> Option<Self> {
+        let service = &backend["service"];
+        Some(Self { name: service["name"].as_str()?.to_owned(), port: service["port"].clone() })
+    }
+
     /// Returns the port's name or number.
     pub(crate) fn port(&self) -> String {
         let name = self.port["name"].as_str().filter(|name| !name.is_empty());

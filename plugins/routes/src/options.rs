@@ -1,7 +1,7 @@
 //! The options that annotations set. Each feature exists once, and the tables map the keys of every controller onto it.
 
 use route_model::{Block, Header, PathType, Replacement};
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
 /// Options by name, as the tables and templates see them.
@@ -238,14 +238,17 @@ impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
             Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
             _ => None,
         };
-        *self = crate::parse(value).or_else(|error| crate::parse(&other_spelling().ok_or(error)?))?;
+        *self = translation::parse(value).or_else(|error| translation::parse(&other_spelling().ok_or(error)?))?;
         Ok(())
     }
 }
 
-impl<'de> Deserialize<'de> for Options {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::read(&OptionMap::deserialize(deserializer)?).map_err(D::Error::custom)
+// === impl Options ===
+
+impl Options {
+    /// Returns the Secret that verifies clients, unless their certificates are off.
+    pub(crate) fn client_ca(&self) -> Option<&str> {
+        self.client_ca_secret.as_deref().filter(|_| self.client_certificate.as_deref() != Some("off"))
     }
 }
 

@@ -2,43 +2,54 @@
 
 use haptic_plugin_sdk::testing;
 use serde_json::{Value, json};
+use translation::testing::{Translated, translate};
 
 use crate::Routes;
 
-fn call(filter: &str, mut input: Value, fields: Value) -> Value {
+fn merged(mut input: Value, fields: Value) -> Value {
     input.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    testing::call_filter::<Routes>(json!({}), &format!("haptic_{filter}"), input, &[], &[]).unwrap()
+    input
 }
 
-/// Reads with a native table under `a/` and another controller's under `b/`, which have the same keys.
-fn read(keys: Value, fields: Value) -> Value {
+/// Returns a native table under `a/` and another controller's under `b/`, which have the same keys.
+fn tables(keys: &Value) -> Value {
     let foreign =
         json!({ "rank": 1, "prefixes": ["b/"], "fallback_prefixes": ["ingress.kubernetes.io/"], "keys": keys });
-    let input = json!({
-        "tables": [{ "rank": 0, "prefixes": ["a/"], "keys": keys }, foreign], "origin": "ingress", "namespace": "shop",
-        "settings": { "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "" },
+    json!([{ "rank": 0, "prefixes": ["a/"], "keys": keys }, foreign])
+}
+
+fn read(keys: Value, fields: Value) -> Translated {
+    let settings = json!({
+        "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
     });
-    call("read_annotations", input, fields)
+    let input = json!({
+        "metadata": { "namespace": "shop", "name": "web" }, "tables": tables(&keys), "settings": settings, "claimed": [],
+        "defaults": {}, "default_annotations": {}, "publishes": true,
+    });
+    translate::<Routes>("haptic_ingress_options", &merged(input, fields), &json!({}))
+}
+
+/// Translates an Ingress with one path and no host.
+fn plan(options: Value, path: &str, world: Value) -> Translated {
+    let path = json!({ "path": path, "pathType": "Prefix", "backend": { "service": { "name": "web", "port": { "number": 80 } } } });
+    let context = json!({
+        "summary": { "options": options }, "is_closed": false, "balance": "roundrobin", "policy": {},
+        "settings": { "https_redirect": false, "public_https_port": 443, "hsts": "" },
+    });
+    let input = json!({
+        "metadata": { "namespace": "shop", "name": "web" }, "spec": { "rules": [{ "http": { "paths": [path] } }] },
+        "shares_hosts": false, "context": context,
+    });
+    let domain = json!({ "setting external_names cluster_domain": "cluster.local" });
+    translate::<Routes>("haptic_ingress_routes", &input, &merged(domain, world))
 }
 
 fn target(options: Value, path: &str) -> Value {
-    let input = json!({
-        "references": { "auth": { "backend": "auth", "host": "auth", "path": "/" } }, "service": { "name": "web" },
-        "is_protected": false, "host_has_tls": false, "host_has_client_ca": false,
-        "settings": { "https_redirect": false, "public_https_port": 443, "hsts": "" },
-    });
-    call("ingress_target", input, json!({ "options": options, "text": path, "match": { "path": path } }))["target"]
-        .take()
+    plan(options, path, json!({})).value["annotated"]["targets"][0].take()
 }
 
-/// Translates a rule whose references all resolve to a backend of their name.
-fn rule(rule: Value) -> Value {
-    let references = call("gateway_references", rule.clone(), json!({}));
-    let resolved: Vec<_> =
-        references.as_array().unwrap().iter().map(|it| json!({ "backend": it[0]["name"] })).collect();
-    let input =
-        json!({ "field": "rule", "kind": "HTTPRoute", "name": "HTTPRoute/a/b", "policy": {}, "is_closed": false });
-    call("gateway_rule", input, json!({ "rule": rule, "resolved": resolved }))
+fn is_closed(plan: &Translated) -> bool {
+    plan.value["paths"][0]["target"]["index"].is_null()
 }
 
 #[test]
@@ -64,9 +75,9 @@ fn each_form_parses_its_values_and_rejects_others() {
         ("nginx-next-upstream", "timeout http_502", json!(["502", "conn-failure", "response-timeout"]), &["http_418"]),
     ] {
         let parse = |text| read(json!({ "x": { "form": form } }), json!({ "annotations": { "a/x": text } }));
-        assert_eq!(parse(text)["summary"]["own"]["x"], value, "{form}");
+        assert_eq!(parse(text).value["options"]["x"], value, "{form}");
         for text in invalid {
-            assert_eq!(parse(text)["findings"][0]["reason"], "InvalidValue", "{form} {text}");
+            assert_eq!(parse(text).reasons(), ["InvalidValue"], "{form} {text}");
         }
     }
 }
@@ -77,9 +88,15 @@ fn the_lowest_rank_wins_but_deny_lists_add_up() {
     let annotations = json!({
         "a/retries": "1", "b/retries": "2", "a/deny-list": "::1", "b/deny-list": "::2", "ingress.kubernetes.io/deny-list": "::3",
     });
-    let reading = read(keys, json!({ "annotations": annotations, "defaults": { "retries": 9, "cors": true } }));
-    assert_eq!(reading["summary"]["options"], json!({ "retries": 1, "cors": true, "deny-list": ["::2", "::1"] }));
-    assert_eq!(reading["findings"][0]["reason"], "IgnoredAnnotation");
+    let reading = read(keys.clone(), json!({ "annotations": annotations, "defaults": { "retries": 9, "cors": true } }));
+    assert_eq!(reading.value["options"], json!({ "retries": 1, "cors": true, "deny-list": ["::2", "::1"] }));
+    assert_eq!(reading.reasons(), ["IgnoredAnnotation"]);
+
+    let input = json!({ "annotations": annotations, "tables": tables(&keys) });
+    let resolved = testing::call_filter::<Routes>(json!({}), "haptic_annotation_precedence", input, &[], &[]).unwrap();
+    let winners = ["a/retries", "b/retries", "b/deny-list", "ingress.kubernetes.io/deny-list"]
+        .map(|key| &resolved[key]["winner"]);
+    assert_eq!(json!(winners), json!([null, "a/retries", null, "a/deny-list"]));
 }
 
 #[test]
@@ -92,11 +109,7 @@ fn a_restriction_that_cannot_be_enforced_closes_the_routes() {
         ("alow-list", "supported", "::1", true),
     ] {
         let keys = json!({ "x": { "option": option, "class": class, "form": "networks", "access": true } });
-        assert_eq!(
-            read(keys, json!({ "annotations": { "a/x": text } }))["summary"]["closed"],
-            is_closed,
-            "{option} {text}"
-        );
+        assert_eq!(read(keys, json!({ "annotations": { "a/x": text } })).value["closed"], is_closed, "{option} {text}");
     }
 }
 
@@ -122,59 +135,36 @@ fn fixed_headers_need_no_policy() {
 
 #[test]
 fn every_name_inside_the_cluster_is_traced_to_its_namespace() {
-    let input = json!({ "option": "auth-url", "namespace": "shop", "hosts": [""], "cluster_domain": "cluster.local" });
-    let url = |host: &str| call("read_url", input.clone(), json!({ "url": format!("http://{host}/") }));
+    let world = json!({ "object services b a spec": { "ports": [{ "port": 80 }] } });
+    let with_url = |host: &str| plan(json!({ "auth-url": format!("http://{host}/") }), "/", world.clone());
     for host in ["a.b", "A.b.svc:81", "a.b.svc.cluster.local.", "pod-0.a.b.svc", "a.b.pod.cluster.local"] {
-        assert_eq!(url(host)["service"], "b/a", "{host}");
+        assert!(is_closed(&with_url(host)) && with_url(host).reasons().contains(&"ReferenceNotPermitted"), "{host}");
     }
     for host in ["$host", "$arg_to", "user:secret@a", "a:0"] {
-        assert!(url(host)["remote"].is_null() && !url(host).to_string().contains("secret"), "{host}");
+        assert!(
+            is_closed(&with_url(host)) && !json!(with_url(host).calls("warn")).to_string().contains("secret"),
+            "{host}"
+        );
     }
+    assert!(!is_closed(&with_url("auth.example.com")));
 }
 
 #[test]
 fn users_over_the_cost_limit_are_skipped() {
     let lines: Vec<_> = (0..9).map(|user| format!("{user}:$2y$12${}", "a".repeat(53))).collect();
-    let data = json!({ "auth": lines.join("\r\n") + "\n# note\nplain::a:b" });
-    let passwords =
-        call("read_passwords", json!({ "secret": "shop/users", "format": "htpasswd" }), json!({ "data": data }));
-    assert_eq!(passwords["entries"][8], json!(["shop/users:htpasswd|plain", "%7BPLAIN%7Da%3Ab"]));
-    assert_eq!(passwords["findings"][0]["reason"], "UnresolvedReference");
+    let world = json!({
+        "object secrets shop users metadata name": "users",
+        "object secrets shop users stringData auth": lines.join("\r\n") + "\n# note\nplain::a:b",
+    });
+    let planned = plan(json!({ "basic-auth-secret": "shop/users" }), "/", world);
+    let (_, last) = planned.calls("map_entry").into_iter().filter(|(map, _)| *map == "credentials.map").nth(8).unwrap();
+    assert_eq!([&last["key"], &last["value"]], ["shop/users:htpasswd|plain", "%7BPLAIN%7Da%3Ab"]);
+    assert_eq!(planned.reasons(), ["UnresolvedReference"]);
 }
 
 #[test]
-fn mirrors_and_backends_get_their_own_references() {
-    let mirror =
-        |name| json!([{ "type": "RequestMirror", "requestMirror": { "backendRef": { "name": name }, "percent": 1 } }]);
-    let backends = json!([{ "name": "off", "weight": 0 }, { "name": "web", "filters": mirror("n") }]);
-    let translated =
-        rule(json!({ "filters": mirror("m"), "backendRefs": backends, "timeouts": { "request": "1m5ms" } }));
-    let filters = json!({ "timeout": 60_005, "mirror": ["10000:m", "10000:n"] });
-    assert_eq!(translated["targets"], json!([{ "backend": "web", "weight": 1, "filters": filters }]));
-}
-
-#[test]
-fn a_rule_with_an_unusable_filter_keeps_its_requests() {
-    for filter in [
-        json!({ "type": "ExtensionRef" }),
-        json!({ "type": "URLRewrite" }),
-        json!({ "type": "CORS", "cors": { "allowOrigins": 1 } }),
-        json!({ "type": "RequestRedirect", "requestRedirect": { "port": 65_536 } }),
-        json!({ "type": "RequestHeaderModifier", "requestHeaderModifier": { "remove": ["Host"] } }),
-    ] {
-        let translated = rule(json!({ "filters": [filter], "backendRefs": [{ "name": "web" }] }));
-        assert_eq!(translated["targets"], json!([{ "backend": "haptic-invalid" }]), "{filter}");
-        assert_eq!(translated["matches"], json!([{ "type": "prefix", "path": "/" }]));
+fn a_missing_secret_closes_the_path() {
+    for option in ["basic-auth-secret", "client-ca-secret"] {
+        assert!(is_closed(&plan(json!({ option: "shop/gone" }), "/", json!({}))), "{option}");
     }
-}
-
-#[test]
-fn a_gateway_keeps_its_pod_port_and_never_shares_it() {
-    let requests = json!([["a/new", 80, null], ["a/old", 80, 9000], ["a/copy", 80, 9000]]);
-    let ports = call(
-        "gateway_ports",
-        json!({ "first": 9000, "count": 2, "used": [9000, "http"] }),
-        json!({ "requests": requests }),
-    );
-    assert_eq!(ports, json!([["a/new", 80, 9001], ["a/old", 80, 9000], ["a/copy", 80, null]]));
 }

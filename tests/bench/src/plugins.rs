@@ -35,7 +35,12 @@ pub(crate) fn measure(subject: &Subject, section: Option<&str>) -> Result<()> {
 }
 
 /// Loads a first-party plugin.
-fn plugin(subject: &Subject, host: &PluginHost, name: &str, config: serde_json::Value) -> Result<Arc<LoadedPlugin>> {
+pub(crate) fn plugin(
+    subject: &Subject,
+    host: &PluginHost,
+    name: &str,
+    config: serde_json::Value,
+) -> Result<Arc<LoadedPlugin>> {
     let path = subject.plugins.join(format!("{name}.wasm"));
     let bytes = fs::read(&path).with_context(|| format!("reading {}: run `make plugins`", path.display()))?;
     Ok(host.load(name, &bytes, None, &PluginSettings { config, ..PluginSettings::default() })?)

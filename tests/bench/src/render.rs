@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc, time::Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 use haptic_api as api;
-use haptic_model::ports::NoPlugins;
+use haptic_plugin_host::{PluginHost, PluginSet, PluginUse};
 use haptic_render::{Inputs, Memo, Quarantined, RawText, Renderer, Template, TemplateSet};
 use haptic_store::{DirectorySource, Store, WatchedResource};
 
-use crate::{Subject, cluster, stats::Samples};
+use crate::{Subject, cluster, plugins::plugin, stats::Samples};
 
 const COLD: usize = 9;
 const WARM: usize = 40;
@@ -18,7 +18,9 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
     let root = directory.path();
     cluster::write(root, subject.routes, 8080, &cluster::config(8080, false))?;
     let (set, resources) = libraries(&root.join("libraries"))?;
-    let renderer = Renderer::compile(set, Arc::new(NoPlugins)).map_err(|findings| anyhow!("{findings:?}"))?;
+    let plugin = plugin(subject, &PluginHost::new(None)?, "routes", serde_json::json!({}))?;
+    let plugins = PluginSet::new(vec![PluginUse { plugin, validators: Vec::new() }])?;
+    let renderer = Renderer::compile(set, Arc::new(plugins)).map_err(|findings| anyhow!("{findings:?}"))?;
     let mut source = DirectorySource::open([root.to_owned()])?;
     let mut store = Store::new(resources);
     store.sync(&source.scan().changes);
@@ -70,7 +72,7 @@ pub(crate) fn measure(subject: &Subject) -> Result<()> {
         added.push(start.elapsed());
         anyhow::ensure!(rendered.plan.backends.len() == number + 1, "the new Ingress has no backend");
         let (_, rendered) = memo.hits_and_misses();
-        anyhow::ensure!(rendered == 1, "expected one unit to be rendered, got {rendered}");
+        anyhow::ensure!(rendered == 2, "expected the Ingress and its check for shared hosts, got {rendered}");
     }
     added.print("render after an Ingress was added", "");
     Ok(())

@@ -25,6 +25,7 @@ fn overview(cluster: Option<ClusterInfo>) -> Overview {
         manifests: watch::Sender::default().subscribe(),
         plugins: watch::Sender::default().subscribe(),
         config_state: None,
+        tracer: RouteTracer::new(&haptic_pipeline::testing::passing_gate().loader),
     });
     let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
     overview.set_active(IterationInfo { number: 1, compiled, cluster });
@@ -171,12 +172,13 @@ fn reports_rejection_before_first_configuration_is_active() {
         manifests: watch::Sender::default().subscribe(),
         plugins: watch::Sender::default().subscribe(),
         config_state: None,
+        tracer: RouteTracer::new(&haptic_pipeline::testing::passing_gate().loader),
     });
     overview
         .record_initial_rejection(&[Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig is there")]);
     let status = document(&overview);
     assert_eq!(status["config"]["refused"]["since"], "1970-01-01T00:01:00Z");
-    assert!(overview.explain(|_| ()).is_none(), "nothing is rendered");
+    assert!(overview.explain(|_, _| ()).is_none(), "nothing is rendered");
     overview.set_active(IterationInfo {
         number: 1,
         compiled: ActiveConfig::new(Arc::new(compile("global\n"))),
@@ -194,7 +196,7 @@ fn searches_deployed_render_not_failed_one() {
     let overview = overview(None);
     deployed(&overview, 1, "first\n", PodOutcome::Serving, 60);
     deployed(&overview, 2, "second\n", PodOutcome::Failed, 61);
-    let found = |text: &str| overview.explain(|explainer| explainer.lines(text).total).unwrap();
+    let found = |text: &str| overview.explain(|explainer, _| explainer.lines(text).total).unwrap();
     assert_eq!((found("first"), found("second")), (1, 0));
 }
 

@@ -3,7 +3,12 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use haptic_model::{Finding, FindingCode, ObjectRef};
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, testing::compile};
+use haptic_pipeline::{
+    clock::WallClock,
+    compiled::ActiveConfig,
+    explain::RouteTracer,
+    testing::{compile, passing_gate},
+};
 use haptic_stages::{
     bus::EventBus,
     events::{Correlation, Event},
@@ -42,6 +47,7 @@ impl Fixture {
             manifests: watch::Sender::default().subscribe(),
             plugins: watch::Sender::default().subscribe(),
             config_state: None,
+            tracer: RouteTracer::new(&passing_gate().loader),
         });
         let compiled = ActiveConfig::new(Arc::new(compile("global\n")));
         overview.set_active(IterationInfo { number: 1, compiled, cluster: None });
@@ -164,7 +170,7 @@ async fn serves_the_same_data_as_json() {
     let lines = json("/debug/explain?line=2").await;
     assert_eq!(lines["lines"]["matches"][0]["text"], "user x password ***");
     let route = json("/debug/explain?host=shop.example&path=/").await;
-    assert!(route["route"]["summary"].as_str().unwrap().contains("route maps"), "{route}");
+    assert!(route["route"]["summary"].as_str().unwrap().contains("plugin `explain`"), "{route}");
     for path in ["/", "/?line=2", "/?line=planted", "/debug/status", "/debug/explain?line=user", "/debug/vars"] {
         let (_, _, body) = fixture.get(path).await;
         assert!(!body.contains("planted-secret"), "{path}: {body}");

@@ -103,11 +103,13 @@ impl Access {
         let status = spec.controller.ingress_status;
         let features = Features {
             admission: watched.iter().any(|resource| resource.admission),
-            ingress_status: status.is_some(),
             events_everywhere: watched.iter().any(watches_all_namespaces),
         };
         for resource in &watched {
             grant_watched(&mut grants, resource, features);
+            if status.is_some() && candidate.reporting.address_lists.iter().any(|list| *list.watch == *resource.name) {
+                grant_status(&mut grants, resource);
+            }
         }
         let write_access = &candidate.templates.write_access;
         for kind in &write_access.statuses {
@@ -143,8 +145,6 @@ impl Access {
 struct Features {
     /// The webhook reviews some writes. It fetches referenced objects that are not in the store yet.
     admission: bool,
-    /// Set if the controller writes the status of Ingresses.
-    ingress_status: bool,
     /// A namespaced resource is watched in all namespaces, so Events can be created in any of them.
     events_everywhere: bool,
 }
@@ -232,11 +232,9 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
     }
     for group in resource.versions.iter().map(|version| group_of(version)) {
         let cluster_scoped = CLUSTER_SCOPED.contains(&(group, resource.resources.as_str()));
-        let has_status =
-            features.ingress_status && (group, resource.resources.as_str()) == ("networking.k8s.io", "ingresses");
         // The webhook fetches objects that templates look up by namespace and name.
         let fetched_by_webhook = features.admission && resource.is_indexed_by_names() && !cluster_scoped;
-        let needs_get = fetched_by_webhook || has_status || resource.store == api::StorePolicy::OnDemand;
+        let needs_get = fetched_by_webhook || resource.store == api::StorePolicy::OnDemand;
         for scope in scopes(resource, group) {
             for verbs in [Some(Verbs::WATCH), needs_get.then_some(Verbs::GET)].into_iter().flatten() {
                 match only_name(&resource.field_selector) {
@@ -251,9 +249,6 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
                 (true, false) => Scope::Namespace(CLUSTER_EVENT_NAMESPACE.to_owned()),
             };
             grants.all(&event_scope, "events.k8s.io", "events", Verbs::CREATE_PATCH);
-            if has_status {
-                grants.all(&scope, group, "ingresses/status", Verbs::PATCH);
-            }
         }
     }
 }

@@ -34,7 +34,12 @@ pub(super) struct Preview {
 // === impl Preview ===
 
 impl Preview {
-    pub(super) fn new(input: &Input, selection: &Selection, vocabularies: &Vocabularies) -> anyhow::Result<Self> {
+    pub(super) fn new(
+        input: &Input,
+        selection: &Selection,
+        vocabularies: &Vocabularies,
+        loader: PluginLoader,
+    ) -> anyhow::Result<Self> {
         // The selection decides what is served, so every class is haptic's and there is always a default one.
         let classes = selection.class_names().into_iter().chain(["haptic"]).filter_map(|name| {
             object(&json!({
@@ -49,7 +54,7 @@ impl Preview {
             plugins: vocabularies.nginx_prefix().map(|_| "nginx").into_iter().collect(),
             objects: classes.chain(referenced).collect(),
             placeholders: Placeholders::new(input)?,
-            loader: offline::plugin_loader()?,
+            loader,
         })
     }
 

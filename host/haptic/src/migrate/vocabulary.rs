@@ -1,12 +1,17 @@
-//! Classes annotation keys by the tables of the bundled libraries.
+//! Classes annotation keys by the tables of the bundled libraries. The plugin `routes` decides which row reads a key.
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     fmt,
 };
 
-use haptic_pipeline::config::BUNDLED_LIBRARIES;
+use haptic_pipeline::{
+    config::BUNDLED_LIBRARIES,
+    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
+};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::{
     controller::Controller,
@@ -14,8 +19,21 @@ use super::{
     selection::{Ingress, Selection},
 };
 
-/// The vocabularies that the objects need, by rank.
-pub(super) struct Vocabularies(Vec<Vocabulary>);
+/// The vocabularies that the objects need.
+pub(super) struct Vocabularies {
+    /// By rank.
+    used: Vec<Vocabulary>,
+    plugin: BuiltinPlugin,
+    /// The first failure of the plugin, which invalidates the report.
+    error: RefCell<Option<BuiltinError>>,
+}
+
+/// The plugin's result for one key.
+#[derive(Default, Deserialize)]
+struct Resolution {
+    rank: Option<i64>,
+    winner: Option<String>,
+}
 
 /// An entry of the setting `annotation_vocabularies`.
 #[derive(Deserialize)]
@@ -29,7 +47,7 @@ struct Vocabulary {
     keys: BTreeMap<String, AnnotationKey>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 struct AnnotationKey {
     option: Option<String>,
     #[serde(default)]
@@ -72,7 +90,6 @@ pub(super) struct KeyReport {
 
 const NGINX: &str = "ingress-nginx";
 const NATIVE: &str = "annotations";
-const LEGACY_PREFIX: &str = "ingress.kubernetes.io/";
 /// The fallback prefix that stands for keys without one.
 const NO_PREFIX: &str = "/";
 /// The ends of the prefixes of ingress controllers, for keys that no loaded library reads.
@@ -88,6 +105,7 @@ impl Vocabularies {
         selection: &Selection,
         controller: &Controller,
         libraries: &BTreeSet<&str>,
+        loader: &PluginLoader,
     ) -> Self {
         let mut keys: Vec<String> = selection.ingresses.iter().flat_map(|it| it.annotations.keys().cloned()).collect();
         let backends: BTreeSet<_> = selection.ingresses.iter().flat_map(Ingress::services).collect();
@@ -95,7 +113,7 @@ impl Vocabularies {
             keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
         let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
-        let (mut used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
+        let (used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
             vocabulary.library == NATIVE
                 || libraries.contains(vocabulary.library)
                 || is_used(&vocabulary.prefixes)
@@ -103,29 +121,36 @@ impl Vocabularies {
                     && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
                 || (vocabulary.library == NGINX && (controller.is_found() || selection.has_nginx_class()))
         });
+        let mut this = Self { used, plugin: BuiltinPlugin::new(loader, "routes"), error: RefCell::default() };
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
-        if used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
-            let library = fallback(&unused, keys.iter()).map(|vocabulary| vocabulary.library);
-            used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.library) == library));
+        if this.used.iter().all(|vocabulary| vocabulary.library == NATIVE) {
+            let prefixed = keys.iter().filter(|key| key.contains('/')).map(|key| (key.clone(), String::new()));
+            let rank = this.resolve(&unused, &prefixed.collect()).into_values().find_map(|it| it.rank);
+            this.used.extend(unused.into_iter().filter(|vocabulary| Some(vocabulary.rank) == rank));
         }
-        Self(used)
+        this
+    }
+
+    /// Fails if any call of the plugin has failed.
+    pub(super) fn check(&self) -> Result<(), BuiltinError> {
+        self.error.take().map_or(Ok(()), Err)
     }
 
     /// Returns the chart value `libraries`.
     pub(super) fn libraries(&self) -> Vec<&'static str> {
         // Every other vocabulary loads the native one.
-        let needed = self.0.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.0.len() == 1);
+        let needed = self.used.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.used.len() == 1);
         ["base", "ssl", "ingress"].into_iter().chain(needed).collect()
     }
 
     /// Returns the prefix of ingress-nginx's keys, if its vocabulary is used.
     pub(super) fn nginx_prefix(&self) -> Option<&str> {
-        self.0.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
+        self.used.iter().find(|vocabulary| vocabulary.library == NGINX)?.prefixes.first().map(String::as_str)
     }
 
     /// Returns a name under the main prefix of a library.
     pub(super) fn key_of(&self, library: &str, name: &str) -> String {
-        let prefix = self.0.iter().find(|it| it.library == library).and_then(|it| it.prefixes.first());
+        let prefix = self.used.iter().find(|it| it.library == library).and_then(|it| it.prefixes.first());
         format!("{}{name}", prefix.map_or("", String::as_str))
     }
 
@@ -136,7 +161,7 @@ impl Vocabularies {
         name: &str,
         annotations: &'a BTreeMap<String, String>,
     ) -> Option<&'a str> {
-        let vocabulary = self.0.iter().find(|vocabulary| vocabulary.library == library)?;
+        let vocabulary = self.used.iter().find(|vocabulary| vocabulary.library == library)?;
         let prefixes = vocabulary.prefixes.iter().chain(&vocabulary.fallback_prefixes);
         let mut texts =
             prefixes.filter_map(|it| annotations.get(&format!("{}{name}", it.trim_start_matches(NO_PREFIX))));
@@ -146,14 +171,12 @@ impl Vocabularies {
     /// Classes one of `annotations` by the tables alone. Returns `None` if it is not meant for an ingress controller.
     pub(super) fn classify(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<KeyReport> {
         let report = |class, detail: &str| Some(KeyReport::new(key, class, Some(detail.to_owned())));
-        let prefixes = || self.0.iter().flat_map(|vocabulary| &vocabulary.prefixes);
-        let legacy = key.strip_prefix(LEGACY_PREFIX).filter(|_| prefixes().all(|it| it != LEGACY_PREFIX));
-        if let Some(name) = legacy.or_else(|| self.0.iter().find_map(|it| it.unprefixed(key)).map(|_| key))
-            && let Some(twin) = prefixes().map(|it| format!("{it}{name}")).find(|it| annotations.contains_key(it))
-        {
-            return report(Class::Skipped, &format!("{twin} applies instead."));
+        let prefixes = || self.used.iter().flat_map(|vocabulary| &vocabulary.prefixes);
+        let resolution = self.resolve(&self.used, annotations).remove(key).unwrap_or_default();
+        if let Some(winner) = &resolution.winner {
+            return report(Class::Skipped, &format!("{winner} applies instead."));
         }
-        let Some((vocabulary, entry)) = self.entry(key, annotations) else {
+        let Some(entry) = self.row(key, &resolution) else {
             let domain = key.split_once('/')?.0;
             return if prefixes().any(|prefix| key.starts_with(prefix)) {
                 report(Class::Unknown, "The controller of this prefix does not know the key either.")
@@ -164,13 +187,6 @@ impl Vocabularies {
             };
         };
         let text = annotations.get(key).map(|text| text.trim().to_lowercase()).unwrap_or_default();
-        let wins = |other: &&String| {
-            self.entry(other, annotations).is_some_and(|(it, _)| it.rank < vocabulary.rank)
-                && self.option(other, annotations) == self.option(key, annotations)
-        };
-        if let Some(winner) = annotations.keys().find(wins).filter(|_| entry.class != Class::Unsupported) {
-            return report(Class::Skipped, &format!("{winner} applies instead."));
-        }
         match entry.class {
             Class::Supported => Some(KeyReport::new(key, Class::Supported, None)),
             Class::Unsupported if text.is_empty() || entry.harmless.contains(&text) => {
@@ -182,23 +198,30 @@ impl Vocabularies {
 
     /// Returns the option that one of `annotations` sets.
     pub(super) fn option<'a>(&'a self, key: &'a str, annotations: &BTreeMap<String, String>) -> Option<&'a str> {
-        self.entry(key, annotations)?.1.option.as_deref().or(key.rsplit('/').next())
+        self.row(key, self.resolve(&self.used, annotations).get(key)?)?.option.as_deref().or(key.rsplit('/').next())
     }
 
     pub(super) fn restricts_access(&self, key: &str) -> bool {
-        self.entry(key, &BTreeMap::new()).is_some_and(|(_, entry)| entry.access)
+        let resolution = self.resolve(&self.used, &[(key.to_owned(), String::new())].into()).remove(key);
+        self.row(key, &resolution.unwrap_or_default()).is_some_and(|entry| entry.access)
     }
 
-    fn entry(&self, key: &str, annotations: &BTreeMap<String, String>) -> Option<(&Vocabulary, &AnnotationKey)> {
-        if let Some(found) = self.0.iter().find_map(|vocabulary| Some((vocabulary, vocabulary.unprefixed(key)?))) {
-            return Some(found);
-        }
-        let main = self.0.iter().find_map(|vocabulary| Some((vocabulary, strip(&vocabulary.prefixes, key)?)));
-        let (vocabulary, name) = main.or_else(|| {
-            let vocabulary = fallback(&self.0, annotations.keys())?;
-            Some((vocabulary, strip(&vocabulary.fallback_prefixes, key)?))
-        })?;
-        Some((vocabulary, vocabulary.keys.get(name)?))
+    fn row(&self, key: &str, resolution: &Resolution) -> Option<&AnnotationKey> {
+        self.used.iter().find(|vocabulary| Some(vocabulary.rank) == resolution.rank)?.keys.get(name_of(key))
+    }
+
+    fn resolve(&self, tables: &[Vocabulary], annotations: &BTreeMap<String, String>) -> BTreeMap<String, Resolution> {
+        let reduced = |Vocabulary { rank, prefixes, fallback_prefixes, keys, .. }: &Vocabulary| {
+            let rows: BTreeMap<_, _> = annotations.keys().filter_map(|key| keys.get_key_value(name_of(key))).collect();
+            json!({ "rank": rank, "prefixes": prefixes, "fallback_prefixes": fallback_prefixes, "keys": rows })
+        };
+        // Without the values, Ingresses with the same keys share a cached result.
+        let keys: BTreeMap<_, _> = annotations.keys().map(|key| (key, "")).collect();
+        let input = json!({ "annotations": keys, "tables": tables.iter().map(reduced).collect::<Value>() });
+        self.plugin.call("haptic_annotation_precedence", &input).unwrap_or_else(|error| {
+            self.error.borrow_mut().get_or_insert(error);
+            BTreeMap::new()
+        })
     }
 }
 
@@ -211,15 +234,8 @@ impl Vocabulary {
     }
 }
 
-/// Returns the vocabulary that reads the keys under a fallback prefix: the first of those that know most of them.
-fn fallback<'a, 'k>(all: &'a [Vocabulary], keys: impl Iterator<Item = &'k String> + Clone) -> Option<&'a Vocabulary> {
-    let known = |it: &&Vocabulary| {
-        keys.clone()
-            .filter_map(|key| strip(&it.fallback_prefixes, key))
-            .filter(|name| it.keys.contains_key(*name))
-            .count()
-    };
-    all.iter().rev().max_by_key(known).filter(|vocabulary| known(vocabulary) > 0)
+fn name_of(key: &str) -> &str {
+    key.rsplit('/').next().unwrap_or(key)
 }
 
 fn bundled(controller: &Controller) -> Vec<Vocabulary> {

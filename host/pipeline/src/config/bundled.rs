@@ -123,8 +123,22 @@ impl BundledLibrary {
         frozen.filter(|name| !self.spec().template_snippets.contains_key(*name)).map(String::as_str)
     }
 
+    /// Returns the macros that only the frozen copy of a snippet has, each as `NAME(`.
+    pub(super) fn retired_macros(&'static self, snippet: &str) -> impl Iterator<Item = &'static str> + use<> {
+        let macros = |library: &'static Self| -> Vec<_> {
+            let text = library.spec().template_snippets.get(snippet).map_or("", |it| &it.template);
+            text.split("{% macro ").skip(1).filter_map(|rest| rest.split_inclusive('(').next()).collect()
+        };
+        let is_public = self.spec().template_snippets.contains_key(snippet) && !snippet.starts_with('_');
+        let (current, frozen) = (macros(self), if is_public { macros(self.frozen()) } else { Vec::new() });
+        frozen.into_iter().filter(move |name| !current.contains(name))
+    }
+
     /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.
     pub(super) fn is_original_of(&self, (raw, other): &Library) -> bool {
+        if BUNDLED_LIBRARIES.iter().any(|bundled| *raw.source.file == *bundled.file) {
+            return *raw.name == *self.name;
+        }
         [self, self.frozen()].into_iter().any(|bundled| {
             // Searching the text avoids decoding the libraries that are not loaded.
             let snippets = other.spec.template_snippets.keys();

@@ -13,6 +13,8 @@ struct Foundation {
     signature: &'static str,
     /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
     hooks: &'static [&'static str],
+    /// A snippet that marks a copy as complete. Only the frozen edition's snippets fit a copy without it.
+    current: Option<&'static str>,
 }
 
 const FOUNDATIONS: [Foundation; 3] = [
@@ -20,6 +22,7 @@ const FOUNDATIONS: [Foundation; 3] = [
         name: "base",
         signature: "frontend/10-forwarded",
         hooks: &["frontend/00-client", "frontend/51-routed"],
+        current: None,
     },
     Foundation {
         name: "ingress",
@@ -30,8 +33,9 @@ const FOUNDATIONS: [Foundation; 3] = [
             "units/45-ingress-override",
             "units/46-ingress-host-owners",
         ],
+        current: Some("_ingress-routes"),
     },
-    Foundation { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"] },
+    Foundation { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"], current: None },
 ];
 /// The snippet that adds the sections which the first release's main template lacks.
 const SECTIONS: &str = "sections/99-older-main-template";
@@ -52,9 +56,13 @@ pub(super) fn completed(libraries: Vec<Library>, edition: Edition) -> Vec<Librar
 impl Foundation {
     fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec], edition: Edition) -> Option<Library> {
         let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
-        if !has_snippet(self.signature) || self.hooks.iter().all(|hook| has_snippet(hook)) {
+        if !has_snippet(self.signature)
+            || self.current.is_some_and(has_snippet)
+            || self.hooks.iter().all(|hook| has_snippet(hook))
+        {
             return None;
         }
+        let edition = if self.current.is_some() { Edition::Frozen } else { edition };
         let (raw, mut library) = edition.find(self.name)?.library();
         let HAProxyTemplateLibrarySpec {
             mut template_snippets, mut files, extra_context, extra_context_schema, ..

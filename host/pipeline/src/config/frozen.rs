@@ -1,7 +1,7 @@
 //! Selects the frozen libraries for a configuration that depends on snippets which the current ones no longer have.
 //!
-//! A snippet keeps its name only while it keeps its variables and macros. A missing name therefore identifies every
-//! template that would fail, or silently have no effect, with the current libraries.
+//! A snippet keeps its name only while it keeps its variables and macros, or while one of [`INTERFACES`] distinguishes
+//! its versions. That identifies every template that would fail, or silently have no effect, with the current libraries.
 
 use std::collections::BTreeSet;
 
@@ -19,14 +19,23 @@ use super::{
 /// The frozen libraries include these snippets by a computed name, so users could add their own.
 const FORMS: &str = "annotation-form/";
 /// What replaces the retired snippets, by the start of their names. The first match counts.
-const REPLACEMENTS: [(&str, &str); 6] = [
+const REPLACEMENTS: [(&str, &str); 8] = [
     ("annotation-parts/", "spec.requires"),
     ("routing-macros", "declare_route in the snippet `route-declarations`"),
-    ("annotated-", "declare_route in the snippet `route-declarations`"),
-    ("gateway-", "the Gateway API filters of the plugin `routes`"),
+    ("route-declarations", "another name for your snippet"),
+    ("annotated-", "an override of `ingress-path` or `ingress-backend`, which also applies to annotated Ingresses"),
+    ("ingress", "an override of one of the snippets in docs/ingress.md"),
+    ("gateway-", "the plugin `gateway-api`"),
     ("global/", "spec.requires"),
     ("", "the tables in the setting annotation_vocabularies, which the plugin `routes` reads"),
 ];
+/// Text that only the current version of a snippet has. A replacement without it was written for an older one.
+const INTERFACES: [(&str, &str); 3] =
+    [("ingress", "_ingress-routes"), ("route-declarations", "macro declare_route("), ("gateway-", "run_stage")];
+/// The snippets that need the translation of the paths, which only `ingress` provides.
+const PATH_SNIPPETS: [&str; 2] = ["ingress-rules", "ingress-path"];
+/// The libraries that declare no routes.
+const WITHOUT_ROUTES: [&str; 3] = ["base", "ssl", "metrics"];
 
 /// Replaces the unchanged bundled libraries with the frozen ones if another layer needs that. Returns the edition, and
 /// a warning for each such layer and for each replaced private snippet.
@@ -39,10 +48,16 @@ pub(super) fn select(config: &RawObject, libraries: &mut [Library]) -> (Edition,
         let copied = BUNDLED_LIBRARIES.iter().filter(|bundled| others.iter().any(|it| bundled.is_original_of(it)));
         retired.extend(copied.flat_map(BundledLibrary::retired));
     }
+    let with_routes = unchanged.iter().flatten().any(|bundled| !WITHOUT_ROUTES.contains(&bundled.name));
+    let is_loaded = |bundled: &&BundledLibrary| {
+        unchanged.iter().flatten().any(|it| it.name == bundled.name)
+            || others.iter().any(|it| bundled.is_original_of(it))
+    };
+    let loaded: Vec<_> = BUNDLED_LIBRARIES.iter().filter(|_| with_routes).filter(is_loaded).collect();
     let (mut edition, mut warnings) = (Edition::Current, Vec::new());
     for raw in others.iter().map(|(raw, _)| &**raw).chain([config]) {
         let spec = raw.value()["spec"].take();
-        if let Some(error) = retired_use(&spec, &retired) {
+        if let Some(error) = retired_use(&spec, &retired).or_else(|| older_use(&spec, &loaded)) {
             edition = Edition::Frozen;
             warnings.push(warning(raw, error));
         }
@@ -100,10 +115,34 @@ fn retired_use(spec: &Value, retired: &BTreeSet<&str>) -> Option<FieldError> {
     });
 
     let (path, name) = replaced.chain(included).chain(finishing).next()?;
+    frozen_because(path, name, "do not use")
+}
+
+/// Returns the first snippet of a layer that depends on an older version of a snippet of the `loaded` libraries.
+fn older_use(spec: &Value, loaded: &[&'static BundledLibrary]) -> Option<FieldError> {
+    let current =
+        |name: &str| loaded.iter().find_map(|it| it.spec().template_snippets.get(name)).map(|it| &it.template);
+    entries(&spec["templateSnippets"]).find_map(|(name, entry)| {
+        let text = entry["template"].as_str()?;
+        let is_older = INTERFACES.iter().any(|(start, marker)| {
+            name.starts_with(start) && current(name).is_some_and(|it| it.contains(marker)) && !text.contains(marker)
+        });
+        let is_foreign = current(name).is_none();
+        let uses = |used: &&str| is_foreign && current(used).is_some() && Usage::of(text).strings.contains(used);
+        let lacks_macro = |used: &&str| {
+            loaded.iter().flat_map(|it| it.retired_macros(used)).any(|it| is_foreign && text.contains(it))
+        };
+        let imported = || Usage::of(text).strings.into_iter().find(lacks_macro);
+        let changed = if is_older { name } else { PATH_SNIPPETS.into_iter().find(uses).or_else(imported)? };
+        frozen_because(path(&["templateSnippets", name]), changed, "have another interface for")
+    })
+}
+
+fn frozen_because(path: Vec<Step>, name: &str, difference: &str) -> Option<FieldError> {
     let (_, replacement) = REPLACEMENTS.iter().find(|(start, _)| name.starts_with(start))?;
     Some(FieldError {
         path,
-        message: format!("the frozen libraries are in use, because the current ones do not use the snippet `{name}`"),
+        message: format!("the frozen libraries are in use, because the current ones {difference} the snippet `{name}`"),
         hint: Some(format!("they get only security fixes; the replacement is {replacement}")),
     })
 }

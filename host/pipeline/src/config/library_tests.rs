@@ -40,14 +40,16 @@ fn every_library_of_the_chart_is_bundled() {
 fn requirements_load_once_and_before_their_library() {
     let parts = "ingress routing route-policies route-access route-rules annotation-routes annotations";
     for (listed, loaded) in [
-        ("base ingress", "base ingress".to_owned()),
+        ("base ingress", "base ingress builtin:routes".to_owned()),
         ("base annotations", format!("base {parts} builtin:routes")),
         ("base ingress-nginx haproxytech", format!("base {parts} ingress-nginx haproxytech builtin:routes")),
         ("base annotations haproxy-ingress", format!("base {parts} haproxy-ingress builtin:routes")),
         ("ingress-nginx", format!("base ssl {parts} ingress-nginx builtin:routes builtin:nginx")),
         (
             "haproxytech gateway",
-            format!("base ssl {parts} haproxytech gateway-listeners gateway-routes gateway builtin:routes"),
+            format!(
+                "base ssl {parts} haproxytech gateway-listeners gateway-routes gateway builtin:routes builtin:gateway-api"
+            ),
         ),
     ] {
         let listed: Vec<_> = listed.split(' ').map(|name| BundledLibrary::find(name).unwrap().library()).collect();
@@ -81,6 +83,10 @@ fn every_use_of_a_retired_snippet_selects_the_frozen_libraries() {
     let table = json!({ "rank": 5, "prefixes": ["mine/"], "keys": {}, "finish": "mine" });
     let mut uses = vec![
         ("routing-macros", snippet("units/70-mine", "{% from 'routing-macros' import route_target %}")),
+        ("ingress", snippet("ingress", "{% include 'ingress-rules' %}")),
+        ("ingress-path", snippet("units/70-mine", "{% from 'ingress-path' import route %}")),
+        ("ingress-annotations", snippet("mine", "{% from 'ingress-annotations' import timeout %}{{ timeout('a') }}")),
+        ("gateway-own-ports", snippet("gateway-own-ports", "{{ emit('gateway-pod-ports') }}")),
         ("annotation-form/mine", snippet("annotation-form/mine", "")),
         ("mine", json!({ "extraContext": { "annotation_vocabularies": { "mine": table } } })),
     ];
@@ -94,7 +100,7 @@ fn every_use_of_a_retired_snippet_selects_the_frozen_libraries() {
 
 #[test]
 fn other_overrides_keep_the_current_libraries() {
-    for (name, warnings) in [("ingress-names", 0), ("frontend/50-routing", 0), ("_ingress-guards", 1)] {
+    for (name, warnings) in [("ingress-names", 0), ("frontend/50-routing", 0), ("_ingress-filters", 1)] {
         let candidate = load("annotations", &[], snippet(name, "")).unwrap();
         assert_eq!((is_frozen(&candidate), candidate.warnings.len()), (false, warnings), "{name}");
     }

@@ -14,7 +14,8 @@ use serde_json::{Map, Value};
 use crate::{
     check::CheckBudget,
     config::{
-        Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings, TemplateSources,
+        AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
+        TemplateSources,
         layers::{Layers, setting_path, value_at},
         own_keys::OwnKeys,
         unused::Uses,
@@ -150,6 +151,7 @@ pub(super) fn candidate(
     if !merged.findings.is_empty() {
         return Err(merged.findings);
     }
+    let address_lists = merged.watched.iter().filter_map(AddressList::of).collect();
     let templates = TemplateSet {
         config: config_template,
         snippets: merged.snippets,
@@ -194,6 +196,7 @@ pub(super) fn candidate(
         reporting: Arc::new(Reporting {
             compression_threshold: spec.controller.compression_threshold.map(Bytes::get),
             ingress_status: spec.controller.ingress_status,
+            address_lists,
         }),
         pure_plugins: spec.templating.pure_plugins,
         cluster: ClusterSettings {

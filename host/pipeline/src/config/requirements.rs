@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_api::{FieldError, HAProxyTemplateConfigSpec, HAProxyTemplateLibrarySpec, Requirements, yaml::Step};
-use haptic_model::Finding;
+use haptic_model::{Finding, SourceLocation};
 use haptic_store::RawObject;
 use serde_json::json;
 
@@ -41,7 +41,7 @@ impl Dependencies {
         let mut plugins = Vec::new();
         for (raw, library) in libraries {
             let names = self.wanted(&library.spec).flat_map(|(_, wanted)| &wanted.plugins);
-            plugins.extend(names.filter(|name| loaded.insert(name)).map(|name| builtin_plugin(name, raw)));
+            plugins.extend(names.filter(|name| loaded.insert(name)).map(|name| builtin_plugin(name, Some(raw))));
         }
         plugins
     }
@@ -82,7 +82,8 @@ fn missing(library: &RawObject, field: &str, name: &str) -> Finding {
     located(library, error)
 }
 
-fn builtin_plugin(name: &str, library: &RawObject) -> NamedPlugin {
+/// Returns a built-in plugin. Its errors point to the `library` that requires it.
+pub(crate) fn builtin_plugin(name: &str, library: Option<&RawObject>) -> NamedPlugin {
     // One call may handle a whole object, so the limits are above the defaults.
     let spec =
         json!({ "module": { "builtin": { "name": name } }, "limits": { "timeout": "2s", "outputBytes": "16Mi" } });
@@ -90,7 +91,11 @@ fn builtin_plugin(name: &str, library: &RawObject) -> NamedPlugin {
     let metadata = json!({ "name": format!("builtin:{name}") });
     let value =
         json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": metadata, "spec": spec });
-    let raw = RawObject::new(&value, &library.namespace, library.source.clone()).expect("the manifest has a name");
+    let (namespace, source) = library
+        .map_or(("default", SourceLocation { file: "".into(), line: 0, column: 0 }), |raw| {
+            (&*raw.namespace, raw.source.clone())
+        });
+    let raw = RawObject::new(&value, namespace, source).expect("the manifest has a name");
     let plugin = serde_json::from_value(value).expect("the manifest is valid");
     NamedPlugin { plugin, directory: ".".into(), raw: Arc::new(raw) }
 }

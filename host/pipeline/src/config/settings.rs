@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::check::CheckBudget;
+use haptic_api::WatchedResource;
+
+use crate::{check::CheckBudget, config::BUNDLED_LIBRARIES};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -37,6 +39,18 @@ pub struct Reporting {
     pub compression_threshold: Option<u64>,
     /// `None` disables Ingress status updates.
     pub ingress_status: Option<haptic_api::IngressStatus>,
+    pub address_lists: Vec<AddressList>,
+}
+
+/// A list in the status of a watched resource that gets the controller's addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddressList {
+    /// The `NAME` in `resources.NAME`.
+    pub watch: String,
+    /// The plural name of the resource.
+    pub resources: String,
+    /// The path below `status`.
+    pub fields: Vec<String>,
 }
 
 impl Default for Settings {
@@ -48,6 +62,21 @@ impl Default for Settings {
             gate_enabled: true,
             check: CheckBudget::default(),
         }
+    }
+}
+
+// === impl AddressList ===
+
+impl AddressList {
+    /// A watch replaces a library's as a whole, and may be older than the field. It therefore inherits the list.
+    pub(super) fn of((name, watch): (&String, &WatchedResource)) -> Option<Self> {
+        let libraries = BUNDLED_LIBRARIES.iter().filter(|library| library.text.contains("addressList:"));
+        let mut bundled = libraries.flat_map(|library| library.spec().watched_resources.values());
+        let group = |watch: &WatchedResource| Some(watch.versions().next()?.split_once('/')?.0.to_owned());
+        let inherited = bundled.find(|it| it.resources == watch.resources && group(it) == group(watch));
+        let list = watch.address_list.as_ref().or_else(|| inherited?.address_list.as_ref())?;
+        let fields = list.split('.').map(str::to_owned).collect();
+        Some(Self { watch: name.clone(), resources: watch.resources.clone(), fields })
     }
 }
 

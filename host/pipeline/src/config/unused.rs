@@ -50,7 +50,11 @@ impl<'a> Uses<'a> {
         let mut known: Vec<&str> = declared.chain(entries.flat_map(|it| &it.setting)).map(String::as_str).collect();
         known.extend(self.own.iter().flat_map(|usage| &usage.settings));
         let is_used = |name: &str| {
-            known.contains(&name) || CHART_SETTINGS.contains(&name) || self.all().any(|usage| usage.reads(name))
+            // A bundled template computes the name of a setting only if a library declares it.
+            known.contains(&name)
+                || CHART_SETTINGS.contains(&name)
+                || self.bundled.iter().any(|usage| usage.settings.contains(name))
+                || self.own.iter().any(|usage| usage.reads(name))
         };
         let mut findings = Vec::new();
         for name in own.settings.keys().filter(|name| !is_used(name)) {

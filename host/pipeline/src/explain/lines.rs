@@ -1,6 +1,6 @@
 //! Finds configuration lines by number or by text, and reports their origin.
 
-use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, PlanId};
+use haptic_model::{CONFIG_PATH, DeclaredPart, File, FileKind, FilePath, PlanId};
 use haptic_util::truncate;
 use serde::Serialize;
 
@@ -109,13 +109,12 @@ impl Explainer<'_> {
     }
 
     fn line_match(&self, file: &File, line: u32, text: &str, section: Option<&str>) -> LineMatch {
-        let call = generating_call(file, text);
         LineMatch {
             file: file.path.clone(),
             line,
             text: truncate(text.trim(), MAX_LINE_BYTES),
             section: section.map(|section| truncate(display_line(file, section).trim(), MAX_LINE_BYTES)),
-            author: self.author(file.path.as_str(), line, text, call.as_deref()),
+            author: self.author(file, line, text, section),
         }
     }
 }
@@ -132,22 +131,26 @@ fn track_section<'t>(file: &File, text: &'t str, section: &mut Option<&'t str>) 
 }
 
 /// Returns the template function call that generates this kind of line.
-pub(super) fn generating_call(file: &File, text: &str) -> Option<String> {
-    let path = file.path.as_str();
-    let name = path.rsplit('/').next().unwrap_or(path);
-    match file.kind {
-        FileKind::Map => Some(format!("map_entry(\"{name}\"")),
-        FileKind::CrtList => Some("crt_list_entry(".to_owned()),
-        FileKind::Config => {
-            let function = match text.split_whitespace().next()? {
-                "server" => "server(",
-                "backend" => "call backend(",
-                "bind" => "bind(",
-                "defaults" => "call profile(",
-                _ => return None,
-            };
-            Some(function.to_owned())
-        }
+pub(super) fn generating_call(file: &File, text: &str) -> Option<&'static str> {
+    match (file.kind, text.split_whitespace().next()?) {
+        (FileKind::Map, _) => Some("map_entry("),
+        (FileKind::CrtList, _) => Some("crt_list_entry("),
+        (FileKind::Config, "server") => Some(" server("),
+        (FileKind::Config, "backend") => Some("call backend("),
+        (FileKind::Config, "bind") => Some("bind("),
+        (FileKind::Config, "defaults") => Some("call profile("),
+        _ => None,
+    }
+}
+
+/// Returns the part of the render that a line is, if the engine records its writer.
+pub(super) fn declared_part<'a>(file: &'a File, text: &'a str, section: Option<&'a str>) -> Option<DeclaredPart<'a>> {
+    let backend = |header: &'a str| header.strip_prefix("backend ")?.split_whitespace().next();
+    match (file.kind, text.split_whitespace().next()?) {
+        (FileKind::Map, key) => Some(DeclaredPart::MapEntry { map: file.path.as_str(), key }),
+        (FileKind::CrtList, _) => Some(DeclaredPart::CrtListEntry { list: file.path.as_str(), line: text }),
+        (FileKind::Config, "server") => backend(section?).map(DeclaredPart::Servers),
+        (FileKind::Config, "backend") => backend(text).map(DeclaredPart::Backend),
         _ => None,
     }
 }

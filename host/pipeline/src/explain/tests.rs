@@ -3,16 +3,14 @@
 use std::{path::Path, sync::Arc};
 
 use haptic_model::{MinorVersion, Rendered};
-use haptic_plugin_host::{PluginHost, PluginSet};
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
 use haptic_store::{DirectorySource, RawChange, Snapshot, Store};
 
 use super::*;
 use crate::{
-    config::{Candidate, ConfigObjects},
-    explain::route::MatchKind,
-    plugin_loader::PluginLoader,
-    testing::passing_gate,
+    config::ConfigObjects,
+    explain::route::{MatchKind, Trace},
+    library_tests::LOADER,
 };
 
 /// A render of the bundled libraries with a test configuration and objects.
@@ -21,6 +19,7 @@ struct Fixture {
     snapshot: Arc<Snapshot>,
     renderer: Renderer,
     sources: TemplateSources,
+    tracer: RouteTracer,
 }
 
 const CONFIG: &str = r#"
@@ -96,16 +95,6 @@ fn routes() -> String {
     ingress("web", &format!("  rules:\n{}", rules.concat()))
 }
 
-fn required_plugins(candidate: &Candidate) -> Arc<PluginSet> {
-    let builtin = candidate.required_plugins.iter().filter_map(|named| named.plugin.spec.module.builtin.as_ref());
-    let modules = builtin.map(|module| {
-        let directory = std::env::var("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`");
-        (module.name.clone(), std::fs::read(format!("{directory}/{}.wasm", module.name)).unwrap().into())
-    });
-    let (host, fetcher) = (Arc::new(PluginHost::new(None).unwrap()), passing_gate().loader.modules().clone());
-    PluginLoader::new(host, modules.collect(), fetcher).load(candidate).set.unwrap()
-}
-
 impl Fixture {
     fn new(config: &str, objects: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
@@ -124,7 +113,7 @@ impl Fixture {
             RawChange::Delete(_) => None,
         });
         let candidate = ConfigObjects::select(objects).candidate().unwrap();
-        let renderer = Renderer::compile(candidate.templates.clone(), required_plugins(&candidate)).unwrap();
+        let renderer = Renderer::compile(candidate.templates.clone(), LOADER.load(&candidate).set.unwrap()).unwrap();
         let mut store = Store::new(candidate.resources().unwrap());
         store.sync(&scan.changes);
         let snapshot = store.snapshot();
@@ -134,7 +123,7 @@ impl Fixture {
             haproxy: MinorVersion::new(3, 4),
         };
         let rendered = renderer.render(&inputs, &mut Memo::default()).unwrap();
-        Self { rendered, snapshot, renderer, sources: candidate.sources }
+        Self { rendered, snapshot, renderer, sources: candidate.sources, tracer: RouteTracer::new(&LOADER) }
     }
 
     fn shop() -> Self {
@@ -159,8 +148,12 @@ impl Fixture {
         self.config().lines().position(|line| line.contains(text)).expect("a line with the text") + 1
     }
 
-    fn route(&self, host: &str, path: &str) -> RouteResult {
-        self.explainer().route(&RouteQuery::new(host, path))
+    fn route(&self, host: &str, path: &str) -> Trace {
+        self.result(host, path).trace
+    }
+
+    fn result(&self, host: &str, path: &str) -> RouteResult {
+        self.explainer().route(&self.tracer, &RouteQuery::new(host, path))
     }
 }
 
@@ -181,14 +174,9 @@ fn attributes_server_line_to_object_and_server_calls() {
     assert_eq!(found.section.as_deref().unwrap().split(' ').nth(1), Some("shop_web_web_80"));
     assert_eq!(found.author.object.as_deref(), Some("Ingress shop/web"));
     assert!(found.author.object_at.as_deref().unwrap().contains("objects.yaml:"), "{found:?}");
-    let mut snippets: Vec<_> = found.author.templates.iter().map(|template| &template.template).collect();
-    snippets.dedup();
-    let expected = ["endpoints", "service", "external-name"]
-        .map(|part| format!("HAProxyTemplateLibrary default/ingress, snippet ingress-{part}"));
-    assert_eq!(snippets, expected.each_ref());
-    for template in &found.author.templates {
-        assert_in_manifest(template, "server(");
-    }
+    let [template] = found.author.templates.as_slice() else { panic!("{found:?}") };
+    assert!(template.template.ends_with("snippet ingress-endpoints"), "{template:?}");
+    assert_in_manifest(template, "server(");
 }
 
 #[test]
@@ -277,7 +265,7 @@ fn route_matches_frontend_lookup_order() {
         assert_eq!(entry.value, format!("shop_web_web_{port}"), "{host}{path}");
         assert_eq!(result.tried.last().unwrap().by, by, "{host}{path}");
         assert_eq!(entry.author.object.as_deref(), Some("Ingress shop/web"), "{host}{path}");
-        let file = &fixture.rendered.files[entry.map];
+        let file = &fixture.rendered.files[entry.map.as_str()];
         let text = String::from_utf8(file.content.to_vec()).unwrap();
         let line = text.lines().nth(entry.line as usize - 1).unwrap();
         assert_eq!(line, format!("{} {}", entry.key, entry.value), "the reported line holds the entry");
@@ -308,12 +296,12 @@ fn reports_missing_route_maps() {
 #[test]
 fn formats_results_for_terminal() {
     let fixture = Fixture::shop();
-    let route = fixture.route("shop.example", "/cart/pay").to_string();
+    let route = fixture.result("shop.example", "/cart/pay").to_string();
     for expected in [
         "shop.example/cart/pay goes to backend shop_web_web_82",
         "entry     maps/path-exact.map:1  shop.example/cart/pay shop_web_web_82",
         "object    Ingress shop/web (",
-        "template  HAProxyTemplateLibrary default/ingress, snippet ingress-path, line ",
+        "template  HAProxyTemplateLibrary default/ingress, snippet route-declarations, line ",
         "by        the exact path",
     ] {
         assert!(route.contains(expected), "{expected}:\n{route}");
@@ -324,7 +312,7 @@ fn formats_results_for_terminal() {
 }
 
 #[test]
-fn route_names_the_backend_of_an_annotated_ingress_and_mentions_regex_paths() {
+fn route_shows_patterns_policies_and_why_an_object_has_no_effect() {
     let libraries = ["routing", "route-policies", "route-access", "route-rules", "annotation-routes", "annotations"]
         .map(|name| format!("    - {{name: {name}, revision: \"1\"}}\n"));
     let config = CONFIG.replace("  templateSnippets:", &format!("{}  templateSnippets:", libraries.concat()));
@@ -336,11 +324,27 @@ fn route_names_the_backend_of_an_annotated_ingress_and_mentions_regex_paths() {
         annotated("listed", "haptic.rs/allow-list: 192.0.2.0/24", rule("shop.example", &[("/", "Prefix", 80)]));
     let regex = rule("shop.example", &[("'/items/[0-9]+'", "ImplementationSpecific", 80)]);
     let regex = annotated("regex", "haptic.rs/use-regex: 'true'", regex);
-    let fixture = Fixture::new(&config, &format!("{OBJECTS}{listed}{regex}"));
+    let closed =
+        annotated("closed", "haptic.rs/basic-auth-secret: gone", rule("shop.example", &[("/admin", "Prefix", 80)]));
+    let foreign = annotated("foreign", "", rule("shop.example", &[("/x", "Exact", 80)])).replace(": haptic", ": other");
+    let fixture = Fixture::new(&config, &format!("{OBJECTS}{listed}{regex}{closed}{foreign}"));
 
     let plain = fixture.route("shop.example", "/cart");
-    assert_eq!(plain.backend.unwrap().total, 1, "{}", plain.summary);
-    assert!(!plain.summary.contains("regex"), "{}", plain.summary);
-    let shadowed = fixture.route("shop.example", "/items/7");
-    assert!(shadowed.summary.contains("regex"), "{}", shadowed.summary);
+    assert_eq!((plain.backend.unwrap().total, plain.pattern), (1, None), "{}", plain.summary);
+    assert_eq!(plain.policies, ["allows clients in 192.0.2.0/24", "denies all other clients"]);
+    let matched = fixture.route("shop.example", "/items/7");
+    assert_eq!(matched.entry.unwrap().author.object.as_deref(), Some("Ingress shop/regex"));
+    assert!(matched.pattern.unwrap().contains("/items/[0-9]+"));
+
+    let result = fixture.result("shop.example", "/admin/x");
+    assert!(result.trace.summary.contains("closed"), "{result}");
+    assert!(
+        result.notes.iter().any(|it| it.object == "Ingress shop/closed" && it.message.contains("shop/gone")),
+        "{result}"
+    );
+    let ignored: Vec<_> = result.notes.iter().filter(|note| note.kind == "ignored").collect();
+    assert!(
+        ignored.len() == 1 && ignored[0].object.ends_with("foreign") && ignored[0].message.contains("other"),
+        "{result}"
+    );
 }

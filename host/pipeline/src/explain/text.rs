@@ -4,8 +4,7 @@ use std::fmt;
 
 use crate::explain::{
     LineMatch, LineOrigin, LineResult, RouteResult, TemplateLine,
-    route::{MatchKind, RouteBackend, RouteEntry},
-    tables::ListenerRoutes,
+    route::{ListenerRoutes, MatchKind, RouteBackend, RouteEntry},
 };
 
 impl fmt::Display for LineResult {
@@ -70,17 +69,30 @@ impl fmt::Display for TemplateLine {
 impl fmt::Display for RouteResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = if self.host.is_empty() { "any host" } else { &self.host };
-        writeln!(f, "{host}{} {}", self.path, self.summary)?;
-        if let Some(entry) = &self.entry {
+        let trace = &self.trace;
+        writeln!(f, "{host}{} {}", trace.path, trace.summary)?;
+        if let Some(entry) = &trace.entry {
             write!(f, "{entry}")?;
-            let by = self.tried.last().map_or("", |lookup| lookup.by.description());
-            writeln!(f, "  by        {by}")?;
+            let by = trace.tried.last().map_or("", |lookup| lookup.by.description());
+            let pattern = trace.pattern.as_ref().map_or(String::new(), |pattern| format!(" {pattern}"));
+            writeln!(f, "  by        {by}{pattern}")?;
         }
-        if let Some(backend) = &self.backend {
+        write_policies(f, &trace.policies)?;
+        if let Some(backend) = &trace.backend {
             write!(f, "{backend}")?;
         }
-        self.listeners.iter().try_for_each(|listener| write!(f, "\n{listener}"))
+        trace.listeners.iter().try_for_each(|listener| write!(f, "\n{listener}"))?;
+        for note in &self.notes {
+            writeln!(f, "\n{}: {}: {}", note.kind, note.object, note.message)?;
+            note.hint.iter().try_for_each(|hint| writeln!(f, "  hint: {hint}"))?;
+        }
+        Ok(())
     }
+}
+
+fn write_policies(f: &mut fmt::Formatter<'_>, policies: &[String]) -> fmt::Result {
+    let labels = ["policies"].into_iter().chain(std::iter::repeat(""));
+    labels.zip(policies).try_for_each(|(label, policy)| writeln!(f, "  {label:<9} {policy}"))
 }
 
 impl fmt::Display for ListenerRoutes {
@@ -98,6 +110,7 @@ impl fmt::Display for ListenerRoutes {
                 if !target.filters.is_empty() {
                     writeln!(f, "  filters   {}", target.filters.join(" "))?;
                 }
+                write_policies(f, &target.policies)?;
                 if let Some(backend) = &target.backend {
                     write!(f, "{backend}")?;
                 }
@@ -135,6 +148,7 @@ impl MatchKind {
             Self::PrefixItself => "the prefix itself",
             Self::Prefix => "the longest prefix",
             Self::Host => "the host's default backend",
+            Self::Pattern => "the regular expression",
         }
     }
 }

@@ -1,12 +1,17 @@
 //! Finds the unit that produced a part of a render that HAProxy, a validator or a pod rejected.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use haptic_model::{BindRecord, Digest, EntryPart, FilePath, Origin, OutputOwners, ServerLines};
+use haptic_model::{
+    BindRecord, DeclaredPart, Digest, EntryPart, FilePath, ObjectRef, Origin, OutputOwners, ServerLines,
+};
 use imbl::Vector;
 
 use super::merge::ResolvedKeys;
-use crate::records::UnitOutput;
+use crate::records::{Claims, UnitOutput};
 
 #[derive(Debug)]
 pub(super) struct Owners {
@@ -41,5 +46,34 @@ impl OutputOwners for Owners {
             .filter(|it| it.claim.join.is_some())
             .map(|it| EntryPart { value: Arc::clone(&it.claim.value), origin: Arc::clone(&it.origin) })
             .collect()
+    }
+
+    fn objects_with_output(&self) -> BTreeSet<&ObjectRef> {
+        let is_empty = |unit: &UnitOutput| {
+            unit.text.trim().is_empty() && unit.backends.is_empty() && *unit.claims == Claims::default()
+        };
+        self.units.iter().filter(|unit| !is_empty(unit)).filter_map(|unit| unit.origin.object.as_ref()).collect()
+    }
+
+    fn writers(&self, unit: &str, part: DeclaredPart<'_>) -> BTreeSet<Arc<str>> {
+        let Some(output) = self.units.iter().find(|output| output.origin.unit.as_deref() == Some(unit)) else {
+            return BTreeSet::new();
+        };
+        let backends = |name| output.backends.iter().filter(move |backend| &*backend.record.name == name);
+        match part {
+            DeclaredPart::MapEntry { map, key } => {
+                let claims = output.claims.map_entries.iter().filter(|it| it.map.as_str() == map && &*it.key == key);
+                claims.filter_map(|claim| claim.writer.clone()).collect()
+            }
+            DeclaredPart::CrtListEntry { list, line } => {
+                let name = |path: &str| path.rsplit('/').next().map(str::to_owned);
+                let file = line.split_whitespace().next().and_then(name);
+                let claims = output.claims.crt_list_entries.iter();
+                let claims = claims.filter(|it| it.list.as_str() == list && name(it.certificate.as_str()) == file);
+                claims.filter_map(|claim| claim.writer.clone()).collect()
+            }
+            DeclaredPart::Backend(name) => backends(name).filter_map(|backend| backend.writer.clone()).collect(),
+            DeclaredPart::Servers(name) => backends(name).filter_map(|it| it.server_writer.clone()).collect(),
+        }
     }
 }

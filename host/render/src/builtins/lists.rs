@@ -26,7 +26,7 @@ enum Measure {
 }
 
 /// Returns the items of a list, and charges fuel for each. A string or a map is not a list.
-pub(super) fn items(state: &State, list: &Value, filter: &str) -> Result<Vec<Value>, Error> {
+pub(crate) fn items(state: &State, list: &Value, filter: &str) -> Result<Vec<Value>, Error> {
     if !matches!(list.kind(), ValueKind::Seq | ValueKind::Iterable) {
         return Err(invalid(format!("`{filter}` expects a list, not {}", list.kind())));
     }
@@ -37,7 +37,7 @@ pub(super) fn coalesce(values: Rest<Value>) -> Value {
     values.iter().find(|value| is_present(value)).cloned().unwrap_or_else(|| Value::from(()))
 }
 
-pub(super) fn select_keys(state: &State, map: &Value, names: &Value) -> Result<Value, Error> {
+pub(crate) fn select_keys(state: &State, map: &Value, names: &Value) -> Result<Value, Error> {
     if map.kind() != ValueKind::Map {
         return Err(invalid(format!("`select_keys` expects a map, not {}", map.kind())));
     }

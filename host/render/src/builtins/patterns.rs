@@ -1,11 +1,12 @@
 //! Filters that validate a pattern or return several matches.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use minijinja::{Environment, Error, State, Value};
+use parking_lot::Mutex;
 
 use crate::{
-    filters::{Patterns, compile},
+    filters::{MAX_PATTERNS, Patterns, compile},
     session::with,
 };
 
@@ -15,9 +16,19 @@ pub(super) fn register(env: &mut Environment<'static>, patterns: &Patterns) {
         Value::from(compile(&cache, pattern).err().map(|error| error.detail().unwrap_or_default().to_owned()))
     });
     let cache = Arc::clone(patterns);
-    env.add_function("find_templates", move |pattern: &str| -> Result<Vec<String>, Error> {
+    // Units may search for each object, and the templates of an environment never change.
+    let searches = Mutex::new(HashMap::<String, Value>::new());
+    env.add_function("find_templates", move |pattern: &str| -> Result<Value, Error> {
+        let mut searches = searches.lock();
+        if let Some(names) = searches.get(pattern) {
+            return Ok(names.clone());
+        }
         let regex = compile(&cache, pattern)?;
-        with(|session| session.names.matching(&regex))
+        let names = Value::from(with(|session| session.names.matching(&regex))?);
+        if searches.len() < MAX_PATTERNS {
+            searches.insert(pattern.to_owned(), names.clone());
+        }
+        Ok(names)
     });
     let cache = Arc::clone(patterns);
     env.add_filter("regex_findall", move |state: &State, text: &str, pattern: &str| -> Result<Value, Error> {

@@ -45,13 +45,13 @@ impl Fixture {
         }
     }
 
-    /// Creates a fixture from the libraries in `charts/libraries`.
+    /// Creates a fixture from the frozen libraries, which need no plugin.
     pub(super) fn libraries() -> Self {
         let mut fixture = Self::new("", &[]);
         fixture.resources.clear();
         let mut extra = serde_json::Map::new();
         for name in ["base", "ssl", "ingress"] {
-            let path = format!("{}/../../charts/libraries/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+            let path = format!("{}/../pipeline/frozen/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
             let text = std::fs::read_to_string(path).unwrap();
             let library: api::HAProxyTemplateLibrary = serde_norway::from_str(&text).unwrap();
             let spec = library.spec;

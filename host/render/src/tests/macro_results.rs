@@ -23,6 +23,13 @@ fn a_macro_whose_part_fails_returns_none() {
 }
 
 #[test]
+fn results_of_keeps_the_place_of_an_item_without_a_result() {
+    let main = "{% macro odd(n) %}{% if n % 2 %}{{ returns(n) }}{% endif %}{% endmacro %}\
+        global\n  description {{ results_of(odd, [1, 2, 3]) == [1, none, 3] }}\n";
+    assert!(render(main).contains("description true\n"));
+}
+
+#[test]
 fn neither_text_nor_a_value_is_lost_silently() {
     for main in ["{% macro m() %}text{% endmacro %}{% set _ = result_of(m) %}", "{{ returns(1) }}"] {
         assert!(Fixture::new(main, &[]).failure("{}")[0].contains("result_of"), "{main}");
@@ -31,6 +38,6 @@ fn neither_text_nor_a_value_is_lost_silently() {
 
 #[test]
 fn select_keys_skips_names_that_the_map_lacks() {
-    let main = "global\n  description {{ {'a': 1, 'b': 2} | select_keys(['b', 'c', 'b']) == {'b': 2} }}\n";
+    let main = "global\n  description {{ select_keys({'a': 1, 'b': 2}, ['b', 'c', 'b']) == {'b': 2} }}\n";
     assert!(render(main).contains("description true\n"));
 }

@@ -5,9 +5,10 @@ use route_model::{
     text::{is_host, is_line, is_lower_word, is_network, is_word, word_prefix},
 };
 use serde_json::{Value, json};
+use translation::{distinct, pair};
 
 use super::{Input, haproxy_forms as haproxy, ingress_nginx};
-use crate::{distinct, options::Rate, pair};
+use crate::options::Rate;
 
 const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";

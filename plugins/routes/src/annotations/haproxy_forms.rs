@@ -6,12 +6,12 @@ use route_model::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use translation::{distinct, pair};
 
 use super::{
     Input,
     forms::{self, is_in, items, lines},
 };
-use crate::{distinct, pair};
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct AllowList {
@@ -90,7 +90,7 @@ pub(super) fn check_request(text: &str) -> Option<[String; 2]> {
 /// Replaces `%[namespace]`, and in an Ingress with one Service also `%[service]`.
 pub(super) fn with_names(text: &str, input: &Input) -> String {
     let text = text.replace("%[namespace]", &input.namespace);
-    match &distinct(input.spec.services().map(|service| service.name.clone()).collect())[..] {
+    match &distinct(input.spec.services().map(|service| service.name).collect())[..] {
         [only] => text.replace("%[service]", only),
         _ => text,
     }

@@ -1,14 +1,12 @@
 //! Combines the keys of haproxy-ingress into options.
 
 use route_model::{Header, PathType, regex};
+use translation::{Finding, Reason, non_empty, pair};
 
 use super::{haproxy_forms::AllowList, reader::TableReader};
 use crate::{
-    finding::{Finding, Reason},
     ingress::Spec,
-    non_empty,
     options::{HttpsRedirect, OptionMap, Options, Rate, View as _, is_on, options, positive},
-    pair,
 };
 
 options!(Parameters("ingress-") {

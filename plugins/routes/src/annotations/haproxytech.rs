@@ -1,10 +1,9 @@
 //! Combines the haproxy.org keys into options.
 
+use translation::{Finding, Reason};
+
 use super::{Origin, reader::TableReader};
-use crate::{
-    finding::{Finding, Reason},
-    options::{OptionMap, Options, Rate, View as _, is_on, options, positive},
-};
+use crate::options::{OptionMap, Options, Rate, View as _, is_on, options, positive};
 
 options!(Parameters("haproxytech-") {
     redirect: String,

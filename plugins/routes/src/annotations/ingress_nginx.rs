@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use route_model::{Replacement, pattern, regex};
+use translation::{FIX_ANNOTATION, Finding, Reason, pair};
 
 use super::{forms, nginx_snippets, reader::TableReader};
 use crate::{
-    finding::{FIX_ANNOTATION, Finding, Reason},
+    ingress::Path,
     options::{HttpsRedirect, Options, Rate, View, is_on, options, positive},
-    pair,
 };
 
 options!(Parameters("nginx-") {
@@ -53,9 +53,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let (given, nginx) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
     check(reader, &given, &nginx);
     let mut derived = nginx_snippets::read(reader, &given, &nginx);
-    let paths: Vec<_> = reader.input.spec.paths().map(|path| path.path.as_ref()).collect();
+    let paths: Vec<_> = reader.input.spec.paths().map(Path::written).collect();
     // ingress-nginx skips a rewrite to the path itself.
-    if nginx.rewrite.is_some() && (paths.is_empty() || paths.iter().any(|path| *path != nginx.rewrite.as_ref())) {
+    if nginx.rewrite.is_some() && (paths.is_empty() || paths.iter().any(|path| *path != nginx.rewrite)) {
         (derived.use_regex, derived.rewrite_other_paths_only) = (Some(true), Some(true));
         (derived.rewrite_target, derived.forwarded_prefix) = (nginx.rewrite, nginx.forwarded_prefix);
     }

@@ -3,19 +3,16 @@
 use route_model::{Block, Rule, text::word_prefix};
 use serde::Deserialize;
 use serde_json::Value;
+use translation::{Finding, Reason, distinct};
 
 use super::{ingress_nginx::Parameters, reader::TableReader};
-use crate::{
-    distinct,
-    finding::{Finding, Reason},
-    options::Options,
-};
+use crate::options::Options;
 
 const MAX_FINDINGS: usize = 10;
 
 /// The result of the filter `nginx_snippet`.
 #[derive(Default, Deserialize)]
-pub(super) struct Translation {
+pub(super) struct Snippet {
     block: Block,
     ignored: Vec<Directive>,
     problems: Vec<Directive>,
@@ -41,7 +38,7 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
         reader.progress.pending.snippets.insert(context, text.clone());
         let message = "the plugin nginx is not in spec.plugins".to_owned();
         let problems = vec![Directive { line: 1, message, restricts: true, ..Directive::default() }];
-        let untranslated = Translation { problems, ..Translation::default() };
+        let untranslated = Snippet { problems, ..Snippet::default() };
         let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
         report(reader, &format!("annotation {}{name}", reader.table.prefix()), translation);
         // The snippet expects the global authentication, so the route must not be open without it.
@@ -53,7 +50,7 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
     options
 }
 
-fn report(reader: &mut TableReader<'_>, label: &str, translation: &Translation) {
+fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet) {
     let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
     for Directive { line, directive, message, restricts } in restricting.into_iter().chain(others).take(MAX_FINDINGS) {
         let closes = *restricts && reader.closes_unenforced();

@@ -4,15 +4,13 @@ use std::{cell::RefCell, collections::BTreeMap};
 
 use route_model::{Regex, regex};
 use serde_json::Value;
+use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
     Input, Origin, Progress, forms, haproxy_ingress, haproxytech, ingress_nginx,
     table::{Annotation, Class, Finish, Key, Table},
 };
-use crate::{
-    finding::{FIX_ANNOTATION, Finding, Reason},
-    options::{OptionMap, Options, View, positive},
-};
+use crate::options::{OptionMap, Options, View, positive};
 
 const MAX_CHARACTERS: usize = 32_768;
 
@@ -181,7 +179,7 @@ fn excerpt(text: &str) -> String {
 }
 
 /// Returns `None` if the text or the pattern needs Unicode support.
-fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
+pub(super) fn matches_ascii(pattern: &str, text: &str) -> Option<bool> {
     thread_local! {
         static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     }

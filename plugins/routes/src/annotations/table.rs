@@ -14,7 +14,7 @@ const NO_PREFIX: &str = "/";
 /// The library's schema for the setting rejects unknown fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Table {
+pub(crate) struct Table {
     rank: i64,
     prefixes: Vec<String>,
     fallback_prefixes: Vec<String>,
@@ -69,19 +69,25 @@ pub(super) struct Annotation<'a> {
     pub(super) text: String,
 }
 
-/// Returns the annotations that a table may read, and the keys that yield to the same name under a main prefix.
-pub(super) fn candidates<'a>(annotations: &'a OptionMap, tables: &[Table]) -> (Vec<Annotation<'a>>, Vec<String>) {
-    let (mut found, mut shadowed) = (Vec::new(), Vec::new());
+/// Returns the annotations that a table may read, and the keys that yield to the same name under a main prefix,
+/// each with the key that applies instead.
+pub(super) fn candidates<'a>(
+    annotations: &'a OptionMap,
+    tables: &[Table],
+) -> (Vec<Annotation<'a>>, BTreeMap<String, String>) {
+    let (mut found, mut shadowed) = (Vec::new(), BTreeMap::new());
     for (key, value) in annotations.iter().collect::<BTreeMap<_, _>>() {
-        let (prefix, name) = key.rfind('/').map_or((NO_PREFIX, key.as_str()), |slash| key.split_at(slash + 1));
+        let (prefix, name) = split(key);
         if name == key && !tables.iter().any(|table| table.reads(NO_PREFIX, None) && table.keys.contains_key(key)) {
             continue;
         }
         let mut twins = tables.iter().flat_map(|table| &table.prefixes).map(|prefix| format!("{prefix}{name}"));
-        if [LEGACY_PREFIX, NO_PREFIX].contains(&prefix) && twins.any(|it| it != *key && annotations.contains_key(&it)) {
-            shadowed.push(key.clone());
+        if [LEGACY_PREFIX, NO_PREFIX].contains(&prefix)
+            && let Some(twin) = twins.find(|it| it != key && annotations.contains_key(it))
+        {
+            shadowed.insert(key.clone(), twin);
         } else {
-            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let text = translation::text_of(value);
             found.push(Annotation { key, prefix, name, text });
         }
     }
@@ -97,7 +103,28 @@ pub(super) fn fallback_rank(annotations: &[Annotation<'_>], tables: &[Table]) ->
     tables.iter().rev().max_by_key(known).filter(|table| known(table) > 0).map(|table| table.rank)
 }
 
+/// Returns the prefix and the name of a key.
+fn split(key: &str) -> (&str, &str) {
+    key.rfind('/').map_or((NO_PREFIX, key), |slash| key.split_at(slash + 1))
+}
+
 impl Table {
+    pub(super) fn rank(&self) -> i64 {
+        self.rank
+    }
+
+    /// Returns whether a key has one of the table's prefixes.
+    pub(crate) fn has_prefix_of(&self, key: &str) -> bool {
+        let (prefix, _) = split(key);
+        self.prefixes.iter().any(|own| own == prefix) || self.falls_back_to(prefix)
+    }
+
+    /// Returns whether a key restricts access, if the table reads it from Services.
+    pub(crate) fn service_key_restricts(&self, key: &str) -> Option<bool> {
+        let row = self.keys.get(split(key).1).filter(|_| self.has_prefix_of(key))?;
+        (!row.service.is_null() && row.service != false).then_some(row.access)
+    }
+
     pub(super) fn is_native(&self) -> bool {
         self.rank == 0
     }

@@ -1,12 +1,9 @@
 //! The part of a policy that controls access.
 
 use route_model::{Access, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
-use serde::Deserialize;
+use translation::pair;
 
-use crate::{
-    options::{Options, is_on},
-    pair,
-};
+use crate::options::{Options, is_on};
 
 /// The headers that describe the client's certificate, with their variables.
 pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
@@ -16,19 +13,7 @@ pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
     ("ssl-client-cert", "$ssl_client_escaped_cert"),
 ];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    options: Options,
-    /// Where `auth-url` leads.
-    auth: Option<Destination>,
-}
-
-pub(crate) fn policy(input: Input) -> Result<Policy, String> {
-    of(&input.options, input.auth.as_ref())
-}
-
-pub(super) fn of(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
+pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result<Policy, String> {
     let rule =
         |access, list: &Option<Vec<String>>| list.as_ref().filter(|it| !it.is_empty()).map(|it| (access, it.join(",")));
     let allowed = rule(Access::Allow, &options.allow_list).map(|allowed| [allowed, (Access::Deny, "all".to_owned())]);
@@ -60,7 +45,7 @@ pub(super) fn certificate_headers(options: &Options) -> Vec<Header> {
 fn certificate(options: &Options) -> Option<ClientCertificate> {
     let mode = options.client_certificate.as_deref();
     Some(ClientCertificate {
-        ca: options.client_ca_secret.clone().filter(|_| mode != Some("off"))?,
+        ca: options.client_ca()?.to_owned(),
         required: mode != Some("optional"),
         error_page: options.client_error_page.clone(),
         subject: options.client_subject_pattern.clone(),

@@ -1,24 +1,84 @@
 //! The settings of a backend.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use translation::{Finding, without_nulls};
 
-use crate::options::{Options, positive};
+use crate::options::{OptionMap, Options, is_on, positive};
 
-#[derive(Serialize)]
-pub(crate) struct BackendSettings {
-    /// The argument of `balance`, if an option selects one.
-    algorithm: Option<String>,
+/// The options that the snippet `_backend-rules` reads.
+const RULE_OPTIONS: [&str; 9] = [
+    "affinity-cookie",
+    "retry-on",
+    "retries",
+    "connect-timeout",
+    "queue-timeout",
+    "check",
+    "check-path",
+    "check-request",
+    "check-timeout",
+];
+const HASHED: [&str; 6] = ["source", "uri", "hash", "hdr", "url_param", "rdp-cookie"];
+
+/// The settings in which a backend differs from a plain one.
+#[derive(PartialEq, Serialize)]
+pub(super) struct Variant {
+    balance: String,
     /// The protocol and its Secrets, for the snippet `ingress-protocol`.
-    protocol: Value,
+    policy: Value,
     /// The keywords of each server.
     keywords: Value,
-    /// Whether the backend needs rules that a plain one lacks.
-    has_rules: bool,
+    rules: OptionMap,
+    directives: Option<String>,
+    /// Whether the only server is the Service's own address.
+    is_upstream: bool,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every filter returns a result")]
-pub(crate) fn settings(options: Options) -> Result<BackendSettings, String> {
+/// The algorithm of the snippet `ingress-annotations`.
+#[derive(Clone, Copy)]
+pub(super) enum Balance<'a> {
+    Default(&'a str),
+    /// An override has set it, which wins over every annotation.
+    Fixed(&'a str),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ProtocolInput {
+    /// The value of `state.policy`.
+    policy: OptionMap,
+    app_protocol: Option<String>,
+    namespace: String,
+    service: String,
+    server_name: String,
+    has_check: bool,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Protocol {
+    /// The keywords of each server, apart from its files. `None` after the problem.
+    keywords: Option<Value>,
+    files: Vec<SecretFile>,
+    problem: Option<Finding>,
+}
+
+#[derive(Serialize)]
+struct SecretFile {
+    /// The server keyword that names the file.
+    keyword: &'static str,
+    /// The Secret's namespace and name.
+    secret: [String; 2],
+    key: String,
+    name: String,
+}
+
+/// Returns the variant for some options, or `None` if a plain backend will do.
+pub(super) fn variant(
+    options: &Options,
+    given: &OptionMap,
+    directives: Option<&str>,
+    balance: Balance<'_>,
+) -> Option<Variant> {
     let checks =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
     let has_check = checks != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
@@ -44,14 +104,78 @@ pub(crate) fn settings(options: Options) -> Result<BackendSettings, String> {
         "server_name": options.backend_server_name,
     });
     let timeouts = [options.response_timeout, options.tunnel_timeout, options.connect_timeout, options.queue_timeout];
-    Ok(BackendSettings {
-        algorithm: options.hash_by.map(|_| "hash var(txn.hash)".to_owned()).or(options.load_balance),
-        protocol: crate::without_nulls(protocol),
-        keywords: crate::without_nulls(keywords),
-        has_rules: timeouts != [None; 4]
-            || options.check_timeout.or(options.retries).is_some()
-            || options.affinity_cookie.or(options.backend_directives).is_some()
-            || options.retry_on.is_some()
-            || options.service_upstream.is_some(),
-    })
+    let has_rules = timeouts != [None; 4]
+        || options.check_timeout.or(options.retries).is_some()
+        || options.affinity_cookie.is_some()
+        || options.backend_directives.is_some()
+        || options.retry_on.is_some()
+        || options.service_upstream.is_some();
+    let (Balance::Default(plain) | Balance::Fixed(plain)) = balance;
+    let wanted = options.hash_by.as_ref().map(|_| "hash var(txn.hash)").or(options.load_balance.as_deref());
+    let balance = wanted.filter(|_| matches!(balance, Balance::Default(_))).unwrap_or(plain).to_owned();
+    let (policy, mut keywords) = (without_nulls(protocol), without_nulls(keywords));
+    if balance == plain && !has_rules && policy == json!({}) && keywords == json!({}) {
+        return None;
+    }
+    if HASHED.iter().any(|start| balance.starts_with(start)) {
+        keywords["hash_key"] = "addr-port".into();
+    }
+    let rules = given
+        .iter()
+        .filter(|(name, _)| RULE_OPTIONS.contains(&name.as_str()))
+        .map(|(name, it)| (name.clone(), it.clone()));
+    let (directives, is_upstream) = (directives.map(str::to_owned), is_on(options.service_upstream));
+    Some(Variant { balance, policy, keywords, rules: rules.collect(), directives, is_upstream })
+}
+
+/// Selects the protocol of a Service port.
+pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
+    let given = |field: &str| input.policy.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
+    let protocol =
+        given("protocol").unwrap_or(match &*input.app_protocol.as_deref().unwrap_or_default().to_lowercase() {
+            "https" | "wss" | "kubernetes.io/wss" => "https",
+            "h2c" | "kubernetes.io/h2c" | "http2" | "grpc" => "h2c",
+            "grpcs" => "h2",
+            _ => "http",
+        });
+    if !["https", "h2", "grpcs"].contains(&protocol) {
+        if ["ca", "client", "server_name"].iter().all(|field| !input.policy.contains_key(*field)) {
+            let keywords = if protocol == "http" { json!({}) } else { json!({ "proto": "h2" }) };
+            return Protocol { keywords: Some(keywords), ..Protocol::default() };
+        }
+        let service = format!("Service {}/{}", input.namespace, input.service);
+        let message =
+            format!("the Ingress has TLS settings for its backends, but the protocol of {service} is {protocol}");
+        let hint = "set haptic.rs/backend-protocol to https, h2 or grpcs; until then clients get 503";
+        return Protocol { problem: Some(Finding::invalid(message, hint)), ..Protocol::default() };
+    }
+    let file = |keyword, field: &str, key: &str| {
+        let (namespace, name) = given(field).map(|it| it.split_once('/').unwrap_or((&input.namespace, it)))?;
+        let suffix = if field == "ca" && key != "ca.crt" { "_tls" } else { "" };
+        let secret = translation::pair(namespace, name);
+        Some(SecretFile {
+            keyword,
+            secret,
+            key: key.to_owned(),
+            name: format!("{namespace}_{name}_{field}{suffix}.pem"),
+        })
+    };
+    let (ca, name) = (
+        file("ca_file", "ca", given("ca_key").unwrap_or("ca.crt")),
+        given("server_name").unwrap_or(&input.server_name),
+    );
+    let keywords = json!({
+        "ssl": true,
+        "sni": format!("str({name})"),
+        "check_sni": input.has_check.then_some(name),
+        "alpn": if protocol == "https" { "http/1.1" } else { "h2" },
+        "proto": (protocol != "https").then_some("h2"),
+        "verify": if ca.is_some() { "required" } else { "none" },
+        "verifyhost": ca.as_ref().map(|_| name),
+    });
+    Protocol {
+        keywords: Some(keywords),
+        files: ca.into_iter().chain(file("crt", "client", "tls.crt")).collect(),
+        problem: None,
+    }
 }

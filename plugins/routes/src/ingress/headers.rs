@@ -3,8 +3,9 @@
 //! A value with variables needs the policy, and so does removing a name that has several spellings with `_`.
 
 use route_model::{Header, HeaderNames, Headers, Target, text};
+use translation::{Finding, distinct, non_empty, pair};
 
-use crate::{distinct, finding::Finding, non_empty, options::Options, pair};
+use crate::options::Options;
 
 /// Adds the edits of the options after those in `request`. An empty value removes a header.
 pub(super) fn add_edits(target: &mut Target, options: &Options, mut request: Vec<Header>) -> Vec<Finding> {

@@ -3,48 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use route_model::{regex, text};
-use serde::{Deserialize, Serialize};
-
-use crate::finding::{Finding, Reason};
+use serde_json::json;
+use translation::{Finding, Reason, Translation};
 
 const MAX_USERS: usize = 1000;
 /// Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
 const MAX_COST: u64 = 32_768;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    /// The Secret as `NAMESPACE/NAME`.
-    secret: String,
-    format: String,
-    data: BTreeMap<String, String>,
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct Passwords {
-    /// The keys and values of credentials.map.
-    entries: Vec<[String; 2]>,
-    hashes: Vec<CryptHash>,
-    findings: Vec<Finding>,
-}
-
-/// A hash that only crypt(3) can verify. Its user name is a digest, which credentials.map refers to.
-#[derive(Serialize)]
-struct CryptHash {
-    user: String,
-    hash: String,
-    cost: u64,
-}
-
-pub(crate) fn read(Input { secret, format, data }: Input) -> Result<Passwords, String> {
-    let (namespace, _) = secret.split_once('/').ok_or("`secret` must be NAMESPACE/NAME")?;
+/// Declares the users of the Secret `NAMESPACE/NAME`, and returns whether anybody can log in.
+pub(super) fn declare(
+    translation: &mut Translation,
+    namespace: &str,
+    secret: &str,
+    format: &str,
+    data: &BTreeMap<String, String>,
+) -> bool {
     let users: Vec<(&str, String)> = if format == "map" {
         data.iter().map(|(name, hash)| (name.as_str(), hash.clone())).collect()
     } else {
         let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(str::trim);
         lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(user_of).collect()
     };
-    let (mut passwords, mut seen) = (Passwords::default(), BTreeSet::new());
+    let (mut has_users, mut seen) = (false, BTreeSet::new());
     let (mut skipped, mut total) = (users.len().saturating_sub(MAX_USERS), 0);
     for (name, hash) in users.iter().take(MAX_USERS).filter(|(name, _)| seen.insert(*name)) {
         let (hash, is_name) = (hash.trim(), (1..=256).contains(&name.chars().count()));
@@ -55,21 +35,29 @@ pub(crate) fn read(Input { secret, format, data }: Input) -> Result<Passwords, S
         total += cost;
         let user = text::digest(&[namespace, hash].concat(), 32);
         let value = if cost == 0 { hash.to_owned() } else { format!("{{CRYPT}}{user}") };
-        passwords.entries.push([format!("{secret}:{format}|{}", text::encode(name, "")), text::encode(&value, "")]);
-        passwords.hashes.extend((cost > 0).then(|| CryptHash { user, hash: hash.to_owned(), cost }));
+        translation.map_entry(
+            "credentials.map",
+            &format!("{secret}:{format}|{}", text::encode(name, "")),
+            &text::encode(&value, ""),
+        );
+        if cost > 0 {
+            // Only crypt(3) can verify this hash. Its user name is the digest that credentials.map refers to.
+            translation.emit(
+                "password-hashes",
+                json!([namespace]),
+                json!({ "user": user, "hash": hash, "cost": cost }),
+            );
+        }
+        has_users = true;
     }
     let problem = match skipped {
-        0 if !passwords.entries.is_empty() => return Ok(passwords),
+        0 if has_users => return true,
         0 => format!("no users{}", if format == "map" { "" } else { " under the key auth" }),
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
     let hint = "create the hashes with htpasswd; docs/annotations.md lists the formats and limits";
-    passwords.findings.push(Finding::warning(
-        Reason::UnresolvedReference,
-        format!("Secret {secret} has {problem}"),
-        hint,
-    ));
-    Ok(passwords)
+    translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint));
+    has_users
 }
 
 /// Parses `NAME:HASH[:COMMENT]` or `NAME::PASSWORD`.

@@ -3,102 +3,96 @@
 use std::collections::BTreeSet;
 
 use route_model::{Match, PathType, text};
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
+use translation::{Finding, Reason};
 
-use super::{Path, ServiceRef, Spec};
-use crate::{
-    distinct,
-    finding::{Finding, Reason},
-    non_empty,
-    options::{Options, is_on},
-};
+use super::{Path, Spec};
+use crate::options::{Options, is_on};
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    spec: Spec,
-    options: Options,
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct IngressPath {
-    field: String,
+pub(super) struct IngressPath<'a> {
+    pub(super) field: String,
     /// `None` if the rule's host is invalid.
-    host: Option<String>,
+    pub(super) host: Option<String>,
     /// The path as it is written.
-    text: String,
-    service: Option<ServiceRef>,
-    #[serde(rename = "match")]
-    matching: Match,
-    claimed: Vec<String>,
+    pub(super) text: String,
+    pub(super) path_type: &'a Value,
+    pub(super) backend: &'a Value,
+    pub(super) matching: Match,
+    pub(super) claimed: Vec<String>,
     /// Whether the path takes the requests for `/`.
-    is_root: bool,
+    pub(super) is_root: bool,
     /// Why it is unknown which requests the path matches.
-    problem: Option<Finding>,
-    findings: Vec<Finding>,
+    pub(super) problem: Option<Finding>,
+    pub(super) warning: Option<Finding>,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every filter returns a result")]
-pub(crate) fn list(Input { spec, options }: Input) -> Result<Vec<IngressPath>, String> {
+/// Lists the paths, and then the default backend for each host. A plain Ingress has no options.
+pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>) -> Vec<IngressPath<'a>> {
     let is_valid = |host: &str| host.is_empty() || text::is_host(host);
     let (mut paths, mut claims) = (Vec::new(), BTreeSet::new());
-    for (index, (rule, host)) in spec.rules.iter().flatten().zip(spec.hosts()).enumerate() {
-        let field = format!("spec.rules[{index}]");
+    for (index, rule) in spec.rules().enumerate() {
+        let (field, host) = (format!("spec.rules[{index}]"), rule.host());
         if !is_valid(host) {
             let problem =
                 Finding::invalid(format!("host is not a lower-case DNS name: {host}"), "fix spec.rules[].host");
-            paths.push(IngressPath { field, problem: Some(problem), ..IngressPath::default() });
+            paths.push(IngressPath { problem: Some(problem), ..IngressPath::new(field, None, &Value::Null) });
             continue;
         }
         for (index, path) in rule.paths().enumerate() {
-            let mut path = read(path, &options);
-            path.claimed.retain(|claim| !claims.insert(format!("{host} {claim}")));
-            paths.push(IngressPath {
-                field: format!("{field}.http.paths[{index}]"),
-                host: Some(host.to_owned()),
-                ..path
-            });
+            let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
+            read.read(path, options);
+            read.claimed.retain(|claim| !claims.insert(format!("{host} {claim}")));
+            paths.push(read);
         }
     }
-    if let Some(backend) = &spec.default_backend {
-        let mut hosts = non_empty(spec.hosts().map(str::to_owned).collect()).unwrap_or(vec![String::new()]);
-        hosts.retain(|host| is_valid(host));
-        paths.extend(distinct(hosts).into_iter().map(|host| IngressPath {
-            field: "spec.defaultBackend".to_owned(),
-            host: Some(host),
-            text: "/".to_owned(),
-            service: backend.service.clone(),
+    if spec.has_default_backend() {
+        paths.extend(spec.served_hosts().iter().filter(|host| is_valid(host)).map(|host| IngressPath {
             matching: Match { kind: PathType::Default, ..Match::default() },
             is_root: true,
-            ..IngressPath::default()
+            ..IngressPath::new("spec.defaultBackend".to_owned(), Some(host), &spec.default_backend)
         }));
     }
-    Ok(paths)
+    paths
 }
 
-fn read(path: &Path, options: &Options) -> IngressPath {
-    let text = path.path.as_deref().filter(|text| !text.is_empty()).unwrap_or("/");
-    let service = path.backend.as_ref().and_then(|backend| backend.service.clone());
-    let mut read = IngressPath { text: text.to_owned(), service, ..IngressPath::default() };
-    read.matching = matching(text, path.path_type.as_deref(), options);
-    let encoded = text::encode_path(&read.matching.path);
-    if read.matching.kind == PathType::Regex {
-        read.problem =
-            read.matching.validate().err().map(|it| Finding::invalid(it, "fix spec.rules[].http.paths[].path"));
-    } else if !text::is_path(&encoded, r"^|[]\") {
-        let hint = "fix spec.rules[].http.paths[].path, or set haptic.rs/use-regex; write other characters as %XX";
-        read.problem =
-            Some(Finding::invalid("a path must start with / and contain only URL path characters".to_owned(), hint));
-    } else if encoded.contains(|c| r"\^$*()[]|".contains(c)) {
-        let message = format!("path {encoded} looks like a pattern; it is taken literally");
-        read.findings.push(Finding::warning(Reason::InvalidValue, message, "set haptic.rs/use-regex if it is one"));
+impl<'a> IngressPath<'a> {
+    fn new(field: String, host: Option<&str>, backend: &'a Value) -> Self {
+        let (matching, claimed, is_root, problem, warning) = Default::default();
+        let (host, text) = (host.map(str::to_owned), "/".to_owned());
+        Self { field, host, text, path_type: &Value::Null, backend, matching, claimed, is_root, problem, warning }
     }
-    if read.problem.is_none() {
-        let lookup = read.matching.lookup();
-        (read.claimed, read.is_root) = (lookup.claims(), lookup.kind != PathType::Regex && lookup.path == "/");
+
+    fn read(&mut self, path: &'a Path, options: Option<&Options>) {
+        (self.text, self.path_type) = (path.text(), &path.path_type);
+        let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
+        self.matching = match options {
+            Some(options) => matching(&self.text, path.path_type.as_str(), options),
+            None => Match { kind, path: self.text.clone(), ..Match::default() },
+        };
+        let encoded = text::encode_path(&self.matching.path);
+        if self.matching.kind == PathType::Regex {
+            self.problem =
+                self.matching.validate().err().map(|it| Finding::invalid(it, "fix spec.rules[].http.paths[].path"));
+        } else if !text::is_path(&encoded, r"^|[]\") {
+            let other_way = if options.is_some() { ", or set haptic.rs/use-regex" } else { "" };
+            let hint = format!("fix spec.rules[].http.paths[].path{other_way}; write other characters as %XX");
+            self.problem =
+                Some(Finding::invalid("a path must start with / and contain only URL path characters", &hint));
+        } else if encoded.contains(|c| r"\^$*()[]|".contains(c)) {
+            let message = format!("path {encoded} looks like a pattern; it is taken literally");
+            self.warning = match options {
+                Some(_) => {
+                    Some(Finding::warning(Reason::InvalidValue, message, "set haptic.rs/use-regex if it is one"))
+                }
+                None if path.path_type != "ImplementationSpecific" => None,
+                None => Some(Finding::warning(Reason::InvalidValue, message + ", as a prefix", "")),
+            };
+        }
+        if self.problem.is_none() && options.is_some() {
+            let lookup = self.matching.lookup();
+            (self.claimed, self.is_root) = (lookup.claims(), lookup.kind != PathType::Regex && lookup.path == "/");
+        }
     }
-    read
 }
 
 fn matching(text: &str, path_type: Option<&str>, options: &Options) -> Match {

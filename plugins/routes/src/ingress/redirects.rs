@@ -1,30 +1,19 @@
 //! Redirects for requests that no path takes. Any rule of their host wins over them.
 
 use route_model::{Block, Policy, Rule, Target, text};
-use serde::{Deserialize, Serialize};
 
 use crate::options::{Options, is_on};
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    hosts: Vec<String>,
-    options: Options,
-}
-
-#[derive(Serialize)]
-pub(crate) struct Redirects {
+pub(super) struct Redirects {
     /// Each name that redirects, the host that it leads to, and its target.
-    hosts: Vec<(String, String, Target)>,
+    pub(super) hosts: Vec<(String, String, Target)>,
     /// The target for the path `/`.
-    root: Option<Target>,
+    pub(super) root: Option<Target>,
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "every filter returns a result")]
-pub(crate) fn list(Input { hosts, options }: Input) -> Result<Redirects, String> {
+pub(super) fn list(hosts: &[String], options: &Options) -> Redirects {
     let target =
         |rule| Target { policy: Policy { rules: vec![rule], ..Policy::default() }, ..Target::new("haptic-default") };
-    let counterpart = |host: &str| host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned);
     let www = hosts.iter().filter(|_| is_on(options.www_redirect)).map(|host| (counterpart(host), host));
     let first = hosts.iter().find(|host| !host.is_empty());
     let listed = options.redirect_from.iter().flatten().filter_map(|source| Some((source.clone(), first?)));
@@ -35,7 +24,12 @@ pub(crate) fn list(Input { hosts, options }: Input) -> Result<Redirects, String>
             redirects.hosts.push((source, host.clone(), target(Rule::Return { status, text })));
         }
     }
-    Ok(redirects)
+    redirects
+}
+
+/// Returns the name with `www.` added or removed.
+pub(super) fn counterpart(host: &str) -> String {
+    host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned)
 }
 
 /// Returns the rule that redirects `/` to `path`.

@@ -4,63 +4,42 @@ use route_model::{
     Affinity, Block, Canary, Destination, ErrorPages, Filters, Header, Limits, Lookup, Match, Policy, Replacements,
     Rule, Target, pattern, text,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use translation::{Finding, non_empty, pair};
 
-use super::{ServiceRef, access, headers, redirects};
-use crate::{
-    finding::Finding,
-    non_empty,
-    options::{HttpsRedirect, Options, Rate, is_on, positive},
-    pair,
-};
+use super::{ServiceRef, access, headers, redirects, references::Resolved};
+use crate::options::{HttpsRedirect, Options, Rate, is_on, positive};
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge";
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    options: Options,
-    references: References,
+pub(super) struct Input<'a> {
+    pub(super) options: &'a Options,
+    pub(super) references: &'a Resolved,
     /// The path as it is written.
-    text: String,
-    #[serde(rename = "match")]
-    matching: Match,
+    pub(super) text: &'a str,
+    pub(super) matching: &'a Match,
     /// The Service that error pages are requested for.
-    service: Option<ServiceRef>,
-    /// The backend and the options of the path's canary.
-    canary: Option<(String, Options)>,
+    pub(super) service: Option<&'a ServiceRef>,
+    /// The options of the path's canary.
+    pub(super) canary: Option<&'a Options>,
     /// Whether anything restricts access to the Ingress.
-    is_protected: bool,
-    host_has_tls: bool,
-    host_has_client_ca: bool,
-    settings: Settings,
-}
-
-/// What the references in the options lead to.
-#[derive(Deserialize)]
-struct References {
-    auth: Option<Destination>,
-    mirror: Option<Destination>,
-    fallback: Option<String>,
+    pub(super) is_protected: bool,
+    pub(super) host_has_tls: bool,
+    pub(super) host_has_client_ca: bool,
+    pub(super) settings: &'a Settings,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Settings {
+pub(super) struct Settings {
     https_redirect: bool,
     public_https_port: u64,
     hsts: String,
 }
 
-#[derive(Serialize)]
-pub(crate) struct PathTarget {
-    target: Target,
-    findings: Vec<Finding>,
-}
-
-/// Returns a target without a backend, so that paths with equal options share one call.
-pub(crate) fn of_path(input: Input) -> Result<PathTarget, String> {
-    let (options, lookup) = (&input.options, input.matching.lookup());
+/// Returns a target without the names of its backends, which the templates choose, and its findings.
+pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), String> {
+    let (options, lookup) = (input.options, input.matching.lookup());
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
     let copied = options.auth_response_headers.iter().flatten().map(|name| pair(name, ""));
@@ -84,15 +63,15 @@ pub(crate) fn of_path(input: Input) -> Result<PathTarget, String> {
     } else {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
-        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(&input.text, |it| &it.prefix).clone());
+        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.text, |it| &it.prefix).to_owned());
     }
     target.guard = input.is_protected && !lookup.normalized().path.starts_with(CHALLENGE_PATH);
-    Ok(PathTarget { target, findings })
+    Ok((target, findings))
 }
 
-impl Input {
+impl Input<'_> {
     fn filters(&self) -> Filters {
-        let Self { options, settings, .. } = self;
+        let Self { options, settings, .. } = *self;
         let https = match options.https_redirect {
             None => None,
             Some(HttpsRedirect::WithTls) if !self.host_has_tls => None,
@@ -115,10 +94,10 @@ impl Input {
     }
 
     fn policy(&self, lookup: &Lookup) -> Result<Policy, String> {
-        let options = &self.options;
-        let canary_hash = self.canary.as_ref().and_then(|(_, options)| options.hash_by.clone());
-        let is_cookie_path = lookup.pattern.is_none() && text::is_word(&self.text, 1..=usize::MAX, "/._~-");
-        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path { &self.text } else { "/" };
+        let options = self.options;
+        let canary_hash = self.canary.and_then(|options| options.hash_by.clone());
+        let is_cookie_path = lookup.pattern.is_none() && text::is_word(self.text, 1..=usize::MAX, "/._~-");
+        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path { self.text } else { "/" };
         Ok(Policy {
             silent: options.access_log == Some(false),
             bandwidth: options.bandwidth_limit.unwrap_or(0),
@@ -127,7 +106,7 @@ impl Input {
             replace: replacements(options),
             mirror: self.references.mirror.clone().map(|destination| mirror(options, destination)),
             errors: self.error_pages(),
-            canary: self.canary.as_ref().map(|(backend, options)| canary(backend, options)),
+            canary: self.canary.map(canary),
             hash: options.hash_by.clone().or(canary_hash),
             affinity: affinity(options, cookie_path),
             ..access::of(options, self.references.auth.as_ref())?
@@ -136,7 +115,7 @@ impl Input {
 
     fn error_pages(&self) -> Option<ErrorPages> {
         let statuses = non_empty(self.options.error_statuses.iter().flatten().map(u64::to_string).collect())?;
-        let (backend, service) = (self.references.fallback.clone()?, self.service.as_ref()?);
+        let (backend, service) = (self.references.fallback.clone()?, self.service?);
         let destination = Destination { backend, path: "/".to_owned(), ..Destination::default() };
         Some(ErrorPages {
             statuses: statuses.join(" "),
@@ -148,7 +127,7 @@ impl Input {
 
     /// Adds the redirect or the rewrite to the policy, and returns the header that goes with it.
     fn rewrite(&self, lookup: &Lookup, policy: &mut Policy) -> Option<Header> {
-        let Self { options, text, .. } = self;
+        let Self { options, text, .. } = *self;
         let regex = lookup.pattern.as_ref().map(|pattern| pattern.regex.as_str());
         let rule = |regex, replacement| Rule::Rewrite { regex, replacement, flag: "break".to_owned() };
         let may_match_root = text.strip_prefix('/').is_some_and(|it| it.is_empty() || it.starts_with(['(', '.', '?']));
@@ -221,9 +200,9 @@ fn mirror(options: &Options, destination: Destination) -> Destination {
     }
 }
 
-fn canary(backend: &str, options: &Options) -> Canary {
+fn canary(options: &Options) -> Canary {
     Canary {
-        backend: backend.to_owned(),
+        backend: String::new(),
         weight: options.canary_weight.unwrap_or(0),
         total: options.canary_weight_total.unwrap_or(0).max(100),
         header: options.canary_header.clone(),

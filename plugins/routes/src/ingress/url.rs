@@ -1,51 +1,43 @@
 //! The URLs of authentication services and mirrors. They may have variables, so a URL library cannot parse them.
 
 use route_model::{Destination, regex};
-use serde::{Deserialize, Serialize};
+use translation::Finding;
 
-use crate::finding::Finding;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Input {
-    option: String,
-    url: String,
-    namespace: String,
-    /// The hosts that `$host` may stand for.
-    hosts: Vec<String>,
-    cluster_domain: String,
-}
-
-#[derive(Default, Serialize)]
-pub(crate) struct Url {
-    scheme: String,
-    /// The destination through DNS, or `None` if the URL is invalid.
-    remote: Option<Destination>,
+#[derive(Default)]
+pub(super) struct Url {
+    pub(super) scheme: String,
+    /// The destination through DNS.
+    pub(super) remote: Destination,
     /// The Service that the name may belong to, as `NAMESPACE/NAME`.
-    service: Option<String>,
+    pub(super) service: Option<String>,
     /// Whether the name is inside the cluster even if that Service does not exist.
-    is_internal: bool,
+    pub(super) is_internal: bool,
     /// Whether the name is that of one pod.
-    is_pod: bool,
-    findings: Vec<Finding>,
+    pub(super) is_pod: bool,
 }
 
-pub(crate) fn read(input: Input) -> Result<Url, String> {
-    let invalid = |message, hint| Ok(Url { findings: vec![Finding::invalid(message, hint)], ..Url::default() });
-    let Some((scheme, mut remote)) = parse(&input.url) else {
-        let shown = regex!("//[^/]*@").replace_all(&input.url, "//***@");
+/// Parses the URL of an option. `hosts` are the names that `$host` may stand for.
+pub(super) fn read(
+    option: &str,
+    text: &str,
+    namespace: &str,
+    hosts: &[String],
+    cluster_domain: &str,
+) -> Result<Url, Finding> {
+    let Some((scheme, mut remote)) = parse(text) else {
+        let shown = regex!("//[^/]*@").replace_all(text, "//***@");
         let expected = "http:// or https://, then a DNS name, an address or $host, and a path";
-        return invalid(
-            format!("the {} `{shown}` is invalid; expected {expected}", input.option),
+        return Err(Finding::invalid(
+            format!("the {option} `{shown}` is invalid; expected {expected}"),
             "fix the annotation",
-        );
+        ));
     };
-    let (name, domain) = (remote.name.clone().unwrap_or_default(), format!(".{}", input.cluster_domain));
+    let (name, domain) = (remote.name.clone().unwrap_or_default(), format!(".{cluster_domain}"));
     let is_unsafe = |host: &String| host.is_empty() || [".svc", ".pod", &domain].iter().any(|end| host.ends_with(end));
-    if name == "$host" && input.hosts.iter().any(is_unsafe) {
+    if name == "$host" && hosts.iter().any(is_unsafe) {
         let problem = "the Ingress has a rule without a host or for a name inside the cluster";
         let hint = "write the host name into the URL; otherwise clients could choose the server";
-        return invalid(format!("the {} uses $host, but {problem}", input.option), hint);
+        return Err(Finding::invalid(format!("the {option} uses $host, but {problem}"), hint));
     }
     let mut url = Url { scheme, ..Url::default() };
     let labels: Vec<&str> = name.strip_suffix(&domain).unwrap_or(&name).split('.').collect();
@@ -53,13 +45,13 @@ pub(crate) fn read(input: Input) -> Result<Url, String> {
         (url.is_internal, url.is_pod) = (true, kind == "pod" || !pod.is_empty());
         Some(format!("{namespace}/{service}"))
     } else {
-        let (service, namespace) = name.split_once('.').unwrap_or((&name, &input.namespace));
+        let (service, namespace) = name.split_once('.').unwrap_or((&name, namespace));
         (!namespace.contains('.')).then(|| format!("{namespace}/{service}"))
     };
     if name.rsplit_once('.').is_some_and(|(_, last)| last == "svc") {
         remote.name = Some(name + &domain);
     }
-    Ok(Url { remote: Some(remote), ..url })
+    Ok(Url { remote, ..url })
 }
 
 fn parse(url: &str) -> Option<(String, Destination)> {

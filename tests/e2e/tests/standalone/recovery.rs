@@ -145,8 +145,8 @@ async fn paused_worker(haproxy: HaproxyBuild) -> Result<()> {
     haptic.wait_until_deployed(Some(&plan)).await;
     wait_for_status(&shop, "meanwhile", 200).await;
     haptic.wait_for_message(0, &["the running configuration is unknown"]).await;
-    let after = haptic.processes()?;
-    assert!(after.master == before.master && after.reloads > before.reloads, "{before:?} became {after:?}");
+    let reloaded = async || haptic.processes().ok().filter(|after| after.reloads > before.reloads);
+    assert_eq!(eventually("a reload", reloaded).await.master, before.master);
     Ok(())
 }
 

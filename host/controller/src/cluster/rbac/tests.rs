@@ -180,27 +180,14 @@ fn ingress_status_is_granted_only_when_enabled() {
     let service = json!({ "publishService": { "name": "haproxy", "namespace": "front" } });
     assert_eq!(granted(json!({ "ingressStatus": service })), (true, true));
 
-    let spec = api::WatchedResource {
-        api_version: Some("networking.k8s.io/v1".to_owned()),
-        resources: "ingresses".to_owned(),
-        namespaces: vec!["shop".to_owned()],
-        ..api::WatchedResource::default()
-    };
-    let ingresses = WatchedResource::new("ingresses", &spec, &[]).unwrap();
-    for wanted in [true, false] {
-        let mut grants = Grants::default();
-        grant_watched(
-            &mut grants,
-            &ingresses,
-            Features { admission: false, ingress_status: wanted, events_everywhere: true },
-        );
-        let rules = grants.rules(&Scope::Namespace("shop".to_owned()));
-        let status = rules.iter().find(|rule| rule.resources.contains(&"ingresses/status".to_owned()));
-        assert_eq!(status.is_some(), wanted, "{rules:?}");
-        assert!(status.is_none_or(|rule| rule.verbs.iter().eq(["patch"].iter())));
+    let sites = json!({ "apiVersion": "example.com/v1", "resources": "sites", "namespaces": ["shop"], "addressList": "addresses" });
+    for (status, wanted) in [(json!({ "addresses": ["192.0.2.1"] }), true), (Value::Null, false)] {
+        let spec = json!({ "controller": { "ingressStatus": status }, "watchedResources": { "sites": sites } });
+        let access = access([config(spec)], names());
+        let may = |verb, resource| allows(&access, Some("shop"), verb, resource, "web");
         // The status is read and compared before it is written.
-        let read = rules.iter().any(|rule| rule.resources == ["ingresses"] && rule.verbs.contains("get"));
-        assert_eq!(read, wanted, "{rules:?}");
+        assert_eq!([may("patch", "example.com:sites/status"), may("get", "example.com:sites")], [wanted; 2]);
+        assert!(!may("update", "example.com:sites/status"));
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{Changes, Listed, Listing, MAX_ATTEMPTS, Watches, WriteError, Writer};
 use crate::{
-    applier::{ingress_pass::field_manager, inputs::StatusInputs},
+    applier::{address_pass::field_manager, inputs::StatusInputs},
     config_state::ConfigOwner,
     owner::config_reference,
     rollout::RolloutState,

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use super::{Changes, Listed, Listing, MAX_ATTEMPTS, WriteError, Writer, watches::is_current};
 use crate::{
-    applier::{ingress_pass::field_manager, inputs::StatusInputs},
+    applier::{address_pass::field_manager, inputs::StatusInputs},
     config_state::ConfigOwner,
     own_writes::{OwnWrites, record},
     owner::config_reference,

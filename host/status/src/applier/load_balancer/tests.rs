@@ -1,6 +1,5 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use haptic_kubernetes::kinds::to_json;
 use serde_json::json;
 
 use super::*;
@@ -12,6 +11,17 @@ fn ips_and_hostnames_use_separate_fields() {
     for text in ["192.0.2.1", "lb.example.com"] {
         assert_eq!(LoadBalancerEntry::new(text).address().as_deref(), Some(text));
     }
+}
+
+#[test]
+fn a_list_can_be_at_any_path_and_keeps_its_neighbours() {
+    let fields = vec!["edge".to_owned(), "addresses".to_owned()];
+    let location = ListLocation { api_version: "example.com/v1".into(), resources: "sites".into(), fields };
+    let entries = [LoadBalancerEntry::new("192.0.2.1")];
+    let status = location.replace(&json!({ "edge": { "zone": "a" }, "ready": true }), &entries);
+    assert_eq!(status, json!({ "edge": { "zone": "a", "addresses": [{ "ip": "192.0.2.1" }] }, "ready": true }));
+    assert_eq!(location.entries(&status).unwrap(), entries);
+    assert_eq!(location.entries(&Value::Null).unwrap(), []);
 }
 
 #[test]

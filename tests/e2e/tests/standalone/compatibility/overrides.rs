@@ -115,7 +115,11 @@ fn batches(released: &[Value], current: &[Value], frozen: &[Value]) -> Vec<Vec<R
     for library in released {
         let mut counts = [0, 0];
         for (path, value) in templates(library) {
-            let needs_frozen = !effective.contains_key(&path) || retired.iter().any(|name| code(value).contains(name));
+            let has_new_interface = path.last().is_some_and(|name| name == "ingress")
+                || effective.get(&path).is_some_and(|current| code(current).contains("run_stage"));
+            let needs_frozen = has_new_interface
+                || !effective.contains_key(&path)
+                || retired.iter().any(|name| code(value).contains(name));
             let replaced = if needs_frozen { &frozen } else { &effective }.get(&path);
             let part = Released::Template(path, value.clone());
             if replaced.is_none_or(|replaced| code(replaced) != code(value)) {

@@ -1,10 +1,10 @@
-//! Compares the keys that the native table marks as `basic` with the `ingress` library, which reads them.
+//! Compares the keys that the native table marks as `basic` with those that the library `ingress` reads.
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::assert_listed;
-use crate::product::{between, libraries, root};
+use crate::product::{between, libraries, read, root};
 
 const TABLE: &str = "the basic keys in charts/libraries/annotations.yaml";
 
@@ -28,18 +28,20 @@ fn is_tested_with_requests(key: &str) -> bool {
 
 #[test]
 fn table_marks_exactly_the_annotations_that_the_library_reads() -> Result<()> {
-    let (keys, text) = (basic_keys()?, libraries::template_text(&library("ingress")?));
-    // The library names an annotation by its key, or passes the part after the prefix to a macro.
-    let calls = ["\"haptic.rs/", "annotation(\"", "timeout(\""].into_iter().flat_map(|call| between(&text, call, "\""));
-    assert_listed(TABLE, keys.iter().map(|(key, _)| key.as_str()), calls.filter(|name| !name.is_empty()));
+    let (keys, source) = (basic_keys()?, read(&root().join("plugins/routes/src/annotations/basic.rs"))?);
+    let constant = |start| between(&source, start, "];\n").next().context("basic.rs lacks a list of annotations");
+    let backend = constant("const BACKEND")?.split('"').skip(1).step_by(2);
+    let policy = constant("const POLICY")?.lines().filter_map(|row| row.split('"').nth(3));
+    assert_listed(TABLE, keys.iter().map(|(key, _)| key.as_str()), backend.chain(policy));
     Ok(())
 }
 
 #[test]
 fn table_lists_exactly_the_balancing_algorithms() -> Result<()> {
-    let (keys, text) = (basic_keys()?, libraries::template_text(&library("ingress")?));
+    let (keys, source) = (basic_keys()?, read(&root().join("plugins/routes/src/annotations/basic.rs"))?);
     let (_, entry) = keys.iter().find(|(key, _)| key == "load-balance").context("no load-balance key")?;
-    let pattern = between(&text, "annotation(\"load-balance\", \"", "\"").next().context("no load-balance pattern")?;
+    let pattern =
+        between(&source, "checked(\"load-balance\", text, \"", "\"").next().context("no load-balance pattern")?;
     assert_listed(TABLE, entry["pattern"].as_str().context("no pattern")?.split('|'), pattern.split('|'));
     let documented = entry["expected"].as_str().context("no expected text")?.replace(" or ", ", ");
     assert_listed(TABLE, documented.split(", "), pattern.split('|'));

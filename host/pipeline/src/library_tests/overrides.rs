@@ -1,0 +1,66 @@
+//! A documented override applies to plain and annotated Ingresses alike, and never removes their access control.
+
+use super::{
+    Fixture, findings,
+    ingress::{SHOP, ingress, rule},
+    text,
+};
+
+/// Returns the configuration and the prefix routes for a plain Ingress and for one with an address list.
+fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
+    let listed = ingress("listed", &rule("listed.example", "/a", "Prefix")).replace(
+        "namespace: shop}",
+        "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1, haptic.rs/retries: '1'}}",
+    );
+    let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
+    let fixture = Fixture::of("annotations").snippet(snippet, template);
+    assert_eq!(fixture.candidate().warnings, [], "the current libraries are in use");
+    let rendered = fixture.render(&objects);
+    assert_eq!(findings(&rendered), [] as [&str; 0]);
+    let routes: Vec<_> = text(&rendered, "maps/path-prefix.map").lines().map(str::to_owned).collect();
+    let [listed, plain] = routes.try_into().unwrap();
+    assert!(
+        listed.contains("192.0.2.1") && listed.contains("guard=1") && !plain.contains("guard"),
+        "{listed}\n{plain}"
+    );
+    (text(&rendered, "haproxy.cfg"), [listed, plain])
+}
+
+#[test]
+fn path_override_changes_the_route() {
+    let template = "{% macro route(host, path) %}{% call(target) with_target(path) %}\
+        {{ declare_route(dict(path.route, hosts=['www.' ~ host], targets=[target])) }}{% endcall %}{% endmacro %}";
+    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
+}
+
+#[test]
+fn path_override_that_writes_map_entries_itself_keeps_the_policy() {
+    let template = "{% macro route(host, path) %}{% set name = name_of(path.backend) | trim %}\
+        {{ declare(name, path.backend.service) }}\
+        {{ map_entry('path-prefix.map', key=['www.', host, path.path, '/'], value=name) }}{% endmacro %}";
+    assert!(render("ingress-path", template).1.iter().all(|route| route.starts_with("www.")));
+}
+
+#[test]
+fn rules_override_can_pass_paths_of_the_spec_and_its_own() {
+    for (path, start) in [("path", ".example/a/ "), ("dict(path, path='/v2' ~ path.path)", ".example/v2/a/ ")] {
+        let template = "{% for rule in spec.rules %}{% for path in rule.http.paths %}\
+            {{ route(rule.host, PATH) }}{% endfor %}{% endfor %}";
+        let (_, routes) = render("ingress-rules", &template.replace("PATH", path));
+        assert!(routes.iter().all(|route| route.contains(start)), "{routes:?}");
+    }
+}
+
+#[test]
+fn backend_override_declares_both_backends() {
+    let template = "{% macro declare(name, ref) %}{% call backend(name, from='haptic', balance=balance) %}\n\
+        {{ settings }}\nfullconn 77\n{{ servers(ref) }}{% endcall %}{% endmacro %}";
+    let (config, _) = render("ingress-backend", template);
+    assert!(config.matches("fullconn 77").count() == 2 && config.contains("retries 1"), "{config}");
+}
+
+#[test]
+fn policy_override_applies_to_an_ingress_with_options() {
+    let (_, [listed, _]) = render("ingress-policy", "{% set state.policy = {'hsts': 'max-age=7'} %}");
+    assert!(listed.contains("max-age%3D7"), "{listed}");
+}

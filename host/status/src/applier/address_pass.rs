@@ -1,0 +1,350 @@
+//! Writes the controller's addresses to the status of the objects whose watch has an `addressList`.
+//!
+//! An object lists the addresses as long as every pod runs a render that includes it. Other controllers' entries are
+//! never changed, even if they use the same address.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{StreamExt as _, stream};
+use haptic_kubernetes::{
+    Api, ApiError, FIELD_MANAGER, Objects,
+    kinds::{CONFIG, StatusObject},
+};
+use haptic_model::ObjectRef;
+use haptic_pipeline::compiled::ActiveConfig;
+use haptic_stages::events::Render;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+
+use crate::{
+    applier::{
+        config_pass::{read_own_addresses, store_own_addresses},
+        inputs::StatusInputs,
+        load_balancer::{ListLocation, LoadBalancerEntry},
+        pass::Pass,
+        publish_service::{Addresses, PublishService},
+    },
+    config_state::ConfigOwner,
+    own_writes::OwnWrites,
+    update::update_status,
+};
+
+/// Maximum number of concurrent writes.
+const MAX_CONCURRENT_WRITES: usize = 8;
+/// Number of consecutive rejections after which an object is skipped, until its desired status changes or the next
+/// resync.
+const MAX_ATTEMPTS: u32 = 3;
+
+pub(super) struct AddressPass {
+    api: Api,
+    compiled: ActiveConfig,
+    own_writes: OwnWrites,
+    service: PublishService,
+    /// Every address that this controller may have written to a status. `None` until it has been read.
+    own_addresses: Option<BTreeSet<Arc<str>>>,
+    /// Objects whose status is known to be up to date.
+    synced: BTreeMap<ObjectRef, SyncedStatus>,
+    /// Writes that the API server rejected, with the number of consecutive rejections.
+    rejected: BTreeMap<ObjectRef, (StatusUpdate, u32)>,
+    resync_count: u64,
+}
+
+/// The state in which an object's status was last up to date.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct SyncedStatus {
+    location: Arc<ListLocation>,
+    /// The object's serial in the store. `None` forces a new comparison.
+    serial: Option<u64>,
+    addresses: Arc<BTreeSet<Arc<str>>>,
+    /// Whether the status contains this controller's entries.
+    has_own_entries: bool,
+}
+
+/// A pending status update for one object.
+#[derive(PartialEq, Eq)]
+struct StatusUpdate {
+    object: ObjectRef,
+    location: Arc<ListLocation>,
+    /// The object's serial in the store, or `None` if it is no longer there.
+    serial: Option<u64>,
+    addresses: Arc<BTreeSet<Arc<str>>>,
+    /// The addresses currently in the status, as far as they are known.
+    current: BTreeSet<Arc<str>>,
+    /// Whether the status is known to contain this controller's entries.
+    has_own_entries: bool,
+}
+
+// === impl AddressPass ===
+
+impl AddressPass {
+    pub(super) fn new(api: Api, compiled: ActiveConfig, own_writes: OwnWrites) -> Self {
+        let (service, synced, rejected) = (PublishService::default(), BTreeMap::new(), BTreeMap::new());
+        Self { api, compiled, own_writes, service, own_addresses: None, synced, rejected, resync_count: 0 }
+    }
+
+    async fn wanted(&mut self, owner: &ConfigOwner) -> Result<Option<Addresses>, ApiError> {
+        match &self.compiled.get().reporting.ingress_status {
+            Some(settings) => self.service.addresses(&self.api, settings, &owner.namespace).await,
+            // The feature is disabled, so remove any addresses written earlier.
+            None => Ok(Some(Addresses::default())),
+        }
+    }
+
+    /// Returns the objects whose status differs from the desired one, according to the store.
+    fn tasks(
+        &mut self,
+        render: &Render,
+        own_addresses: &BTreeSet<Arc<str>>,
+        wanted: &Arc<BTreeSet<Arc<str>>>,
+    ) -> Vec<StatusUpdate> {
+        let served = served(render);
+        let none: Arc<BTreeSet<Arc<str>>> = Arc::default();
+        let mut tasks = Vec::new();
+        let mut present = HashSet::new();
+        let reporting = self.compiled.get().reporting.clone();
+        let listed = reporting.address_lists.iter().filter_map(|list| {
+            let location = Arc::new(ListLocation::new(list, render.snapshot.of_resource(&list.watch).next()?)?);
+            Some(render.snapshot.of_resource(&list.watch).map(move |object| (object, location.clone())))
+        });
+        for (object, location) in listed.flatten() {
+            let reference = object.reference();
+            if !present.insert(reference) {
+                continue;
+            }
+            let addresses = if served.contains(reference) { wanted } else { &none };
+            let serial = Some(object.serial());
+            let known = self.synced.get(reference);
+            if known.is_some_and(|synced| synced.serial == serial && synced.addresses == *addresses) {
+                continue;
+            }
+            let has_own_entries = known.is_some_and(|synced| synced.has_own_entries);
+            let entries = location.stored_entries(object);
+            // Entries that do not decode are read again from the API server, which either resolves or reports it.
+            let malformed = entries.is_err();
+            let entries = entries.unwrap_or_default();
+            // If the store omits the status, it also hides the entries that this or a previous leader wrote.
+            let omitted = entries.is_empty() && (has_own_entries || (known.is_none() && object.is_partial()));
+            let hidden = malformed || omitted;
+            if !hidden && next(&entries, own_addresses, addresses).is_none() {
+                let synced = SyncedStatus {
+                    location,
+                    serial,
+                    addresses: addresses.clone(),
+                    has_own_entries: !addresses.is_empty(),
+                };
+                self.synced.insert(reference.clone(), synced);
+                continue;
+            }
+            let current = match known {
+                Some(known) if hidden => (*known.addresses).clone(),
+                _ => entries.iter().filter_map(LoadBalancerEntry::address).collect(),
+            };
+            tasks.push(StatusUpdate {
+                object: reference.clone(),
+                location,
+                serial,
+                addresses: addresses.clone(),
+                current,
+                has_own_entries,
+            });
+        }
+        // An object that left the store may still exist and merely no longer match the selector.
+        self.synced.retain(|reference, synced| present.contains(reference) || synced.has_own_entries);
+        let left = self.synced.iter().filter(|(reference, _)| !present.contains(*reference));
+        tasks.extend(left.map(|(object, synced)| StatusUpdate {
+            object: object.clone(),
+            location: synced.location.clone(),
+            serial: None,
+            addresses: none.clone(),
+            current: (*synced.addresses).clone(),
+            has_own_entries: true,
+        }));
+        let should_try = |task: &StatusUpdate| match self.rejected.get(&task.object) {
+            Some((rejected, times)) => *times < MAX_ATTEMPTS || rejected != task,
+            None => true,
+        };
+        tasks.retain(should_try);
+        tasks
+    }
+
+    async fn write_one(
+        &self,
+        task: &StatusUpdate,
+        own_addresses: &BTreeSet<Arc<str>>,
+        manager: &str,
+    ) -> Result<(), ApiError> {
+        let ListLocation { api_version, resources, .. } = &*task.location;
+        let objects = match &*task.object.namespace {
+            "" => Objects::in_cluster(&self.api, api_version, resources),
+            namespace => Objects::in_namespace(&self.api, api_version, resources, namespace),
+        };
+        let objects = objects.managed_by(manager.to_owned());
+        let desired = |object: &StatusObject<Value>| task.status(object, own_addresses, manager);
+        update_status(&objects, &task.object.name, None, &self.own_writes, desired).await
+    }
+
+    fn written(&mut self, task: StatusUpdate) {
+        self.rejected.remove(&task.object);
+        if task.serial.is_none() {
+            self.synced.remove(&task.object);
+        } else {
+            let has_own_entries = !task.addresses.is_empty();
+            let StatusUpdate { object, location, serial, addresses, .. } = task;
+            self.synced.insert(object, SyncedStatus { location, serial, addresses, has_own_entries });
+        }
+    }
+
+    fn failed(&mut self, task: StatusUpdate, error: &ApiError) {
+        tracing::debug!(object = %task.object, %error, "failed to update the addresses in a status");
+        if error.is_permanent_rejection() {
+            let before = self.rejected.remove(&task.object).filter(|(known, _)| *known == task);
+            let times = before.map_or(0, |(_, times)| times) + 1;
+            self.rejected.insert(task.object.clone(), (task, times));
+        }
+    }
+
+    /// Returns this controller's addresses that may still be in a status. A skipped object can hold an old one.
+    fn addresses_in_use(&self, own_addresses: &BTreeSet<Arc<str>>, wanted: &BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+        let skipped = self.rejected.values().flat_map(|(task, _)| task.current.intersection(own_addresses));
+        wanted.iter().chain(skipped).cloned().collect()
+    }
+}
+
+impl Pass for AddressPass {
+    const WRITES: &'static str = "Ingress.status";
+
+    async fn write(&mut self, inputs: &StatusInputs) -> Result<Option<Duration>, ApiError> {
+        let Some(owner) = &inputs.config_state.owner else { return Ok(None) };
+        let Some(render) = &inputs.settled else { return Ok(None) };
+        if self.resync_count != inputs.resync_count {
+            self.resync_count = inputs.resync_count;
+            self.rejected.clear();
+            // Keep tracking objects with this controller's entries, which must be removed eventually. The store
+            // reports changes to the others.
+            self.synced.values_mut().filter(|synced| synced.has_own_entries).for_each(|synced| synced.serial = None);
+        }
+        let configs = CONFIG.objects(&self.api, &owner.namespace);
+        let mut own_addresses = match &self.own_addresses {
+            Some(own_addresses) => own_addresses.clone(),
+            None => read_own_addresses(&configs, owner).await?.into_iter().map(Arc::from).collect(),
+        };
+        let Some(Addresses { all: wanted, recheck_after }) = self.wanted(owner).await? else {
+            return Ok(Some(MISSING_SERVICE_RETRY));
+        };
+        if !wanted.is_subset(&own_addresses) {
+            own_addresses.extend(wanted.iter().cloned());
+            // Record new addresses before writing them, so that the next leader recognises them as its own.
+            store_own_addresses(&configs, owner, &to_strings(&own_addresses), &self.own_writes).await?;
+        }
+        self.own_addresses = Some(own_addresses.clone());
+        if own_addresses.is_empty() {
+            return Ok(recheck_after);
+        }
+        let wanted = Arc::new(wanted);
+        let tasks = self.tasks(render, &own_addresses, &wanted);
+        let this = &*self;
+        let (own_addresses, manager) = (&own_addresses, &field_manager(owner));
+        let written = stream::iter(tasks).map(|task| async move {
+            let result = this.write_one(&task, own_addresses, manager).await;
+            (task, result)
+        });
+        let written: Vec<_> = written.buffer_unordered(MAX_CONCURRENT_WRITES).collect().await;
+        let mut failed = None;
+        for (task, result) in written {
+            match result {
+                Ok(()) => self.written(task),
+                Err(error) => {
+                    self.failed(task, &error);
+                    failed = Some(error);
+                }
+            }
+        }
+        if let Some(error) = failed {
+            return Err(error);
+        }
+        let addresses_in_use = self.addresses_in_use(own_addresses, &wanted);
+        if *own_addresses != addresses_in_use {
+            // No object lists the other addresses any more.
+            store_own_addresses(&configs, owner, &to_strings(&addresses_in_use), &self.own_writes).await?;
+            self.own_addresses = Some(addresses_in_use);
+        }
+        Ok(recheck_after)
+    }
+}
+
+// === impl StatusUpdate ===
+
+impl StatusUpdate {
+    /// Returns the desired status, or `None` if nothing needs to be written.
+    fn status(&self, object: &StatusObject<Value>, own_addresses: &BTreeSet<Arc<str>>, manager: &str) -> Option<Value> {
+        let entries = self.location.entries(&object.status).inspect_err(|error| {
+            tracing::warn!(object = %self.object, %error, "the addressList of the watch is not a list of addresses");
+        });
+        let entries = next(&entries.ok()?, own_addresses, &self.addresses)?;
+        let is_own = self.has_own_entries
+            || !self.addresses.is_empty()
+            || is_written_by(&object.metadata, manager, &self.location.fields);
+        is_own.then(|| self.location.replace(&object.status, &entries))
+    }
+}
+
+/// Returns the field manager for this configuration. With a shared name, two configurations that use the same address
+/// would keep removing it from each other's objects.
+pub(super) fn field_manager(owner: &ConfigOwner) -> String {
+    let mut manager = format!("{FIELD_MANAGER}:{}/{}", owner.namespace, owner.name);
+    manager.truncate(manager.floor_char_boundary(MAX_MANAGER_BYTES));
+    manager
+}
+
+/// The API's size limit for a field manager, in bytes.
+const MAX_MANAGER_BYTES: usize = 128;
+
+/// Returns whether the addresses were last written by this field manager, or by the generic one that older releases
+/// use.
+fn is_written_by(metadata: &ObjectMeta, manager: &str, path: &[String]) -> bool {
+    let pointer = format!("/f:status/f:{}", path.join("/f:"));
+    metadata.managed_fields.iter().flatten().any(|entry| {
+        let is_ours = entry.manager.as_deref().is_some_and(|name| name == manager || name == FIELD_MANAGER);
+        // `fieldsV1` is a free-form tree of field names.
+        let fields = entry.fields_v1.as_ref();
+        is_ours && fields.is_some_and(|fields| fields.0.pointer(&pointer).is_some())
+    })
+}
+
+/// Retry interval while the publish Service does not exist.
+const MISSING_SERVICE_RETRY: Duration = Duration::from_secs(10);
+
+/// Returns the desired entries, or `None` if they are unchanged.
+fn next(
+    entries: &[LoadBalancerEntry],
+    own_addresses: &BTreeSet<Arc<str>>,
+    wanted: &BTreeSet<Arc<str>>,
+) -> Option<Vec<LoadBalancerEntry>> {
+    let stays = |address: &Arc<str>| wanted.contains(address) || !own_addresses.contains(address);
+    let mut list: Vec<LoadBalancerEntry> =
+        entries.iter().filter(|entry| entry.address().is_none_or(|address| stays(&address))).cloned().collect();
+    let present: BTreeSet<Arc<str>> = list.iter().filter_map(LoadBalancerEntry::address).collect();
+    list.extend(wanted.difference(&present).map(|address| LoadBalancerEntry::new(address)));
+    (list != entries).then_some(list)
+}
+
+/// Returns the objects that contribute to the render.
+fn served(render: &Render) -> HashSet<&ObjectRef> {
+    let origins = render.output.rendered.sources.files.values().flat_map(|spans| &spans.origins);
+    let objects = origins.filter_map(|origin| origin.object.as_ref());
+    let mut objects: Vec<_> = objects.collect();
+    // The spans of a unit are usually adjacent and share one origin.
+    objects.dedup_by(|a, b| std::ptr::eq(*a, *b));
+    objects.into_iter().collect()
+}
+
+fn to_strings(addresses: &BTreeSet<Arc<str>>) -> Vec<String> {
+    addresses.iter().map(ToString::to_string).collect()
+}
+
+#[cfg(test)]
+mod tests;

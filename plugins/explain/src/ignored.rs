@@ -1,0 +1,23 @@
+//! Explains why an object has neither output nor findings.
+
+use serde_json::Value;
+
+use crate::words::printable;
+
+/// Returns `None` for a kind that declares no routes, such as an ExternalName Service.
+pub(crate) fn reason(object: Value) -> Option<String> {
+    let (spec, kind) = (&object["spec"], object["kind"].as_str()?);
+    let class = spec["ingressClassName"].as_str().or(object["annotations"]["kubernetes.io/ingress.class"].as_str());
+    Some(printable(&match (kind, class) {
+        ("Service", _) => return None,
+        ("Ingress", Some(class)) => format!("its class {class} is not an IngressClass of this controller"),
+        ("Ingress", None) => "it has no class, and no IngressClass of this controller is the default".to_owned(),
+        ("Gateway", _) => {
+            format!("its class {} is not a GatewayClass of this controller", spec["gatewayClassName"].as_str()?)
+        }
+        _ if spec["parentRefs"].is_array() || spec["parentRef"].is_object() => {
+            "no Gateway of this controller accepts it; its status has the reason if it names one".to_owned()
+        }
+        _ => "no template has declared anything for it".to_owned(),
+    }))
+}

@@ -1,0 +1,59 @@
+//! The lookups in a render. `host/pipeline/src/explain/lookups.rs` performs them.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Query, Translation};
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct MapEntry {
+    pub(crate) map: String,
+    pub(crate) line: u32,
+    pub(crate) key: String,
+    pub(crate) value: String,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Backend {
+    pub(crate) name: String,
+    servers: Value,
+    pub(crate) total: usize,
+    #[serde(skip_serializing)]
+    pub(crate) enabled: usize,
+    #[serde(skip_serializing)]
+    pub(crate) mode: String,
+}
+
+pub(crate) struct Render<'a>(pub(crate) &'a mut Translation);
+
+impl Render<'_> {
+    pub(crate) fn has_map(&mut self, map: &str) -> bool {
+        self.0.value(Query::new("has-map", map, json!([]))) == true
+    }
+
+    pub(crate) fn config_contains(&mut self, text: &str) -> bool {
+        self.0.value(Query::new("config-contains", text, json!([]))) == true
+    }
+
+    pub(crate) fn entry(&mut self, map: &str, key: &str) -> Option<MapEntry> {
+        self.entries("key-equals", map, key).into_iter().next()
+    }
+
+    /// Returns the entries whose key is a prefix of `text`. The first is the one that `map_beg` selects.
+    pub(crate) fn prefixes(&mut self, map: &str, text: &str) -> Vec<MapEntry> {
+        let mut entries = self.entries("key-begins", map, text);
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.key.len()));
+        entries
+    }
+
+    pub(crate) fn ending_with(&mut self, map: &str, end: &str) -> Vec<MapEntry> {
+        self.entries("key-ends-with", map, end)
+    }
+
+    pub(crate) fn backend(&mut self, name: &str) -> Option<Backend> {
+        self.0.get(Query::new("backend", name, json!([]))).ok()?
+    }
+
+    fn entries(&mut self, kind: &'static str, map: &str, text: &str) -> Vec<MapEntry> {
+        self.0.get(Query::new(kind, map, json!([text]))).unwrap_or_default()
+    }
+}

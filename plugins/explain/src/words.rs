@@ -1,0 +1,150 @@
+//! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
+
+use route_model::{Access, Block, Destination, Filters, Limits, Policy, Target};
+
+#[derive(Default)]
+struct Sentences(Vec<String>);
+
+pub(crate) fn describe(target: &Target) -> Vec<String> {
+    [of_policy(&target.policy), of_filters(&target.filters)].concat()
+}
+
+pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
+    // Without `..`, so that a new field needs words.
+    let Policy {
+        addresses,
+        address_header,
+        basic,
+        auth,
+        certificate,
+        satisfy_any,
+        limits,
+        bandwidth,
+        server,
+        location,
+        rules,
+        pattern: _,
+        path,
+        replace_path,
+        replace_once: _,
+        request,
+        response,
+        replace,
+        canary,
+        affinity,
+        hash,
+        mirror,
+        errors,
+        silent,
+    } = policy;
+    let mut all = Sentences::default();
+    all.add(addresses, |(access, list)| {
+        let verb = if *access == Access::Allow { "allows" } else { "denies" };
+        if list == "all" {
+            format!("{verb} all other clients")
+        } else {
+            format!("{verb} clients in {}", list.replace(',', ", "))
+        }
+    });
+    all.add(address_header, |name| format!("reads the client's address from the header {name}"));
+    all.add(certificate, |it| format!("{} a client certificate", if it.required { "requires" } else { "requests" }));
+    all.add(basic, |basic| format!("requires a password for the realm {}", basic.realm));
+    all.add(auth, |auth| format!("requires the approval of {}", url(&auth.destination)));
+    all.add_if(*satisfy_any, "admits a client that passes any one of these checks");
+    all.add(limits, of_limits);
+    all.add_if(*bandwidth > 0, &format!("limits a response to {bandwidth} bytes per second"));
+    let has_blocks = [server, location].iter().any(|block| **block != Block::default());
+    all.add_if(has_blocks || !rules.is_empty(), "runs rules that may rewrite the request or respond to it");
+    all.add(path, |path| format!("rewrites the path to {}", without_query(path)));
+    all.add(replace_path, |[pattern, text]| format!("replaces {pattern} in the path with {}", without_query(text)));
+    all.add_names("sets the request headers", request.iter().map(|[name, _]| name));
+    all.add_names("edits the response headers", response.iter().map(|[_, name, _]| name));
+    all.add_if(replace.is_some(), "rewrites the redirects or cookies of the response");
+    all.add(canary, |canary| {
+        let header = canary.header.iter().map(|name| format!(", or by the header {name}"));
+        let selectors: String =
+            header.chain(canary.cookie.iter().map(|name| format!(", or by the cookie {name}"))).collect();
+        format!("sends {} of {} requests to the canary {}{selectors}", canary.weight, canary.total, canary.backend)
+    });
+    all.add(affinity, |affinity| format!("keeps a client on its server with the cookie {}", affinity.name));
+    all.add(hash, |key| format!("selects the server by a hash of {key}"));
+    all.add(mirror, |destination| format!("copies the request to {}", url(destination)));
+    all.add(errors, |pages| format!("gets the pages for status {} from Service {}", pages.statuses, pages.service));
+    all.add_if(*silent, "writes no access log");
+    all.0
+}
+
+/// Replaces control characters, which a terminal would interpret.
+pub(crate) fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}
+
+fn of_filters(filters: &Filters) -> Vec<String> {
+    let mut all = Sentences::default();
+    all.add(filters.https.filter(|status| *status > 0), |status| format!("redirects HTTP to HTTPS with {status}"));
+    all.add(&filters.hsts, |value| format!("sends Strict-Transport-Security: {value}"));
+    all.add(filters.body.filter(|bytes| *bytes > 0), |bytes| format!("limits the request body to {bytes} bytes"));
+    all.add(filters.redirect, |status| format!("redirects with {status}"));
+    for (part, value) in
+        [("scheme", &filters.scheme), ("host", &filters.host), ("port", &filters.port), ("path", &filters.path)]
+    {
+        all.add(value, |value| format!("changes the {part} to {}", value.trim_start_matches(':')));
+    }
+    all.add(filters.cut, |_| format!("replaces the path's prefix with {}", filters.prefix.as_deref().unwrap_or("/")));
+    for (side, added, removed) in [
+        ("request", &filters.request_add, &filters.request_remove),
+        ("response", &filters.response_add, &filters.response_remove),
+    ] {
+        all.add_names(&format!("removes the {side} headers"), removed.iter().flat_map(|names| &names.0));
+        all.add_names(&format!("adds the {side} headers"), added.iter().flat_map(|it| &it.0).map(|[name, _]| name));
+    }
+    all.add_names("allows CORS requests from", filters.cors.iter().flatten().chain(&filters.cors_pattern));
+    all.add_names("copies requests to", filters.mirror.iter().flatten());
+    let timeouts = [
+        ("connect", filters.connect),
+        ("queue", filters.queue),
+        ("server", filters.timeout),
+        ("tunnel", filters.tunnel),
+    ];
+    for (name, milliseconds) in timeouts {
+        all.add(milliseconds, |milliseconds| format!("sets the {name} timeout to {milliseconds} ms"));
+    }
+    all.0
+}
+
+fn of_limits(limits: &Limits) -> String {
+    let rate = |rate: &str| {
+        let (microseconds, burst) = rate.split_once(':')?;
+        Some(format!("one request every {} ms with a burst of {burst}", microseconds.parse::<f64>().ok()? / 1000.0))
+    };
+    let rates = limits.rates.iter().flat_map(|rates| rates.split(',')).filter_map(rate);
+    let connections = (limits.connections > 0).then(|| format!("{} concurrent requests", limits.connections));
+    format!(
+        "limits each client to {}, and then responds with {}",
+        rates.chain(connections).collect::<Vec<_>>().join(" and "),
+        limits.status
+    )
+}
+
+fn url(destination: &Destination) -> String {
+    format!("{}{}", destination.host, without_query(&destination.path))
+}
+
+fn without_query(path: &str) -> &str {
+    path.split('?').next().unwrap_or(path)
+}
+
+impl Sentences {
+    fn add<T>(&mut self, items: impl IntoIterator<Item = T>, describe: impl Fn(T) -> String) {
+        self.0.extend(items.into_iter().map(|item| printable(&describe(item))));
+    }
+
+    fn add_if(&mut self, applies: bool, sentence: &str) {
+        self.add(applies.then_some(sentence), str::to_owned);
+    }
+
+    fn add_names<'a>(&mut self, start: &str, names: impl Iterator<Item = &'a String>) {
+        let names = translation::distinct(names.cloned().collect());
+        self.add_if(!names.is_empty(), &format!("{start} {}", names.join(", ")));
+    }
+}

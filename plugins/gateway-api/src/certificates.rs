@@ -1,0 +1,95 @@
+//! References to TLS Secrets and CA certificates.
+
+use serde::{Deserialize, Serialize};
+use translation::{Authority, KeyPair, Query, Reason, Result, Revocations, Translation};
+
+use crate::{conditions::Problem, objects::Reference, permissions::Referrer};
+
+/// The resource, namespace and name of a Secret or ConfigMap whose text the templates read.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Source(String, String, String);
+
+/// The result of a reference to a TLS Secret. One with unusable content has both fields.
+pub(crate) struct KeyPairCheck {
+    pub(crate) exists: bool,
+    pub(crate) problem: Option<Problem>,
+}
+
+/// The usable parts of a list of CA references.
+#[derive(Default)]
+pub(crate) struct Authorities {
+    pub(crate) certificates: Vec<Source>,
+    pub(crate) revocations: Vec<Source>,
+    pub(crate) problem: Option<Problem>,
+    /// Why a revocation list is not usable.
+    pub(crate) revocation_problem: Option<Problem>,
+}
+
+/// Checks a reference to a TLS Secret. `reason` is that of every problem but a missing grant.
+pub(crate) fn check_key_pair(
+    translation: &mut Translation,
+    referrer: Referrer<'_>,
+    reference: &Reference,
+    reason: Reason,
+) -> Result<KeyPairCheck> {
+    let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
+    let missing = |problem| Ok(KeyPairCheck { exists: false, problem: Some(problem) });
+    if !reference.is_core() || reference.kind_or("Secret") != "Secret" {
+        return missing(Problem(reason, format!("the certificate {name} is not a Secret; refer to a TLS Secret")));
+    }
+    if let Err(problem) = referrer.check_grant(translation, "Secret", namespace, name) {
+        return missing(problem);
+    }
+    let Some(KeyPair { error }) = translation.get(Query::key_pair(namespace, name))? else {
+        return missing(Problem(reason, format!("Secret {namespace}/{name} does not exist; create it")));
+    };
+    let problem = error.map(|error| Problem(reason, format!("Secret {namespace}/{name} is not usable: {error}")));
+    Ok(KeyPairCheck { exists: true, problem })
+}
+
+/// Checks references to CA certificates. `wrong_kind` is the reason for an object that cannot hold any.
+pub(crate) fn check_authorities(
+    translation: &mut Translation,
+    referrer: Referrer<'_>,
+    references: &[Reference],
+    wrong_kind: Reason,
+) -> Result<Authorities> {
+    let mut all = Authorities::default();
+    for reference in references {
+        let (kind, namespace, name) = (&*reference.kind, reference.namespace_or(referrer.namespace), &reference.name);
+        let label = format!("{kind} {namespace}/{name}");
+        let unusable =
+            |error: &str| Some(Problem(Reason::InvalidCACertificateRef, format!("{label} is not usable: {error}")));
+        let resource = match kind {
+            "Secret" if reference.is_core() => "secrets",
+            "ConfigMap" if reference.is_core() => "configmaps",
+            _ => {
+                let message = format!("{label} cannot hold a CA certificate; refer to a ConfigMap or Secret");
+                all.problem = Some(Problem(wrong_kind, message));
+                continue;
+            }
+        };
+        if let Err(problem) = referrer.check_grant(translation, kind, namespace, name) {
+            all.problem = Some(problem);
+            continue;
+        }
+        let Some(authority): Option<Authority> = translation.get(Query::authority(resource, namespace, name))? else {
+            all.problem = unusable("it does not exist");
+            continue;
+        };
+        let source = Source(resource.to_owned(), namespace.to_owned(), name.clone());
+        match authority.error {
+            _ if !authority.has_certificates => all.problem = unusable("it has no key ca.crt"),
+            Some(error) => all.problem = unusable(&error),
+            None => all.certificates.push(source.clone()),
+        }
+        match authority.revocations {
+            Revocations::Absent => {}
+            Revocations::Valid => all.revocations.push(source),
+            Revocations::Invalid => {
+                all.revocation_problem = unusable("ca.crl is not a PEM revocation list; fix or remove the key");
+            }
+        }
+    }
+    Ok(all)
+}

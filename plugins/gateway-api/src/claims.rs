@@ -1,0 +1,168 @@
+//! Accepts Gateways and ListenerSets, and claims their ports and host names.
+
+use route_model::regex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+
+use crate::{
+    certificates::check_key_pair,
+    conditions::{Problem, report_failure},
+    objects::{GatewaySpec, Input, Reference, read},
+    permissions::{Referrer, admits},
+};
+
+/// A value of the collection `gateways`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Gateway {
+    pub(crate) namespace: String,
+    pub(crate) problem: Option<Problem>,
+    pub(crate) addresses: Vec<String>,
+    allowed_sets: Value,
+    pub(crate) frontend_tls: Value,
+    /// The Secret that backends are shown, as `NAMESPACE/NAME`, or nothing.
+    pub(crate) client: String,
+    pub(crate) client_problem: Option<Problem>,
+}
+
+/// A value of the collection `gateway-sets`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ListenerSet {
+    pub(crate) gateway: String,
+    pub(crate) problem: Option<Problem>,
+}
+
+/// The rank, namespace and name of an object with listeners. A Gateway's rank 0 wins over its ListenerSets' rank 1.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Owner(pub(crate) u8, pub(crate) String, pub(crate) String);
+
+pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<()> {
+    report_failure(translation);
+    let (metadata, spec): (_, GatewaySpec) = (input.metadata()?, input.spec()?);
+    let mut gateway = Gateway {
+        namespace: metadata.namespace.clone(),
+        allowed_sets: spec.allowed_listeners.namespaces("None"),
+        frontend_tls: spec.tls["frontend"].clone(),
+        ..Gateway::default()
+    };
+    gateway.read_addresses(&spec);
+    let class = &spec.gateway_class_name;
+    if !spec.infrastructure.parameters_ref.is_empty() {
+        let message = "haptic has no Gateway parameters; remove spec.infrastructure.parametersRef";
+        gateway.problem = Some(Problem::new(Reason::InvalidParameters, message));
+    } else if translation.value(Query::first("gateway-classes", json!([class]))) != true {
+        let message = format!("GatewayClass {class} is not accepted; see its status");
+        gateway.problem = Some(Problem(Reason::InvalidParameters, message));
+    }
+    if spec.default_scope == "All" {
+        let hint = "name the Gateway in the parentRefs of its routes";
+        translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
+    }
+    if gateway.problem.is_none() {
+        gateway.claim(translation, &metadata.id(), &Owner::of_gateway(&metadata), &spec);
+    }
+    let client = &spec.tls["backend"]["clientCertificateRef"];
+    if let Some(client) = read::<Option<Reference>>("spec.tls.backend.clientCertificateRef", client)? {
+        let referrer = Referrer { kind: "Gateway", namespace: &metadata.namespace };
+        gateway.client_problem =
+            check_key_pair(translation, referrer, &client, Reason::InvalidClientCertificateRef)?.problem;
+        if gateway.client_problem.is_none() {
+            gateway.client = format!("{}/{}", client.namespace_or(&metadata.namespace), client.name);
+        }
+    }
+    translation.emit("gateways", json!([metadata.id()]), json!(gateway));
+    Ok(())
+}
+
+pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    let parent: Reference = read("spec.parentRef", &input.item["spec"]["parentRef"])?;
+    let id = format!("{}/{}", parent.namespace_or(&metadata.namespace), parent.name);
+    let is_gateway = parent.is_gateway_api() && parent.kind_or("Gateway") == "Gateway";
+    let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else { return Ok(()) };
+    report_failure(translation);
+    let problem = if !admits(translation, &gateway.allowed_sets, &gateway.namespace, &metadata.namespace) {
+        let message =
+            format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
+        Some(Problem(Reason::NotAllowed, message))
+    } else if gateway.problem.is_some() {
+        Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
+    } else {
+        gateway.claim(translation, &id, &Owner::of_set(&metadata), &input.spec()?);
+        None
+    };
+    translation.emit(
+        "gateway-sets",
+        json!([metadata.namespace, metadata.name]),
+        json!(ListenerSet { gateway: id, problem }),
+    );
+    Ok(())
+}
+
+// === impl Gateway ===
+
+impl Gateway {
+    pub(crate) fn find(translation: &mut Translation, id: &str) -> Result<Option<Self>> {
+        translation.get(Query::first("gateways", json!([id])))
+    }
+
+    fn read_addresses(&mut self, spec: &GatewaySpec) {
+        let syntax = regex!(r"^(?:[0-9]{1,3}(?:\.[0-9]{1,3}){3}|[0-9A-Fa-f.]*:[0-9A-Fa-f:.]+)$");
+        for address in &spec.addresses {
+            let message = match (address.kind.as_str(), address.value.as_str()) {
+                ("" | "IPAddress", "") => continue,
+                ("" | "IPAddress", value) if syntax.is_match(value) => {
+                    self.addresses.push(value.to_owned());
+                    continue;
+                }
+                ("" | "IPAddress", value) => format!("{value} is not an IP address; fix spec.addresses"),
+                (kind, _) => format!("the address type {kind} is not supported; use IPAddress"),
+            };
+            self.problem = Some(Problem(Reason::UnsupportedAddress, message));
+        }
+    }
+
+    fn claim(&self, translation: &mut Translation, id: &str, owner: &Owner, spec: &GatewaySpec) {
+        let (rank, address) = (owner.0, self.addresses.first().map_or("", String::as_str));
+        for listener in &spec.listeners {
+            let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
+            translation.emit("gateway-port-claims", json!([id, port, rank]), json!([family, owner]));
+            translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, rank]), json!(owner));
+            translation.emit("gateway-port-requests", json!([rank]), json!([id, port, address]));
+        }
+    }
+}
+
+// === impl ListenerSet ===
+
+impl ListenerSet {
+    pub(crate) fn find(translation: &mut Translation, metadata: &Metadata) -> Result<Option<Self>> {
+        translation.get(Query::first("gateway-sets", json!([metadata.namespace, metadata.name])))
+    }
+}
+
+// === impl Owner ===
+
+impl Owner {
+    pub(crate) fn of_gateway(metadata: &Metadata) -> Self {
+        Self(0, metadata.namespace.clone(), metadata.name.clone())
+    }
+
+    pub(crate) fn of_set(metadata: &Metadata) -> Self {
+        Self(1, metadata.namespace.clone(), metadata.name.clone())
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0 > 0
+    }
+
+    pub(crate) fn kind(&self) -> &'static str {
+        if self.is_set() { "ListenerSet" } else { "Gateway" }
+    }
+
+    /// Returns the object's key in the collections of listeners.
+    pub(crate) fn key(&self) -> Value {
+        json!([self.kind(), self.1, self.2])
+    }
+}

@@ -1,0 +1,55 @@
+//! The filters with which the library `gateway` translates Gateway API. docs/development/routing.md lists the stages.
+//!
+//! In standalone mode, no API server has checked the types of the fields. A field whose wrong type must affect only its
+//! own rule or listener is therefore a JSON value.
+#![forbid(unsafe_code)]
+
+mod certificates;
+mod claims;
+mod class;
+mod conditions;
+mod listeners;
+mod objects;
+mod permissions;
+mod policies;
+mod ports;
+mod route;
+mod rule;
+mod services;
+mod statuses;
+#[cfg(test)]
+mod tests;
+
+use haptic_plugin_sdk::{Filter, NoConfig, TemplateFilters};
+
+/// The Gateway API filters. They have no configuration.
+pub struct GatewayApi;
+
+impl TemplateFilters for GatewayApi {
+    type Config = NoConfig;
+
+    const FILTERS: &'static [Filter<Self>] = translation::filters! {
+        "haptic_gateway_class" => translating(class::accept): "Accepts a GatewayClass.",
+        "haptic_gateway_claims" => translating(claims::of_gateway): "Claims the ports and host names of a Gateway.",
+        "haptic_gateway_set_claims" => translating(claims::of_set): "Claims those of a ListenerSet.",
+        "haptic_gateway_own_ports" => translating(ports::bind_own): "Binds each listener to its own port.",
+        "haptic_gateway_pod_ports" => translating(ports::bind_pod): "Assigns a pod port to each port of a Gateway.",
+        "haptic_gateway_port" => translating(ports::describe): "Selects the protocol and the client CAs of a port.",
+        "haptic_gateway_listeners" => translating(listeners::of_gateway): "Validates the listeners of a Gateway.",
+        "haptic_gateway_set_listeners" => translating(listeners::of_set): "Validates those of a ListenerSet.",
+        "haptic_gateway_policy" => translating(policies::offer): "Validates a BackendTLSPolicy.",
+        "haptic_gateway_host_claims" => translating(route::parents::claim_hosts): "Claims the host names of a route.",
+        "haptic_gateway_route" => translating(route::translate): "Translates a route of any kind.",
+        "haptic_gateway_service" => translating(services::declare): "Declares the Service of a Gateway.",
+        "haptic_gateway_kept_service" => translating(services::keep): "Returns whether a Gateway keeps its Service.",
+        "haptic_gateway_status" => translating(statuses::of_gateway): "Declares the status of a Gateway.",
+        "haptic_gateway_set_status" => translating(statuses::of_set): "Declares that of a ListenerSet.",
+        "haptic_gateway_policy_status" => translating(policies::report): "Declares that of a BackendTLSPolicy.",
+    };
+
+    fn new(_: NoConfig) -> Result<Self, String> {
+        Ok(Self)
+    }
+}
+
+haptic_plugin_sdk::export! { template_filters: GatewayApi }

@@ -1,0 +1,175 @@
+//! Programs the listeners of a Gateway or a ListenerSet, and emits what routes and statuses need to know of them.
+
+mod certificates;
+mod check;
+
+use route_model::text;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Query, Reason, Result, Translation};
+
+use crate::{
+    claims::{Gateway, ListenerSet, Owner},
+    conditions::{Problem, report_failure},
+    objects::{Family, GatewaySpec, Input, Listener, Mode},
+    ports::Port,
+};
+
+/// A value of the collection `gateway-listeners`: what routes can attach to.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Parent {
+    pub(crate) gateway: String,
+    pub(crate) client: String,
+    pub(crate) listeners: Vec<Section>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Section {
+    pub(crate) name: String,
+    /// The listener's name in the route tables.
+    pub(crate) id: String,
+    #[serde(default)]
+    pub(crate) port: Value,
+    pub(crate) host: String,
+    pub(crate) mode: Mode,
+    pub(crate) kinds: Vec<String>,
+    pub(crate) namespaces: Value,
+    pub(crate) valid: bool,
+}
+
+/// An item of a value of the collection `gateway-listener-reports`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) kinds: Vec<String>,
+    pub(crate) valid: bool,
+    pub(crate) conflict: Option<Problem>,
+    pub(crate) rejected: Option<Problem>,
+    pub(crate) unresolved: Option<Problem>,
+    pub(crate) overlap: Option<Problem>,
+}
+
+/// The socket, the host name and the listener of an entry of listeners.map.
+pub(crate) type HostEntry = [String; 3];
+
+/// The listeners of one object.
+struct Listeners<'a> {
+    /// The Gateway as `NAMESPACE/NAME`.
+    id: &'a str,
+    gateway: &'a Gateway,
+    owner: Owner,
+    all: &'a [Listener],
+}
+
+pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
+    let metadata = input.metadata()?;
+    let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
+    report_failure(translation);
+    let spec: GatewaySpec = input.spec()?;
+    Listeners { id: &metadata.id(), gateway: &gateway, owner: Owner::of_gateway(&metadata), all: &spec.listeners }
+        .program(translation)
+}
+
+pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
+    let metadata = input.metadata()?;
+    let Some(set) = ListenerSet::find(translation, &metadata)? else { return Ok(Vec::new()) };
+    let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
+    report_failure(translation);
+    let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
+    Listeners { id: &set.gateway, gateway: &gateway, owner: Owner::of_set(&metadata), all: &spec.listeners }
+        .program(translation)
+}
+
+impl Listeners<'_> {
+    fn program(&self, translation: &mut Translation) -> Result<Vec<HostEntry>> {
+        let mut checked = Vec::new();
+        for (index, listener) in self.all.iter().enumerate() {
+            let port: Option<Port> = match listener.family() {
+                Some(_) if listener.port.is_i64() => {
+                    translation.get(Query::first("gateway-ports", json!([self.id, listener.port])))?
+                }
+                _ => None,
+            };
+            let mut report = Report { name: listener.name.clone(), id: self.id_of(listener), ..Report::default() };
+            self.check(translation, index, port.as_ref(), &mut report)?;
+            checked.push((listener, port, report));
+        }
+        self.add_certificates(translation, &mut checked)?;
+        let (mut entries, mut sections, mut reports) = (Vec::new(), Vec::new(), Vec::new());
+        for (listener, port, report) in checked {
+            let is_malformed = matches!(report.rejected, Some(Problem(Reason::Invalid, _)));
+            if let Some(port) = port.filter(|port| port.problem.is_none() && report.conflict.is_none() && !is_malformed)
+            {
+                entries.extend(host_entries(listener, &port, &report.id));
+                if report.valid {
+                    self.request_socket(translation, listener, &port);
+                }
+            }
+            sections.push(Section {
+                name: listener.name.clone(),
+                id: report.id.clone(),
+                port: listener.port.clone(),
+                host: listener.hostname.clone(),
+                mode: listener.mode(),
+                kinds: report.kinds.clone(),
+                namespaces: listener.allowed_routes.namespaces("Same"),
+                valid: report.valid,
+            });
+            reports.push(report);
+        }
+        let parent = Parent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };
+        translation.emit("gateway-listeners", self.owner.key(), json!(parent));
+        translation.emit("gateway-listener-reports", self.owner.key(), json!(reports));
+        if self.owner.is_set() && reports.iter().any(|report| report.valid) {
+            translation.emit("gateway-attached-sets", json!([self.id]), true.into());
+        }
+        Ok(entries)
+    }
+
+    fn id_of(&self, listener: &Listener) -> String {
+        let Owner(_, namespace, name) = &self.owner;
+        let parts: [&str; 4] = [namespace, name, if self.owner.is_set() { "set" } else { "" }, &listener.name];
+        parts.iter().filter(|part| !part.is_empty()).map(|part| text::encode(part, "")).collect::<Vec<_>>().join("/")
+    }
+
+    fn request_socket(&self, translation: &mut Translation, listener: &Listener, port: &Port) {
+        let (Owner(rank, namespace, name), mode) = (&self.owner, listener.mode());
+        translation.emit(
+            "gateway-sockets",
+            json!([self.id, listener.port, mode]),
+            json!([rank, namespace, name, listener.name]),
+        );
+        translation.emit("gateway-modes", json!([mode]), true.into());
+        if mode.terminates_tls() && port.client_validation.is_some() {
+            translation.emit(
+                "gateway-modes",
+                json!([if mode == Mode::Https { "mtls" } else { "stream-mtls" }]),
+                true.into(),
+            );
+        }
+    }
+
+    /// Returns the object that has a host name on a listener's port.
+    fn owner_of(&self, translation: &mut Translation, listener: &Listener, host: &str) -> Result<Option<Owner>> {
+        translation.get(Query::first("gateway-host-claims", json!([self.id, listener.port, listener.family(), host])))
+    }
+}
+
+/// Returns the entries with which a listener holds its host name. It does so even while it is invalid, so that its
+/// requests never reach a wider one.
+fn host_entries(listener: &Listener, port: &Port, id: &str) -> Vec<HostEntry> {
+    let entry =
+        |suffix: &str, target: &str| [[&port.socket, suffix].concat(), listener.hostname.clone(), target.to_owned()];
+    if port.family != Family::Tls {
+        return vec![entry("", id)];
+    }
+    // All three sockets get entries, so that the running worker keeps its routes while a reload changes the binds.
+    let (mode, hop) = (listener.mode(), format!("{}/{}", port.socket, listener.mode().name()));
+    vec![
+        entry("/sni", if mode == Mode::Passthrough { id } else { &hop }),
+        entry("/tls", if mode == Mode::Terminate { id } else { "other" }),
+        entry("", if mode == Mode::Https { id } else { "other" }),
+    ]
+}

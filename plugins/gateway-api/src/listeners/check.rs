@@ -1,0 +1,143 @@
+//! The checks of one listener, apart from its certificates.
+
+use route_model::regex;
+use translation::{Finding, Reason, Result, Translation};
+
+use super::{Listeners, Report};
+use crate::{
+    conditions::Problem,
+    objects::{Family, Listener},
+    permissions::covers,
+    ports::Port,
+};
+
+impl Listeners<'_> {
+    pub(super) fn check(
+        &self,
+        translation: &mut Translation,
+        index: usize,
+        port: Option<&Port>,
+        report: &mut Report,
+    ) -> Result<()> {
+        let listener = &self.all[index];
+        report.read_kinds(listener);
+        if let Some(port) = port {
+            self.find_conflicts(translation, index, port, report)?;
+        }
+        let host = &listener.hostname;
+        let is_name = host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host);
+        report.rejected = match (listener.family(), port) {
+            (None, _) => {
+                let message =
+                    format!("the protocol {} is not supported; use HTTP, HTTPS, TLS or TCP", listener.protocol);
+                Some(Problem(Reason::UnsupportedProtocol, message))
+            }
+            _ if self.gateway.problem.is_some() => Some(Problem::new(Reason::Invalid, "the Gateway is not accepted")),
+            (_, None) => Some(Problem::new(Reason::PortUnavailable, "the port must be a number from 1 to 65535")),
+            (Some(family), _) if !host.is_empty() && (!is_name || family == Family::Tcp) => {
+                let message = "the host name must be a lower-case DNS name, and a TCP listener has none";
+                Some(Problem::new(Reason::Invalid, message))
+            }
+            (_, Some(port)) => match report.conflict.as_ref().or(port.problem.as_ref()) {
+                Some(problem) => Some(problem.clone()),
+                None if listener.mode().terminates_tls() => report.check_validation(port),
+                None => self.check_unvalidated(translation, listener, port),
+            },
+        };
+        report.valid = report.rejected.is_none() && !report.kinds.is_empty();
+        if !listener.tls.options.is_empty() {
+            let message = format!("listener {}: tls.options has no effect", listener.name);
+            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, "remove it"));
+        }
+        Ok(())
+    }
+
+    fn find_conflicts(
+        &self,
+        translation: &mut Translation,
+        index: usize,
+        port: &Port,
+        report: &mut Report,
+    ) -> Result<()> {
+        let (listener, id) = (&self.all[index], self.id);
+        let (family, host) = (listener.family(), &listener.hostname);
+        let others = self.all.iter().enumerate().filter(|(at, other)| *at != index && other.port == listener.port);
+        for (_, other) in others.filter(|(_, other)| other.family().is_some()) {
+            let Listener { name, protocol, hostname, .. } = other;
+            if other.family() != family {
+                // An earlier object decides the protocol. Within one object, no listener wins.
+                if port.owner == self.owner {
+                    let message = format!("the listener {name} uses this port for {protocol}; change one of the ports");
+                    report.conflict = Some(Problem(Reason::ProtocolConflict, message));
+                }
+            } else if hostname == host {
+                let message = format!("the listener {name} has the same port and host name; change one of them");
+                report.conflict = Some(Problem(Reason::HostnameConflict, message));
+            } else if family == Some(Family::Tls) && (covers(host, hostname) || covers(hostname, host)) {
+                let message = format!("the host name overlaps with that of the listener {name}");
+                report.overlap = Some(Problem(Reason::OverlappingHostnames, message));
+            }
+        }
+        if family != Some(port.family) {
+            let message =
+                format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
+            report.conflict = Some(Problem(Reason::ProtocolConflict, message));
+        } else if self.owner_of(translation, listener, host)?.as_ref() != Some(&self.owner) {
+            let message =
+                format!("an earlier listener of Gateway {id} has this port and host name; change one of them");
+            report.conflict = Some(Problem(Reason::HostnameConflict, message));
+        }
+        Ok(())
+    }
+
+    /// Rejects a listener that cannot validate clients, if `perPort` can be meant for no other listener.
+    fn check_unvalidated(&self, translation: &mut Translation, listener: &Listener, port: &Port) -> Option<Problem> {
+        let has_certificates = |it: &Listener| !it.tls.certificate_refs.is_empty();
+        let is_for_others = port.family == Family::Tls
+            && !has_certificates(listener)
+            && self.all.iter().any(|other| other.port == listener.port && has_certificates(other));
+        if port.requires_clients && !is_for_others {
+            let message = "spec.tls.frontend.perPort requires client certificates on this port, but the listener does \
+                not terminate TLS; terminate it, or remove the entry";
+            return Some(Problem::new(Reason::UnsupportedValue, message));
+        }
+        if port.client_validation.is_some() {
+            let message = format!("listener {}: spec.tls.frontend has no effect on TLS passthrough", listener.name);
+            let hint = "validate clients in the backend, and give the port an entry without `validation` in perPort";
+            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
+        }
+        None
+    }
+}
+
+impl Report {
+    fn read_kinds(&mut self, listener: &Listener) {
+        let supported: &[&str] = match listener.protocol.as_str() {
+            "HTTP" | "HTTPS" => &["HTTPRoute", "GRPCRoute"],
+            "TLS" => &["TLSRoute"],
+            "TCP" => &["TCPRoute"],
+            _ => &[],
+        };
+        if listener.allowed_routes.kinds.is_empty() {
+            self.kinds = supported.iter().map(|kind| (*kind).to_owned()).collect();
+        }
+        for wanted in &listener.allowed_routes.kinds {
+            let (protocol, kind) = (&listener.protocol, &wanted.kind);
+            if !wanted.is_gateway_api() || !supported.contains(&kind.as_str()) {
+                let message =
+                    format!("the protocol {protocol} has no routes of the kind {kind}; fix allowedRoutes.kinds");
+                self.unresolved = Some(Problem(Reason::InvalidRouteKinds, message));
+            } else if !self.kinds.contains(kind) {
+                self.kinds.push(kind.clone());
+            }
+        }
+    }
+
+    /// Returns why a listener that terminates TLS cannot validate its clients.
+    fn check_validation(&mut self, port: &Port) -> Option<Problem> {
+        port.client_validation.as_ref()?;
+        self.unresolved = port.client_problem.clone().or(self.unresolved.take());
+        let message = "client certificates cannot be validated without a CA certificate; fix spec.tls.frontend";
+        port.client_authorities.is_empty().then(|| Problem::new(Reason::NoValidCACertificate, message))
+    }
+}

@@ -1,0 +1,220 @@
+//! The ports that HAProxy binds for Gateways, and what all listeners of a port share.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use route_model::text;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Query, Reason, Result, Translation, parse};
+
+use crate::{
+    certificates::{Source, check_authorities},
+    claims::{Gateway, Owner},
+    conditions::Problem,
+    objects::{Family, Input, Reference, items, read},
+    permissions::Referrer,
+    services,
+};
+
+/// The limit that keeps the ListenerSets of one Gateway from taking all pod ports.
+const MAX_PORTS: usize = 64;
+const INSECURE_FALLBACK: &str = "AllowInsecureFallback";
+
+/// A value of the collection `gateway-bindings`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Binding {
+    pub(crate) port: u64,
+    pub(crate) bind_port: Option<u64>,
+    address: Option<String>,
+    pub(crate) problem: Option<Problem>,
+}
+
+/// A value of the collection `gateway-ports`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Port {
+    port: u64,
+    bind_port: Option<u64>,
+    address: Option<String>,
+    pub(crate) problem: Option<Problem>,
+    pub(crate) family: Family,
+    /// The object whose listener has decided the family.
+    pub(crate) owner: Owner,
+    pub(crate) socket: String,
+    /// The start of the names of its files.
+    pub(crate) files: String,
+    /// The mode in which client certificates are validated.
+    pub(crate) client_validation: Option<String>,
+    pub(crate) client_authorities: Vec<Source>,
+    client_revocations: Vec<Source>,
+    pub(crate) client_problem: Option<Problem>,
+    /// Whether an entry for this very port requires client certificates.
+    pub(crate) requires_clients: bool,
+}
+
+/// A Gateway, one of its ports and its address, which may be empty.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+struct Request(String, u64, String);
+
+#[derive(Default, Deserialize)]
+struct PodPorts {
+    first: u64,
+    count: u64,
+}
+
+/// Binds each listener to its own port. The older Gateway keeps a contested one.
+pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()> {
+    let mut reserved =
+        ["http_port", "https_port", "metrics_port"].map(|name| translation.value(Query::setting(name))).to_vec();
+    let services = translation.value(Query::setting("tcp_services"));
+    reserved.extend(services.as_object().into_iter().flatten().map(|(_, service)| service["port"].clone()));
+    let mut holders: BTreeMap<u64, Vec<(String, String)>> = BTreeMap::new();
+    for Request(gateway, port, address) in requests(translation)? {
+        let holders = holders.entry(port).or_default();
+        let holder = holders.iter().find(|(_, held)| address.is_empty() || held.is_empty() || *held == address);
+        let problem = if reserved.contains(&port.into()) {
+            Some(format!(
+                "haptic itself listens on port {port}; choose another port, or change http_port or https_port"
+            ))
+        } else {
+            holder.map(|(other, _)| {
+                format!("Gateway {other} uses port {port}; choose another port, or give each Gateway an address")
+            })
+        };
+        if problem.is_none() {
+            holders.push((gateway.clone(), address.clone()));
+        }
+        let address = Some(address).filter(|it| !it.is_empty()).or_else(|| input.settings.bind_address.clone());
+        let problem = problem.map(|message| Problem(Reason::PortUnavailable, message));
+        Binding { port, bind_port: Some(port), address, problem }.emit(translation, &gateway);
+    }
+    Ok(())
+}
+
+/// Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller.
+pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()> {
+    let PodPorts { first, count } = translation.get(Query::setting("gateway_ports"))?;
+    let requests = requests(translation)?;
+    if requests.is_empty() {
+        return Ok(());
+    }
+    let all = Query::objects("services", &[&input.settings.namespace]);
+    let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
+    let ports = translation.value(all.field(&["spec", "ports"]));
+    let services: BTreeMap<&str, &[Value]> =
+        names.iter().map(String::as_str).zip(items(&ports).iter().map(items)).collect();
+    let own = services.iter().filter(|(name, _)| name.starts_with("gw-")).flat_map(|(_, ports)| *ports);
+    let mut pool = Pool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
+    let mut counts = BTreeMap::new();
+    for Request(gateway, port, _) in requests {
+        if *counts.entry(gateway.clone()).and_modify(|count| *count += 1).or_insert(1) > MAX_PORTS {
+            continue;
+        }
+        let service = services.get(&*services::name(translation, &input.settings, &gateway)?).copied();
+        let current = service.unwrap_or_default().iter().find(|it| it["port"] == port);
+        let bind_port = pool.assign(&format!("{gateway}:{port}"), current.and_then(|it| it["targetPort"].as_u64()));
+        let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
+        let problem = bind_port.is_none().then(|| Problem::new(Reason::PortUnavailable, message));
+        Binding { port, bind_port, address: input.settings.bind_address.clone(), problem }.emit(translation, &gateway);
+    }
+    Ok(())
+}
+
+/// Decides the protocol family and the validation of client certificates of one port.
+pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Option<Port>> {
+    let (id, number): (String, u64) = parse(&input.item)?;
+    let gateway = Gateway::find(translation, &id)?.unwrap_or_default();
+    let binding: Option<Binding> = translation.get(Query::first("gateway-bindings", input.item.clone()))?;
+    let Some((family, owner)) = translation.get(Query::first("gateway-port-claims", input.item.clone()))? else {
+        return Ok(None);
+    };
+    let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
+    let Binding { bind_port, address, problem, .. } = binding
+        .unwrap_or(Binding { problem: Some(Problem::new(Reason::PortUnavailable, message)), ..Binding::default() });
+    let own = items(&gateway.frontend_tls["perPort"]).iter().find(|entry| entry["port"] == number);
+    let validation = &own.map_or(&gateway.frontend_tls["default"], |entry| &entry["tls"])["validation"];
+    let is_validated = !validation.is_null() && *validation != json!({});
+    let mode = validation["mode"].as_str().filter(|mode| !mode.is_empty()).unwrap_or("AllowValidOnly");
+    let applies = is_validated && family == Family::Tls;
+    let references: Vec<Reference> =
+        if applies { read("caCertificateRefs", &validation["caCertificateRefs"])? } else { Vec::new() };
+    let referrer = Referrer { kind: "Gateway", namespace: &gateway.namespace };
+    let mut authorities = check_authorities(translation, referrer, &references, Reason::InvalidCACertificateKind)?;
+    if authorities.revocation_problem.is_some() {
+        // No revoked certificate may be accepted.
+        authorities.certificates.clear();
+    }
+    Ok(Some(Port {
+        port: number,
+        bind_port,
+        address,
+        problem,
+        family,
+        owner,
+        socket: format!("routes:{id}:{number}"),
+        files: format!("gateway_{}_{number}", id.replace('/', "_")),
+        client_validation: applies.then(|| mode.to_owned()),
+        client_authorities: authorities.certificates,
+        client_revocations: authorities.revocations,
+        client_problem: authorities.revocation_problem.or(authorities.problem),
+        requires_clients: own.is_some() && is_validated && mode != INSECURE_FALLBACK,
+    }))
+}
+
+/// Returns whether any port of a Gateway accepts clients without a valid certificate.
+pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
+    let per_port = items(&gateway.frontend_tls["perPort"]).iter().map(|entry| &entry["tls"]);
+    per_port.chain([&gateway.frontend_tls["default"]]).any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
+}
+
+/// Returns the distinct requests: those of Gateways before those of ListenerSets, and the oldest first.
+fn requests(translation: &mut Translation) -> Result<Vec<Request>> {
+    let mut requests: Vec<Request> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
+    let mut seen = BTreeSet::new();
+    requests.retain(|request| seen.insert(request.clone()));
+    Ok(requests)
+}
+
+// === impl Binding ===
+
+impl Binding {
+    /// Returns the ports of a Gateway that HAProxy binds.
+    pub(crate) fn usable(translation: &mut Translation, gateway: &str) -> Result<Vec<Self>> {
+        let all: Vec<Self> = translation.get(Query::collected("gateway-bindings", json!([gateway])))?;
+        Ok(all.into_iter().filter(|binding| binding.problem.is_none()).collect())
+    }
+
+    fn emit(&self, translation: &mut Translation, gateway: &str) {
+        translation.emit("gateway-bindings", json!([gateway, self.port]), json!(self));
+    }
+}
+
+/// The range of pod ports.
+pub(crate) struct Pool {
+    first: u64,
+    count: u64,
+    /// The ports that any Service has.
+    used: BTreeSet<u64>,
+    assigned: BTreeSet<u64>,
+}
+
+impl Pool {
+    pub(crate) fn new(first: u64, count: u64, used: impl Iterator<Item = u64>) -> Self {
+        let count = count.min(65_536_u64.saturating_sub(first));
+        let used = used.filter(|port| (first..first + count).contains(port)).collect();
+        Self { first, count, used, assigned: BTreeSet::new() }
+    }
+
+    /// Keeps the current port if possible. The search for a new one starts at a hash, so that the port of a deleted
+    /// Gateway is rarely reused at once.
+    pub(crate) fn assign(&mut self, name: &str, current: Option<u64>) -> Option<u64> {
+        let Self { first, count, .. } = *self;
+        let start = u64::from_str_radix(&text::digest(name, 8), 16).unwrap_or_default();
+        let steps = if (self.used.len() as u64) < count { count } else { 0 };
+        let kept = current.filter(|port| (first..first + count).contains(port) && !self.assigned.contains(port));
+        let port =
+            kept.or_else(|| (0..steps).map(|step| first + (start + step) % count).find(|it| self.used.insert(*it)));
+        self.assigned.extend(port);
+        port
+    }
+}

@@ -1,0 +1,140 @@
+//! The access control of a route: the operator's default, and annotations that haptic cannot enforce on it.
+
+use route_model::{Access as Verdict, Policy, regex};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, text_of};
+
+use super::{Problems, Route, parents::Attachment};
+use crate::rule::RouteKind;
+
+#[derive(Default)]
+pub(super) struct Access {
+    pub(super) policy: Policy,
+    pub(super) is_closed: bool,
+}
+
+/// A value of the collection `default-access`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct DefaultAccess {
+    closed: bool,
+    /// Whether the URL of the authentication server has `$host`.
+    needs_host: bool,
+    policy: Policy,
+}
+
+impl Route<'_> {
+    pub(super) fn access(
+        &self,
+        translation: &mut Translation,
+        attachments: &[Attachment],
+        problems: &mut Problems,
+    ) -> Result<Access> {
+        let (closes, is_http) =
+            (self.settings.unenforced_access_control != "serve", self.rule_kind() != RouteKind::Stream);
+        let mut default = self.default_access(translation)?;
+        if default.closed && is_http && closes {
+            // The operator must fix the default, so the route itself stays accepted.
+            let policy = Policy { addresses: vec![(Verdict::Deny, "all".to_owned())], ..Policy::default() };
+            default = DefaultAccess { policy, ..DefaultAccess::default() };
+            let message =
+                "the route is closed, because haptic cannot enforce the access control in default_annotations on it";
+            problems.limited.push(message.to_owned());
+        }
+        let mut unenforced = self.restricting_keys(translation)?;
+        if default.closed || (!is_http && !default.policy.is_empty()) {
+            unenforced.push("the access control in default_annotations".to_owned());
+        }
+        let access = Access {
+            policy: if is_http { default.policy } else { Policy::default() },
+            is_closed: closes && !unenforced.is_empty(),
+        };
+        let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
+        if access.is_closed {
+            let hint = "use an Ingress, or set extraContext.unenforced_access_control to serve";
+            problems.dropped.push(format!("the route is closed, because {problem}; {hint}"));
+            translation.on_failure(|translation| self.close_hosts(translation, attachments));
+        } else if !unenforced.is_empty() {
+            let hint =
+                "enforce access control in the application, or set extraContext.unenforced_access_control to close";
+            translation.warn(&Finding::warning(
+                Reason::InvalidValue,
+                format!("the route is open to everybody, because {problem}"),
+                hint,
+            ));
+        }
+        Ok(access)
+    }
+
+    fn default_access(&self, translation: &mut Translation) -> Result<DefaultAccess> {
+        if !self.settings.has_defaults {
+            return Ok(DefaultAccess::default());
+        }
+        let is_exempt = self
+            .metadata
+            .annotation("haptic.rs/default-auth")
+            .is_some_and(|it| text_of(it).eq_ignore_ascii_case("false"));
+        let found: Option<DefaultAccess> =
+            translation.get(Query::first("default-access", json!([(!is_exempt).to_string()])))?;
+        translation.wait()?;
+        let Some(default) = found else {
+            // The unit that reads the default has failed.
+            let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
+            let closed = given.keys().any(|key| ["list", "auth", "client-ca"].iter().any(|word| key.contains(word)));
+            return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
+        };
+        // With `$host` in the URL, a client could otherwise choose the authentication server.
+        let is_internal = |host: &String| regex!(r"\.(?:svc|pod)(?:\.|$)|\.local$").is_match(host);
+        let is_unsafe = default.needs_host && (self.hostnames.is_empty() || self.hostnames.iter().any(is_internal));
+        Ok(if is_unsafe { DefaultAccess { closed: true, ..DefaultAccess::default() } } else { default })
+    }
+
+    /// Returns the annotations that would restrict the access to an Ingress, and reports the other ones for it.
+    fn restricting_keys(&self, translation: &mut Translation) -> Result<Vec<String>> {
+        let mut keys = Vec::new();
+        for (key, value) in self.metadata.annotations() {
+            let (name, text) = (key.strip_prefix("haptic.rs/").or(controller_key_name(key)), text_of(value));
+            let Some(name) = name.filter(|name| !name.is_empty() && !text.trim().is_empty()) else { continue };
+            if translation.get::<Vec<String>>(Query::hook("handled-annotations"))?.contains(key) {
+                continue;
+            }
+            let names = regex!(
+                "^(?:allow|deny|white|black)-?list|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^client-(?:ca|subject)|^oauth$"
+            );
+            let directives = regex!(r"\b(?:deny|reject|auth\w*|(?:return|status)\s+4\d\d)\b");
+            let misspelt = Query::filter(
+                "closest_name",
+                json!([name, ["allow-list", "deny-list", "auth-url", "basic-auth-secret"]]),
+            );
+            let is_snippet = name.ends_with("snippet") || name.starts_with("config-");
+            if names.is_match(name)
+                || (is_snippet && directives.is_match(&text))
+                || !translation.value(misspelt).is_null()
+            {
+                keys.push(key.clone());
+            } else if name != "default-auth" {
+                let message = format!("annotation {key} has no effect on this {}", self.kind);
+                translation.warn(&Finding::warning(
+                    Reason::IgnoredAnnotation,
+                    message,
+                    "use a filter of the route, or an Ingress",
+                ));
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Closes the namespace's routes for the route's hosts.
+    fn close_hosts(&self, translation: &mut Translation, attachments: &[Attachment]) {
+        let namespace = &self.metadata.namespace;
+        translation.guard_entry("closed-namespaces.map", namespace, "true");
+        for Attachment { listener, hosts, .. } in attachments {
+            for host in hosts {
+                let scope =
+                    if host.is_empty() || host.starts_with('*') { format!("{listener}|") } else { format!("{host}/") };
+                translation.guard_entry("closed-paths.map", &format!("{namespace}|{scope}").to_lowercase(), "true");
+            }
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! The listeners that a route attaches to.
+
+use route_model::regex;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, distinct};
+
+use super::Route;
+use crate::{
+    conditions::{ACCEPTED, Problem},
+    listeners::{Parent, Section},
+    objects::{GROUP, Input, Mode, Reference, items, or_default, read},
+    permissions::{admits, covers, with_wildcards},
+    rule::{ListenerPort, RouteKind},
+};
+
+/// A listener that admits the route.
+pub(super) struct Attachment {
+    pub(super) listener: String,
+    pub(super) gateway: String,
+    pub(super) hosts: Vec<String>,
+    pub(super) is_valid: bool,
+    pub(super) context: Context,
+}
+
+/// Everything about a listener that the translation of a rule depends on.
+#[derive(PartialEq)]
+pub(super) struct Context {
+    /// The protocol of the backends.
+    pub(super) protocol: &'static str,
+    /// The Secret that backends are shown, or nothing.
+    pub(super) client: String,
+    pub(super) port: ListenerPort,
+}
+
+/// A parent that haptic serves.
+pub(super) struct ParentStatus {
+    entry: Value,
+    pub(super) label: String,
+    pub(super) problem: Option<Problem>,
+}
+
+/// How far the best listener of a parent got.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Progress {
+    Unselected,
+    Selected,
+    Admitted,
+    Attached,
+}
+
+/// A value of the collection `gateway-route-hosts`.
+#[derive(Deserialize)]
+struct HostClaim {
+    namespace: String,
+    age: String,
+}
+
+/// Claims a route's host names on each Gateway that admits its namespace.
+pub(crate) fn claim_hosts(translation: &mut Translation, input: Input) -> Result<()> {
+    let route = Route::new(&input)?;
+    let (own, hostnames): (_, Vec<String>) =
+        (&route.metadata.namespace, read("spec.hostnames", &route.spec["hostnames"])?);
+    for reference in read::<Vec<Reference>>("spec.parentRefs", &route.spec["parentRefs"])? {
+        let Some(parent) = route.parent(translation, &reference)? else { continue };
+        for listener in parent.listeners.iter().filter(|it| or_default(&reference.section_name, &it.name) == it.name) {
+            if admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
+                for host in if hostnames.is_empty() { std::slice::from_ref(&listener.host) } else { &hostnames } {
+                    let claim = json!({ "namespace": own, "age": route.metadata.age() });
+                    translation.emit("gateway-route-hosts", json!([parent.gateway, host]), claim);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+// === impl Route ===
+
+impl Route<'_> {
+    pub(super) fn attach(&mut self, translation: &mut Translation) -> Result<(Vec<ParentStatus>, Vec<Attachment>)> {
+        let mut served = Vec::new();
+        for given in read::<Vec<Map<String, Value>>>("spec.parentRefs", &self.spec["parentRefs"])? {
+            let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
+            let parent = if reference.is_gateway_api() { self.parent(translation, &reference)? } else { None };
+            let Some(parent) = parent else { continue };
+            let mut shown = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
+            shown.extend(given);
+            let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
+            let entry = json!({ "parentRef": shown, "controllerName": self.settings.controller });
+            let status = ParentStatus { entry, label, problem: None };
+            let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
+            translation.status(Phase::Failed, status.with(json!([failed])));
+            served.push((reference, parent, status));
+        }
+        let (mut parents, mut attachments) = (Vec::new(), Vec::<Attachment>::new());
+        for (reference, parent, status) in served {
+            self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
+            let (own, mut progress) = (&self.metadata.namespace, Progress::Unselected);
+            for listener in parent.listeners.iter().filter(|listener| selects(&reference, listener)) {
+                progress = progress.max(Progress::Selected);
+                let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
+                if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
+                    continue;
+                }
+                let hosts = self.hosts_on(translation, &parent, listener)?;
+                progress = progress.max(if hosts.is_empty() { Progress::Admitted } else { Progress::Attached });
+                if !hosts.is_empty() && attachments.iter().all(|attachment| attachment.listener != listener.id) {
+                    let (gateway, context) = (parent.gateway.clone(), self.context(&parent, listener));
+                    attachments.push(Attachment {
+                        listener: listener.id.clone(),
+                        gateway,
+                        hosts,
+                        is_valid: listener.valid,
+                        context,
+                    });
+                }
+            }
+            parents.push(ParentStatus { problem: progress.problem(), ..status });
+        }
+        Ok((parents, attachments))
+    }
+
+    fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<Parent>> {
+        let key =
+            json!([reference.kind_or("Gateway"), reference.namespace_or(&self.metadata.namespace), reference.name]);
+        translation.get(Query::first("gateway-listeners", key))
+    }
+
+    /// Returns the route's host names on a listener. The empty name stands for all of the listener's.
+    fn hosts_on(&self, translation: &mut Translation, parent: &Parent, listener: &Section) -> Result<Vec<String>> {
+        let mut hosts = if self.hostnames.is_empty() { vec![String::new()] } else { Vec::new() };
+        for host in self.hostnames.iter().filter(|host| covers(&listener.host, host) || covers(host, &listener.host)) {
+            if host.len() > 253 || !regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host) {
+                return Err(Stop::invalid(
+                    format!("the host name {host} is not a lower-case DNS name"),
+                    "fix spec.hostnames",
+                ));
+            }
+            hosts.push(host.clone());
+        }
+        if !self.settings.untrusted_tenants || self.kind == "TCPRoute" {
+            return Ok(hosts);
+        }
+        let mut owned = Vec::new();
+        for host in hosts {
+            let name = or_default(&host, &listener.host);
+            let claim = |name| {
+                translation.get::<Option<HostClaim>>(Query::first("gateway-route-hosts", json!([parent.gateway, name])))
+            };
+            let claims: Vec<_> = with_wildcards(name).map(claim).collect::<Result<_>>()?;
+            match claims.into_iter().flatten().min_by(|one, other| one.age.cmp(&other.age)) {
+                Some(HostClaim { namespace, .. }) if namespace != self.metadata.namespace => {
+                    let message = format!(
+                        "host {} is skipped, because the older namespace {namespace} has that name",
+                        or_default(name, "*")
+                    );
+                    let hint = "use another host; the setting untrusted_tenants gives each host to one namespace";
+                    translation.warn(&Finding::error(Reason::RouteConflict, message, hint));
+                }
+                _ => owned.push(host),
+            }
+        }
+        Ok(owned)
+    }
+
+    fn context(&self, parent: &Parent, listener: &Section) -> Context {
+        let protocol = match self.rule_kind() {
+            RouteKind::Http => "http",
+            RouteKind::Grpc => "grpc",
+            RouteKind::Stream if listener.mode == Mode::Terminate => "terminated",
+            RouteKind::Stream => "tcp",
+        };
+        // Only redirects depend on the listener's port.
+        let redirects = |owner: &Value| items(&owner["filters"]).iter().any(|it| it.get("requestRedirect").is_some());
+        let rules = items(&self.spec["rules"]);
+        let has_redirect = rules.iter().chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"]))).any(redirects);
+        let default_port = has_redirect.then_some(if listener.mode == Mode::Https { 443 } else { 80 });
+        let port = default_port.filter(|default| listener.port != *default).map(|_| format!(":{}", listener.port));
+        let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
+        Context { protocol, client, port: ListenerPort { default_port, port } }
+    }
+}
+
+fn selects(reference: &Reference, listener: &Section) -> bool {
+    or_default(&reference.section_name, &listener.name) == listener.name
+        && (reference.port.is_null() || reference.port == 0 || reference.port == listener.port)
+}
+
+// === impl ParentStatus ===
+
+impl ParentStatus {
+    /// Returns the status fields that give this parent its conditions.
+    pub(super) fn with(&self, conditions: Value) -> Value {
+        let mut entry = self.entry.clone();
+        entry["conditions"] = conditions;
+        json!({ "parents": [entry] })
+    }
+}
+
+// === impl Progress ===
+
+impl Progress {
+    fn problem(self) -> Option<Problem> {
+        let (reason, message) = match self {
+            Self::Unselected => {
+                (Reason::NoMatchingParent, "no listener has this sectionName and port; fix spec.parentRefs")
+            }
+            Self::Selected => (
+                Reason::NotAllowedByListeners,
+                "no listener allows routes of this kind from this namespace; see its allowedRoutes",
+            ),
+            Self::Admitted => {
+                (Reason::NoMatchingListenerHostname, "no listener has a matching host name; fix spec.hostnames")
+            }
+            Self::Attached => return None,
+        };
+        Some(Problem::new(reason, message))
+    }
+}

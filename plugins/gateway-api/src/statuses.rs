@@ -1,0 +1,128 @@
+//! The statuses of Gateways, ListenerSets and their listeners.
+
+use serde_json::{Value, json};
+use translation::{Phase, Query, Reason, Result, Translation};
+
+use crate::{
+    claims::{Gateway, ListenerSet, Owner},
+    conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
+    listeners::Report,
+    objects::{GROUP, Input},
+    ports::has_insecure_fallback,
+    services::Addresses,
+};
+
+pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    let (id, reports) = (metadata.id(), reports_of(translation, &Owner::of_gateway(&metadata))?);
+    let sets: u64 = translation.get(Query::count("gateway-attached-sets", json!([id])))?;
+    let (Some(gateway), Some(reports)) = (Gateway::find(translation, &id)?, reports) else { return Ok(()) };
+    let serves = sets > 0 || reports.iter().any(|report| report.valid);
+    let listeners = listener_statuses(translation, &reports, gateway.problem.as_ref())?;
+    let addresses = match gateway.problem {
+        None => Addresses::find(translation, &input.settings, &id, &gateway.addresses)?,
+        Some(_) => Addresses::default(),
+    };
+    let mut conditions = accepted(translation, gateway.problem.as_ref(), &reports, serves);
+    let unserved = Problem::new(Reason::Invalid, "the Gateway has no valid listener");
+    conditions
+        .add(PROGRAMMED, Some(&if serves { addresses.waiting.clone().unwrap_or_else(pending) } else { unserved }));
+    if gateway.client_problem.is_some() {
+        conditions.report(translation, RESOLVED_REFS, gateway.client_problem.as_ref(), "");
+    } else {
+        let names = names(&reports, |report| report.unresolved.is_some());
+        let message = names.map(|names| format!("these listeners have unresolved references: {names}"));
+        conditions.add(RESOLVED_REFS, message.map(|it| Problem(Reason::ListenersNotResolved, it)).as_ref());
+    }
+    if has_insecure_fallback(&gateway) {
+        let problem = Problem::new(Reason::ConfigurationChanged, "clients without a valid certificate are accepted");
+        conditions.flag("InsecureFrontendValidationMode", Some(&problem));
+    }
+    let fields = json!({
+        "conditions": conditions, "addresses": addresses.assigned, "listeners": listeners, "attachedListenerSets": sets,
+    });
+    translation.status(Phase::Rendered, fields);
+    translation.status(Phase::Deployed, deployed(&reports, serves && addresses.waiting.is_none()));
+    Ok(())
+}
+
+pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    let reports = reports_of(translation, &Owner::of_set(&metadata))?;
+    let (Some(set), Some(reports)) = (ListenerSet::find(translation, &metadata)?, reports) else { return Ok(()) };
+    let serves = reports.iter().any(|report| report.valid);
+    let listeners = listener_statuses(translation, &reports, None)?;
+    let mut conditions = accepted(translation, set.problem.as_ref(), &reports, serves);
+    let unserved =
+        set.problem.unwrap_or(Problem::new(Reason::ListenersNotValid, "the ListenerSet has no valid listener"));
+    conditions.add(PROGRAMMED, Some(&if serves { pending() } else { unserved }));
+    translation.status(Phase::Rendered, json!({ "conditions": conditions, "listeners": listeners }));
+    translation.status(Phase::Deployed, deployed(&reports, serves));
+    Ok(())
+}
+
+fn reports_of(translation: &mut Translation, owner: &Owner) -> Result<Option<Vec<Report>>> {
+    translation.get(Query::first("gateway-listener-reports", owner.key()))
+}
+
+/// Returns the status of each listener. The problem of a rejected Gateway replaces their findings.
+fn listener_statuses(
+    translation: &mut Translation,
+    reports: &[Report],
+    rejection: Option<&Problem>,
+) -> Result<Vec<Value>> {
+    let mut statuses = Vec::new();
+    for Report { name, id, kinds, valid, conflict, rejected, unresolved, overlap } in reports {
+        let mut conditions = Conditions::default();
+        for (kind, problem) in [(ACCEPTED, rejected), (RESOLVED_REFS, unresolved)] {
+            match rejection {
+                None => conditions.report(translation, kind, problem.as_ref(), &format!("listener {name}: ")),
+                Some(_) => conditions.add(kind, problem.as_ref()),
+            }
+        }
+        let invalid = || rejected.as_ref().or(unresolved.as_ref()).map(|it| Problem::new(Reason::Invalid, &it.1));
+        conditions.add(PROGRAMMED, if *valid { Some(pending()) } else { conflict.clone().or_else(invalid) }.as_ref());
+        match conflict {
+            Some(_) => conditions.flag("Conflicted", conflict.as_ref()),
+            None => conditions.push("Conflicted", "False", "NoConflicts".into(), ""),
+        }
+        conditions.flag("OverlappingTLSConfig", overlap.as_ref());
+        let kinds: Vec<_> = kinds.iter().map(|kind| json!({ "group": GROUP, "kind": kind })).collect();
+        let routes: u64 = translation.get(Query::count("gateway-attached-routes", json!([id])))?;
+        statuses
+            .push(json!({ "name": name, "supportedKinds": kinds, "conditions": conditions, "attachedRoutes": routes }));
+    }
+    Ok(statuses)
+}
+
+/// Starts the conditions with `Accepted`. It is true while some listeners are valid, and then names the others.
+fn accepted(translation: &mut Translation, problem: Option<&Problem>, reports: &[Report], serves: bool) -> Conditions {
+    let invalid = names(reports, |report| !report.valid);
+    let partial =
+        invalid.map(|names| Problem(Reason::ListenersNotValid, format!("these listeners are not valid: {names}")));
+    let mut conditions = Conditions::default();
+    if serves && partial.is_some() {
+        conditions.flag(ACCEPTED, partial.as_ref());
+    } else {
+        conditions.report(translation, ACCEPTED, problem.or(partial.as_ref()), "");
+    }
+    conditions
+}
+
+/// Returns the fields that change once HAProxy serves the listeners.
+fn deployed(reports: &[Report], is_programmed: bool) -> Value {
+    let mut programmed = Conditions::default();
+    programmed.add(PROGRAMMED, None);
+    let valid = reports.iter().filter(|report| report.valid);
+    let listeners: Vec<_> = valid.map(|report| json!({ "name": report.name, "conditions": programmed })).collect();
+    json!({ "conditions": if is_programmed { programmed } else { Conditions::default() }, "listeners": listeners })
+}
+
+fn names(reports: &[Report], is_listed: fn(&Report) -> bool) -> Option<String> {
+    let names: Vec<_> = reports.iter().filter(|report| is_listed(report)).map(|report| &*report.name).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+fn pending() -> Problem {
+    Problem::new(Reason::Pending, "waiting for the HAProxy pods to apply the configuration")
+}

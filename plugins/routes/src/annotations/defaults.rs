@@ -1,0 +1,81 @@
+//! The setting `default_annotations`.
+
+use route_model::{Access, Policy};
+use serde::Deserialize;
+use serde_json::json;
+use translation::{Query, Result, Stop, Translation};
+
+use super::{Input, Origin, Settings, Table};
+use crate::{
+    ingress::{access, references::References},
+    options::{OptionMap, Options, View},
+};
+
+/// The options of the defaults that protect the routes of Gateways, besides those of the authentication.
+const ACCESS_OPTIONS: [&str; 9] = [
+    "allow-list",
+    "deny-list",
+    "server-block",
+    "location-block",
+    "satisfy",
+    "client-address-header",
+    "basic-auth-secret",
+    "basic-auth-format",
+    "basic-auth-realm",
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Defaults {
+    annotations: OptionMap,
+    tables: Vec<Table>,
+    namespace: String,
+    settings: Settings,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AccessInput {
+    namespace: String,
+    /// Whether the default authentication applies.
+    default_auth: bool,
+}
+
+/// Emits the options of the defaults.
+pub(crate) fn read(translation: &mut Translation, defaults: Defaults) -> Result<()> {
+    let mut input = Input::new(defaults.annotations, defaults.tables, &defaults.namespace, defaults.settings);
+    input.origin = Origin::Defaults;
+    let reading = super::read(translation, &mut input)?;
+    if reading.summary.closed || !reading.rejected.is_empty() {
+        let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
+        let hint = "fix or remove them; docs/reference/annotations.md lists the forms";
+        return Err(Stop::invalid(format!("{problem}: {}", reading.rejected.join(", ")), hint));
+    }
+    translation.emit("annotation-defaults", json!([]), reading.summary.own.into());
+    Ok(())
+}
+
+/// Emits the access control for the routes of Gateways. Client certificates need a listener's own validation.
+pub(crate) fn access(
+    translation: &mut Translation,
+    AccessInput { namespace, default_auth }: AccessInput,
+) -> Result<()> {
+    let mut given: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let has_client_ca = Options::read(&given)?.client_ca().is_some();
+    given.retain(|name, _| ACCESS_OPTIONS.contains(&name.as_str()) || (default_auth && name.starts_with("auth-")));
+    let restricts =
+        given.keys().any(|name| ["-list", "-block", "-secret", "-url"].iter().any(|end| name.ends_with(end)));
+    let options = Options::read(&given)?;
+    let resolved = References { namespace: &namespace }.resolve_access(translation, &options, &["route".to_owned()])?;
+    let policy = if options.auth_url.is_some() && resolved.auth.is_none() {
+        Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }
+    } else if restricts {
+        access::of(&options, resolved.auth.as_ref())?
+    } else {
+        Policy::default()
+    };
+    let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
+    let access = json!({ "closed": resolved.is_closed || has_client_ca, "needs_host": needs_host, "policy": policy });
+    translation.emit("default-access", json!([default_auth.to_string()]), access);
+    Ok(())
+}

@@ -1,0 +1,70 @@
+//! The lookups that only some annotations need.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use translation::{Query, Result, Translation, parse};
+
+use super::{Input, nginx_snippets::Snippet};
+use crate::ingress::{Path, ServiceRef, Spec};
+
+/// The lookups that the first pass over the annotations has found to be necessary.
+#[derive(Default, PartialEq)]
+pub(super) struct Pending {
+    /// The nginx snippets to translate, by context.
+    pub(super) snippets: BTreeMap<&'static str, String>,
+    /// The path whose Service is oauth2-proxy.
+    pub(super) oauth_path: Option<String>,
+    /// The entries of the setting `annotation_forms` that findings quote.
+    pub(super) forms: Vec<String>,
+    /// The patterns and texts to match with Unicode support, which the plugin omits for its size.
+    pub(super) matches: Vec<[String; 2]>,
+}
+
+#[derive(Default)]
+pub(super) struct Resolved {
+    pub(super) snippets: BTreeMap<&'static str, Snippet>,
+    pub(super) oauth_service: Option<ServiceRef>,
+    pub(super) forms: Value,
+    /// The patterns and texts that match.
+    pub(super) matches: Vec<[String; 2]>,
+}
+
+impl Pending {
+    pub(super) fn resolve(self, translation: &mut Translation, input: &Input) -> Result<Resolved> {
+        let form = |name: String| (name.clone(), translation.value(Query::setting("annotation_forms").field(&[&name])));
+        let mut resolved = Resolved {
+            forms: self.forms.into_iter().map(form).collect(),
+            matches: self.matches,
+            ..Resolved::default()
+        };
+        resolved
+            .matches
+            .retain(|[pattern, text]| translation.value(Query::filter("regex_match", json!([text, pattern]))) == true);
+        if let Some(path) = &self.oauth_path {
+            // Only a Service of the own namespace may decide about logins.
+            let others: Vec<Value> =
+                translation.get(Query::objects("ingresses", &[&input.namespace]).field(&["spec"]))?;
+            let in_others = || others.iter().find_map(|spec| service_at(&Spec::of(spec)?, path));
+            resolved.oauth_service = service_at(&input.spec, path).or_else(in_others);
+        }
+        // A snippet may use the variables of the others.
+        let mut variables = Vec::new();
+        for (context, text) in &self.snippets {
+            let query = Query::filter("nginx_snippet", json!([text, context])).field(&["variables"]);
+            variables.extend(translation.get::<Vec<String>>(query)?);
+        }
+        translation.wait()?;
+        for (context, text) in self.snippets {
+            let snippet = translation.value(Query::filter("nginx_snippet", json!([text, context, variables])));
+            resolved.snippets.extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
+        }
+        translation.wait()?;
+        Ok(resolved)
+    }
+}
+
+fn service_at(spec: &Spec, wanted: &str) -> Option<ServiceRef> {
+    let is_wanted = |path: &&Path| path.written().unwrap_or_default().trim_end_matches('/') == wanted;
+    spec.paths().filter(is_wanted).find_map(|path| ServiceRef::of(&path.backend))
+}

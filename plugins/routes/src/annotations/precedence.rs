@@ -1,0 +1,46 @@
+//! Reports which table reads each key and which key wins, for `haptic migrate`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    CUMULATIVE, Table,
+    table::{Class, candidates, fallback_rank},
+};
+use crate::options::OptionMap;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    annotations: OptionMap,
+    /// The tables by rank.
+    tables: Vec<Table>,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize)]
+pub(crate) struct Resolution {
+    /// The rank of the table that has a row for the key.
+    rank: Option<i64>,
+    /// The key that applies instead.
+    winner: Option<String>,
+}
+
+/// Returns the resolution of each key that a table reads, or that yields to another.
+pub(crate) fn resolve(Input { annotations, tables }: Input) -> BTreeMap<String, Resolution> {
+    let (annotations, shadowed) = candidates(&annotations, &tables);
+    let fallback = fallback_rank(&annotations, &tables);
+    let shadowed = shadowed.into_iter().map(|(key, twin)| (key, Resolution { rank: None, winner: Some(twin) }));
+    let (mut resolutions, mut owners) = (shadowed.collect::<BTreeMap<_, _>>(), BTreeMap::new());
+    for table in &tables {
+        for annotation in annotations.iter().filter(|it| table.reads(it.prefix, fallback)) {
+            let Some(row) = table.keys.get(annotation.name) else { continue };
+            let option = row.option.as_deref().unwrap_or(annotation.name);
+            let (rank, key) = *owners.entry(option).or_insert((table.rank(), annotation.key));
+            let yields = rank < table.rank() && option != CUMULATIVE && row.class != Class::Unsupported;
+            let resolution = Resolution { rank: Some(table.rank()), winner: yields.then(|| key.to_owned()) };
+            resolutions.entry(annotation.key.to_owned()).or_insert(resolution);
+        }
+    }
+    resolutions
+}

@@ -1,0 +1,163 @@
+//! The annotations that no loaded library implements.
+
+use route_model::regex;
+use serde::Deserialize;
+use serde_json::json;
+use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, non_empty, text_of};
+
+use super::basic;
+use crate::options::OptionMap;
+
+const NATIVE_ACCESS: [&str; 7] = [
+    "allow-list",
+    "deny-list",
+    "auth-url",
+    "basic-auth-secret",
+    "client-ca-secret",
+    "client-certificate",
+    "client-subject-pattern",
+];
+const ALLOW_LISTS: [&str; 5] =
+    ["whitelist-source-range", "allowlist-source-range", "whitelist", "allowlist", "allow-list"];
+/// The other keys of other controllers that restrict access.
+const FOREIGN_ACCESS: [&str; 10] = [
+    "denylist-source-range",
+    "blacklist",
+    "denylist",
+    "deny-list",
+    "auth-url",
+    "auth-type",
+    "auth-secret",
+    "auth-tls-secret",
+    "auth-tls-match-cn",
+    "client-ca",
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    annotations: OptionMap,
+    /// The keys that no library has handled.
+    keys: Vec<String>,
+    unenforced_access_control: String,
+}
+
+/// The keys by their effect, each with its likely spelling.
+#[derive(Default)]
+struct Unhandled {
+    access: Vec<String>,
+    foreign: Vec<String>,
+    unknown: Vec<String>,
+}
+
+/// Reports the keys, and returns whether the routes must be closed.
+pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool> {
+    let mut found = Unhandled::default();
+    for key in &input.keys {
+        let text = input.annotations.get(key).map(text_of).unwrap_or_default();
+        if let Some(name) = controller_key_name(key) {
+            found.add_foreign(translation, key, name, text.trim(), &input.annotations)?;
+        } else if let Some(name) = key.strip_prefix("haptic.rs/").filter(|_| !basic::is_basic(key)) {
+            found.add_native(translation, key, name, text.trim())?;
+        }
+    }
+    let list = |mut keys: Vec<String>| {
+        keys.sort_by_key(|key| key.to_ascii_lowercase());
+        non_empty(keys).map(|keys| keys.join(", "))
+    };
+    let closes = !found.access.is_empty() && input.unenforced_access_control != "serve";
+    if let Some(keys) = list(found.access) {
+        let (state, remedy, setting) = if closes {
+            ("closed with 403", "load a library that enforces it, remove the annotation", "serve")
+        } else {
+            ("open to everybody", "enforce access control in the application", "close")
+        };
+        let message = format!("the routes are {state}, because no loaded library enforces {keys}");
+        let hint = format!("{remedy}, or set extraContext.unenforced_access_control to {setting}");
+        translation.warn(&Finding::warning(Reason::InvalidValue, message, &hint).error_if(closes));
+    }
+    if let Some(keys) = list(found.foreign) {
+        let message = format!("annotations of another ingress controller have no effect: {keys}");
+        let hint = "load the library for that controller, or remove them";
+        translation.warn(&Finding::warning(Reason::TemplateWarning, message, hint));
+    }
+    if let Some(keys) = list(found.unknown) {
+        let hint = if native_names(translation)?.is_empty() {
+            let names = basic::names().collect::<Vec<_>>().join(", ");
+            format!("load the library annotations, or use one of haptic.rs/{names}")
+        } else {
+            "docs/reference/annotations.md lists the keys".to_owned()
+        };
+        translation.warn(&Finding::warning(
+            Reason::InvalidValue,
+            format!("unknown annotations have no effect: {keys}"),
+            &hint,
+        ));
+    }
+    Ok(closes)
+}
+
+fn native_names(translation: &mut Translation) -> Result<Vec<String>> {
+    translation.get(Query::setting_keys("annotation_vocabularies").field(&["haptic", "keys"]))
+}
+
+fn closest(translation: &mut Translation, name: &str, candidates: &[&str]) -> Result<Option<String>> {
+    translation.get(Query::filter("closest_name", json!([name, candidates])))
+}
+
+impl Unhandled {
+    fn add_foreign(
+        &mut self,
+        translation: &mut Translation,
+        key: &str,
+        name: &str,
+        text: &str,
+        all: &OptionMap,
+    ) -> Result<()> {
+        let known = [&ALLOW_LISTS[..], &FOREIGN_ACCESS].concat();
+        let has_network = |wanted| text.split(',').any(|network| network.trim() == wanted);
+        let restricts = !text.is_empty()
+            && match name {
+                // cert-manager's solver allows every address.
+                _ if ALLOW_LISTS.contains(&name) => !(has_network("0.0.0.0/0") && has_network("::/0")),
+                "auth-tls-secret" | "auth-tls-verify-client" => {
+                    all.get(&key.replace("auth-tls-secret", "auth-tls-verify-client")) != Some(&json!("off"))
+                }
+                "enable-global-auth" => ["true", "t", "1"].contains(&&*text.to_lowercase()),
+                _ if name.ends_with("snippet") || name.starts_with("config-") => regex!(concat!(
+                    r"(?:^|[\s;{}])(?:deny|internal|reject|tarpit|silent-drop|auth|auth_basic|auth_request\w*|",
+                    r"ssl_verify_client|access_by_lua\w*|(?:return|status)\s+4\d\d)(?:[\s;{]|$)"
+                ))
+                .is_match(text),
+                _ => name == "oauth" || FOREIGN_ACCESS.contains(&name),
+            };
+        let may_be_misspelt = !restricts && !text.is_empty() && !known.contains(&name);
+        if restricts {
+            self.access.push(key.to_owned());
+        } else if may_be_misspelt && let Some(meant) = closest(translation, name, &known)? {
+            self.access.push(format!("{key} (did you mean {}?)", key.replace(name, &meant)));
+        } else {
+            self.foreign.push(key.to_owned());
+        }
+        Ok(())
+    }
+
+    fn add_native(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
+        let loaded = native_names(translation)?;
+        let known: Vec<&str> = basic::names().chain(NATIVE_ACCESS).chain(loaded.iter().map(String::as_str)).collect();
+        let by_start = match name {
+            _ if regex!("^(?:allow|white)-?list").is_match(name) => Some("allow-list"),
+            _ if regex!("^(?:deny|black|block)-?list").is_match(name) => Some("deny-list"),
+            "auth-secret" | "basic-auth" => Some("basic-auth-secret"),
+            _ => None,
+        };
+        let meant = closest(translation, name, &known)?.or(by_start.map(str::to_owned));
+        let label = match &meant {
+            Some(meant) if meant != name => format!("{key} (did you mean haptic.rs/{meant}?)"),
+            _ => key.to_owned(),
+        };
+        let restricts = !text.is_empty() && meant.is_some_and(|meant| NATIVE_ACCESS.contains(&&*meant));
+        if restricts { &mut self.access } else { &mut self.unknown }.push(label);
+        Ok(())
+    }
+}

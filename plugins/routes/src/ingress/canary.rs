@@ -1,0 +1,111 @@
+//! Canaries. The main Ingress declares the routes and the canary's backend, so that its policy applies to both.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+
+use super::{
+    ServiceRef, Spec,
+    facts::{Fact, Hosts},
+    summary::Summary,
+};
+use crate::options::OptionMap;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    summary: Summary,
+}
+
+/// One path of a canary.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Offer {
+    name: String,
+    pub(super) path: String,
+    pub(super) service: ServiceRef,
+    pub(super) options: OptionMap,
+    protection: OptionMap,
+}
+
+/// Offers the paths of a canary to the main Ingresses of its namespace.
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn offer(translation: &mut Translation, Input { metadata, spec, summary }: Input) -> Result<()> {
+    for (host, path) in spec.iter().flat_map(Spec::host_paths) {
+        let Some(service) = ServiceRef::of(&path.backend) else { continue };
+        if summary.services.get(&service.name).is_some_and(|service| service.restricts) {
+            let message =
+                format!("the canary gets no requests, because Service {} has its own access control", service.name);
+            let hint = "move those annotations to the main Ingress";
+            translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, hint));
+            continue;
+        }
+        let (options, protection) = (summary.options.clone().unwrap_or_default(), summary.protection.clone());
+        let offer = Offer { name: metadata.name.clone(), path: path.text(), service, options, protection };
+        Fact::Canary(Box::new(offer)).emit(translation, &metadata.namespace, host);
+    }
+    Ok(())
+}
+
+/// Reports the paths of a canary that get no requests.
+pub(super) fn report(translation: &mut Translation, metadata: &Metadata, spec: &Spec, hosts: &Hosts<'_>) -> Result<()> {
+    let (namespace, main) = (&metadata.namespace, main_paths(translation, &metadata.namespace, spec)?);
+    for (host, path) in spec.host_paths() {
+        let (name, facts) = ([host, &path.text()].concat(), hosts.facts(translation, host)?);
+        translation.warn(&match facts.canary(&path.text()) {
+            _ if !main.contains(&name) => {
+                let cause = "no other Ingress of the namespace has that host and path";
+                let message = format!("the canary for {name} has no effect, because {cause}");
+                Finding::warning(Reason::UnresolvedReference, message, "create the main Ingress")
+            }
+            None => {
+                let message = format!("the canary for {name} gets no requests");
+                Finding::warning(Reason::RouteClosed, message, "fix the other findings, and use a Service")
+            }
+            Some(first) if first.name != metadata.name => {
+                let message = format!("{name} already has the canary {namespace}/{}", first.name);
+                Finding::error(Reason::RouteConflict, message, "use one canary for each path")
+            }
+            Some(_) => continue,
+        });
+    }
+    if spec.has_default_backend() {
+        let message = "spec.defaultBackend of a canary has no effect";
+        translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "use a rule"));
+    }
+    Ok(())
+}
+
+/// Returns the host and path of each rule that a main Ingress has for the hosts of `canary`.
+fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> Result<BTreeSet<String>> {
+    let all = Query::objects("ingresses", &[namespace]);
+    let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
+    let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
+    let (hosts, mut paths) = (canary.hosts().collect::<BTreeSet<_>>(), BTreeSet::new());
+    for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::of(&spec)?))) {
+        let is_canary = Query::first("ingress-options", json!([namespace, name])).field(&["options", "canary"]);
+        if spec.hosts().any(|host| hosts.contains(host)) && translation.value(is_canary) != true {
+            paths.extend(spec.host_paths().map(|(host, path)| [host, &path.text()].concat()));
+        }
+    }
+    Ok(paths)
+}
+
+impl Offer {
+    /// Returns whether the main Ingress has all the access control of the canary, and reports it otherwise.
+    pub(super) fn is_admitted(&self, translation: &mut Translation, namespace: &str, main: &OptionMap) -> bool {
+        let defaults = json!({ "satisfy": "all", "client-certificate": "required" });
+        if self.protection.iter().all(|(name, value)| main.get(name).or(defaults.get(name)) == Some(value)) {
+            return true;
+        }
+        let name = &self.name;
+        let message =
+            format!("the canary {namespace}/{name} gets no requests, because this Ingress lacks its access control");
+        let hint = "give both Ingresses the same access control, or remove it from the canary";
+        translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
+        false
+    }
+}

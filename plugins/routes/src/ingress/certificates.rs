@@ -1,0 +1,125 @@
+//! The crt-list entries of a certificate. A host with a client CA needs one of its own.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, pair};
+
+use super::{Spec, facts::Hosts, wildcard_of};
+
+/// The number of names that one entry excludes.
+const MAX_EXCLUSIONS: usize = 100;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    /// The names that the certificate is for.
+    names: Vec<String>,
+    spec: Option<Spec>,
+    /// The aliases and redirecting names, each with the host whose certificate it needs.
+    extra_hosts: BTreeMap<String, String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct CrtListEntry {
+    /// The SNI filters. With a CA, the first is its only host.
+    sni: Vec<String>,
+    ca: Option<String>,
+}
+
+/// A host without an entry in `spec.tls`, and the namespace and name of the Secret for it.
+#[derive(Serialize)]
+pub(super) struct Borrowed(String, [String; 2]);
+
+/// A value of the collection `ingress-ca-hosts`.
+#[derive(Deserialize)]
+struct CaHost {
+    host: String,
+    namespace: String,
+    created: String,
+}
+
+pub(crate) fn entries(
+    translation: &mut Translation,
+    Input { metadata, mut names, spec, extra_hosts }: Input,
+) -> Result<Vec<CrtListEntry>> {
+    let hosts = Hosts::of_namespace(&metadata.namespace);
+    let covered: Vec<_> =
+        spec.iter().flat_map(Spec::hosts).filter(|it| !it.is_empty() && names.contains(&wildcard_of(it))).collect();
+    for host in covered {
+        if hosts.facts(translation, host)?.client_ca().is_some() {
+            names.push(host.to_owned());
+        }
+    }
+    let extras: Vec<_> = extra_hosts
+        .into_iter()
+        .filter(|(_, host)| names.contains(host) || names.contains(&wildcard_of(host)))
+        .collect();
+    names.extend(extras.into_iter().map(|(extra, _)| extra));
+    let (mut entries, mut plain) = (Vec::new(), Vec::new());
+    for name in distinct(names) {
+        match hosts.facts(translation, &name)?.client_ca().map(str::to_owned) {
+            None => plain.push(name),
+            ca => entries.push(CrtListEntry { sni: with_exclusions(translation, &metadata, vec![name])?, ca }),
+        }
+    }
+    if !plain.is_empty() || entries.is_empty() {
+        entries.push(CrtListEntry { sni: with_exclusions(translation, &metadata, plain)?, ca: None });
+    }
+    Ok(entries)
+}
+
+/// Finds the certificates for hosts with a client CA: that of another Ingress of the namespace, or the default one.
+pub(super) fn borrow(
+    translation: &mut Translation,
+    namespace: &str,
+    spec: &Spec,
+    hosts: &[String],
+) -> Result<Vec<Borrowed>> {
+    let mut borrowed = Vec::new();
+    let lacking: Vec<_> = hosts.iter().filter(|host| secret_for(spec, host).is_none()).collect();
+    if lacking.is_empty() {
+        return Ok(borrowed);
+    }
+    let others: Vec<Value> = translation.get(Query::objects("ingresses", &[namespace]).field(&["spec"]))?;
+    let others: Vec<_> = others.iter().filter_map(Spec::of).collect();
+    let default = translation.value(Query::setting("default_certificate"));
+    let default = default["namespace"].as_str().zip(default["name"].as_str().filter(|name| !name.is_empty()));
+    for host in lacking {
+        let source = others.iter().find_map(|other| secret_for(other, host)).map(|name| (namespace, name)).or(default);
+        let exists = |(namespace, name): &(&str, &str)| {
+            !translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"])).is_null()
+        };
+        if let Some((namespace, name)) = source.filter(exists) {
+            borrowed.push(Borrowed(host.clone(), pair(namespace, name)));
+        } else {
+            let message =
+                format!("host {host} cannot request client certificates, because it has no server certificate");
+            let hint = "add the host to spec.tls, or set default_certificate; until then clients without a certificate \
+                are rejected";
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+        }
+    }
+    Ok(borrowed)
+}
+
+fn secret_for<'a>(spec: &'a Spec, host: &str) -> Option<&'a str> {
+    let wildcard = wildcard_of(host);
+    let covering = spec.certificates().filter(|(_, names)| names.contains(&host) || names.contains(&&*wildcard));
+    covering.filter_map(|(tls, _)| tls.secret_name.as_str()).find(|name| !name.is_empty())
+}
+
+/// Excludes the older hosts of other namespaces that have a client CA. HAProxy prefers a wildcard's ECDSA certificate
+/// to a host's own RSA one, and with it the wildcard's CA.
+fn with_exclusions(translation: &mut Translation, metadata: &Metadata, names: Vec<String>) -> Result<Vec<String>> {
+    let mut filters = names.clone();
+    for wildcard in names.iter().filter(|name| name.starts_with("*.")) {
+        let others: Vec<CaHost> = translation.get(Query::collected("ingress-ca-hosts", json!([wildcard])))?;
+        let older =
+            others.iter().filter(|other| other.namespace != metadata.namespace && *other.created < *metadata.created());
+        filters.extend(older.take(MAX_EXCLUSIONS / names.len()).map(|other| format!("!{}", other.host)));
+    }
+    Ok(filters)
+}

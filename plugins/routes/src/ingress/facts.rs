@@ -1,0 +1,147 @@
+//! What the Ingresses of a namespace must know of each other's hosts: names, aliases, client CAs and canaries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use route_model::text;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Metadata, Query, Result, Translation};
+
+use super::{Spec, canary::Offer, references::References, wildcard_of};
+use crate::options::{OptionMap, Options, View};
+
+/// A value of the collection `ingress-hosts`.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Fact {
+    /// Another name of the host.
+    Alias(String),
+    /// The Secret that verifies its clients.
+    Ca(String),
+    Canary(Box<Offer>),
+}
+
+/// The facts about one host, the oldest first.
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct HostFacts(Vec<Fact>);
+
+/// The hosts of one namespace.
+pub(super) struct Hosts<'a> {
+    pub(super) namespace: &'a str,
+    /// The facts that the template has passed with the input.
+    known: BTreeMap<&'a str, HostFacts>,
+}
+
+/// Emits the hosts and the client CA of an Ingress.
+pub(super) fn publish(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    options: &OptionMap,
+) -> Result<()> {
+    let (namespace, options, mut hosts) = (&*metadata.namespace, Options::read(options)?, spec.served_hosts());
+    hosts.retain(|host| !host.is_empty());
+    let aliases = options.host_aliases.as_deref().unwrap_or_default();
+    let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));
+    for (host, kind) in hosts.iter().map(|host| (&**host, "rule")).chain(with_tls) {
+        translation.emit("ingress-host-names", json!([namespace, host, kind]), true.into());
+    }
+    if let Some(first) = hosts.first() {
+        for alias in aliases {
+            Fact::Alias(alias.clone()).emit(translation, namespace, first);
+        }
+    }
+    let Some(secret) = options.client_ca() else { return Ok(()) };
+    if !(References { namespace }).has_client_ca(translation, secret)? {
+        return Ok(());
+    }
+    for host in hosts.iter().chain(aliases) {
+        Fact::Ca(secret.to_owned()).emit(translation, namespace, host);
+        if text::is_lower_word(host, 1..=253, ".-") && !host.starts_with(['.', '-']) {
+            let owner = json!({ "host": host, "namespace": namespace, "created": metadata.created() });
+            translation.emit("ingress-ca-hosts", json!([wildcard_of(host)]), owner);
+        }
+    }
+    Ok(())
+}
+
+// === impl Fact ===
+
+impl Fact {
+    pub(super) fn emit(&self, translation: &mut Translation, namespace: &str, host: &str) {
+        translation.emit("ingress-hosts", json!([namespace, host]), json!(self));
+    }
+}
+
+// === impl HostFacts ===
+
+impl HostFacts {
+    /// Returns whether even a plain Ingress needs a policy on the host.
+    fn need_policy(&self) -> bool {
+        self.0.iter().any(|fact| !matches!(fact, Fact::Alias(_)))
+    }
+
+    pub(super) fn aliases(&self) -> BTreeSet<String> {
+        self.0.iter().filter_map(|fact| if let Fact::Alias(name) = fact { Some(name.clone()) } else { None }).collect()
+    }
+
+    pub(super) fn client_ca(&self) -> Option<&str> {
+        self.0.iter().find_map(|fact| if let Fact::Ca(secret) = fact { Some(&**secret) } else { None })
+    }
+
+    pub(super) fn canary(&self, path: &str) -> Option<&Offer> {
+        self.0.iter().find_map(|fact| match fact {
+            Fact::Canary(offer) if offer.path == path => Some(&**offer),
+            _ => None,
+        })
+    }
+}
+
+// === impl Hosts ===
+
+impl<'a> Hosts<'a> {
+    /// Creates the view. `of_rules` has the facts for each rule of `spec`, or nothing.
+    pub(super) fn new(namespace: &'a str, spec: &'a Spec, of_rules: Vec<HostFacts>) -> Self {
+        Self { namespace, known: spec.hosts().zip(of_rules).collect() }
+    }
+
+    pub(super) fn of_namespace(namespace: &'a str) -> Self {
+        Self { namespace, known: BTreeMap::new() }
+    }
+
+    pub(super) fn any_needs_policy(&self) -> bool {
+        self.known.values().any(HostFacts::need_policy)
+    }
+
+    pub(super) fn facts(&self, translation: &mut Translation, host: &str) -> Result<HostFacts> {
+        match self.known.get(host) {
+            Some(facts) => Ok(facts.clone()),
+            None => translation.get(Query::collected("ingress-hosts", json!([self.namespace, host]))),
+        }
+    }
+
+    /// Returns whether an Ingress of the namespace has a certificate for the host.
+    pub(super) fn has_tls(&self, translation: &mut Translation, host: &str) -> Result<bool> {
+        Ok(self.is_named(translation, host, "tls")? || self.is_named(translation, &wildcard_of(host), "tls")?)
+    }
+
+    /// Returns whether no rule of the namespace has the name, and no other namespace owns it.
+    pub(super) fn is_free(&self, translation: &mut Translation, host: &str) -> Result<bool> {
+        let owner: Option<String> = translation.get(Query::first("ingress-host-owners", json!([host])))?;
+        Ok(!self.is_named(translation, host, "rule")? && owner.is_none_or(|owner| owner == self.namespace))
+    }
+
+    pub(super) fn free(
+        &self,
+        translation: &mut Translation,
+        names: impl Iterator<Item = String>,
+    ) -> Result<Vec<String>> {
+        names.filter_map(|name| self.is_free(translation, &name).map(|it| it.then_some(name)).transpose()).collect()
+    }
+
+    fn is_named(&self, translation: &mut Translation, host: &str, kind: &str) -> Result<bool> {
+        let keys: Vec<Value> =
+            translation.get(Query::keys("ingress-host-names", json!([self.namespace, host, kind])))?;
+        Ok(!keys.is_empty())
+    }
+}

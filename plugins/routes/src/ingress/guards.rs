@@ -1,0 +1,164 @@
+//! Closes the paths of an Ingress without reading its options, so that it works whichever other step has failed.
+
+use route_model::{CLOSED_BACKEND, Match, PathType, pattern, regex, text};
+use serde::Deserialize;
+use translation::{Finding, Reason, Result, Translation, controller_key_name, text_of};
+
+use super::{
+    Path, Spec,
+    facts::{HostFacts, Hosts},
+};
+use crate::options::OptionMap;
+
+/// The number of paths that are closed one by one, counted for each name. It keeps the result within the output limit.
+const MAX_PATHS: usize = 20_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    namespace: String,
+    spec: Option<Spec>,
+    annotations: OptionMap,
+    default_annotations: OptionMap,
+    /// The facts about the host of each rule. `None` without the library `annotations`.
+    facts: Option<Vec<HostFacts>>,
+    normalize_paths: bool,
+    when: Condition,
+}
+
+#[derive(PartialEq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Condition {
+    Now,
+    Failed,
+    /// The unit fails, and the name of an annotation suggests a restriction.
+    FailedAndRestricted,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FailedPath {
+    namespace: String,
+    /// The names under which it is unknown which requests the path covers.
+    hosts: Vec<String>,
+    path: String,
+}
+
+/// Returns whether it has declared anything.
+pub(crate) fn close(translation: &mut Translation, mut input: Input) -> Result<bool> {
+    if input.when == Condition::FailedAndRestricted && !has_restriction(&input.annotations, &input.default_annotations)
+    {
+        return Ok(false);
+    }
+    let (spec, has_facts) = (input.spec.take().unwrap_or_default(), input.facts.is_some());
+    let hosts = Hosts::new(&input.namespace, &spec, input.facts.take().unwrap_or_default());
+    let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
+    if rules.is_empty() && spec.has_default_backend() {
+        rules.push((String::new(), None));
+    }
+    for rule in spec.rules().filter(|_| has_facts) {
+        rules.extend(hosts.facts(translation, rule.host())?.aliases().into_iter().map(|alias| (alias, Some(rule))));
+    }
+    rules.retain(|(host, _)| {
+        host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
+    });
+    let mut keys = input.annotations.keys().chain(input.default_annotations.keys());
+    let has_patterns =
+        keys.any(|key| ["use-regex", "rewrite-target", "path-type"].iter().any(|end| key.ends_with(end)));
+    let declare = |translation: &mut Translation| {
+        let mut budget = 0..MAX_PATHS;
+        for (host, rule) in &rules {
+            if has_facts {
+                check_readings(translation, host);
+            }
+            for path in rule.iter().flat_map(|rule| rule.paths()) {
+                if budget.next().is_none() {
+                    close_prefix(translation, &input.namespace, host, "/");
+                    break;
+                }
+                input.close_path(translation, host, path, has_patterns);
+            }
+            if spec.has_default_backend() {
+                translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
+            }
+        }
+    };
+    if input.when == Condition::Now {
+        declare(translation);
+    } else {
+        translation.on_failure(declare);
+    }
+    Ok(true)
+}
+
+/// Reports a path as closed, and closes everything under its literal start on the given hosts.
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn close_failed(
+    translation: &mut Translation,
+    FailedPath { namespace, hosts, path }: FailedPath,
+) -> Result<()> {
+    for host in &hosts {
+        close_prefix(translation, &namespace, host, &path);
+        check_readings(translation, host);
+    }
+    translation.warn(&closed_routes());
+    Ok(())
+}
+
+/// Returns whether the name or the text of an annotation or of a default suggests that it restricts access.
+pub(super) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> bool {
+    let all = annotations.iter().chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
+    all.map(|(key, value)| (key, text_of(value))).filter(|(_, text)| !text.trim().is_empty()).any(|(key, text)| {
+        let name = key.strip_prefix("haptic.rs/").or(controller_key_name(key)).unwrap_or(key);
+        if text::is_lower_word(name, 0..=usize::MAX, "-") && (name.ends_with("snippet") || name.starts_with("config-"))
+        {
+            return regex!(r"\b(?:deny|internal|reject|tarpit|silent-drop|auth\w*|(?:return|status)\s+4\d\d)\b")
+                .is_match(&text);
+        }
+        let list = name.strip_suffix("-source-range").unwrap_or(name).strip_suffix("list");
+        let auth = name.strip_prefix("basic-").unwrap_or(name).strip_prefix("auth-");
+        matches!(list.map(|it| it.strip_suffix('-').unwrap_or(it)), Some("allow" | "deny" | "white" | "black"))
+            || matches!(auth, Some("url" | "type" | "secret" | "tls-secret"))
+            || matches!(name, "client-ca" | "client-ca-secret" | "oauth")
+    })
+}
+
+pub(super) fn closed_routes() -> Finding {
+    let message = "routes are closed with 403, because their access control cannot be enforced";
+    Finding::warning(Reason::RouteClosed, message, "fix the other findings of this Ingress")
+}
+
+/// Makes HAProxy apply the guards of a host to every spelling of their paths.
+pub(super) fn check_readings(translation: &mut Translation, host: &str) {
+    translation.guard_entry("decoded-hosts.map", or_any(host), "true");
+}
+
+/// Closes whatever a pattern or a string prefix may cover, within the namespace.
+fn close_prefix(translation: &mut Translation, namespace: &str, host: &str, path: &str) {
+    let literal = pattern::literal_prefix(path);
+    let prefix = if literal.starts_with('/') { text::word_prefix(&literal, "/_~-") } else { "/" };
+    let key = format!("{namespace}|{host}{}", &prefix[..prefix.len().min(256)]);
+    translation.guard_entry("closed-paths.map", &key.to_lowercase(), "true");
+    translation.guard_entry("closed-namespaces.map", namespace, "true");
+}
+
+fn or_any(host: &str) -> &str {
+    if host.is_empty() { "*" } else { host }
+}
+
+impl Input {
+    fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {
+        let text = text::encode_path(&path.text());
+        let is_literal = text.len() <= 4096 && text::is_path(&text, "") && !text.contains(['$', '(', ')', '*', '+']);
+        if !is_literal || (text != "/" && (has_patterns || path.path_type == "ImplementationSpecific")) {
+            close_prefix(translation, &self.namespace, host, &text);
+        }
+        if is_literal {
+            let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
+            let lookup = Match { kind, path: text, ..Match::default() }.lookup();
+            for (map, key) in if self.normalize_paths { lookup.normalized() } else { lookup }.keys() {
+                translation.guard_entry(map, &[host, &key].concat(), CLOSED_BACKEND);
+            }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Gives each host name to one namespace, for the setting `untrusted_tenants`. The empty name stands for rules without
+//! a host.
+
+use route_model::text;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
+
+use super::{Spec, Tls, redirects::counterpart, wildcard_of};
+use crate::options::{OptionMap, Options, View, is_on};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ClaimInput {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    options: Option<OptionMap>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SpecInput {
+    metadata: Metadata,
+    spec: OptionMap,
+}
+
+/// A value of the collection `ingress-host-claims`.
+#[derive(Deserialize)]
+struct Claim {
+    namespace: String,
+    age: String,
+    /// Whether the Ingress takes the requests that no path matches.
+    has_default: bool,
+}
+
+pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, options }: ClaimInput) -> Result<()> {
+    let (spec, options) = (spec.unwrap_or_default(), Options::read(&options.unwrap_or_default())?);
+    let (hosts, mut redirected) = (spec.served_hosts(), options.redirect_from.unwrap_or_default());
+    redirected.extend(
+        hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| counterpart(host)),
+    );
+    let with_tls = spec.tls.iter().flatten().flat_map(Tls::hosts).map(str::to_owned).collect();
+    let mut names = [hosts.clone(), redirected.clone(), options.host_aliases.unwrap_or_default(), with_tls].concat();
+    names.sort();
+    names.dedup();
+    for name in &names {
+        let has_default = redirected.contains(name) || (!spec.default_backend.is_null() && hosts.contains(name));
+        let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": has_default });
+        translation.emit("ingress-host-claims", json!([name]), claim);
+    }
+    translation.emit("ingress-claimed-hosts", json!([metadata.namespace, metadata.name]), json!(names));
+    Ok(())
+}
+
+/// Decides a name. The oldest claim of it or of its wildcard wins.
+pub(crate) fn decide(translation: &mut Translation, host: String) -> Result<()> {
+    let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { wildcard_of(&host) };
+    let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
+    let widest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([""])))?;
+    let claims: Vec<Claim> = translation.get(Query::collected("ingress-host-claims", json!([host])))?;
+    let Some(own) = claims.first() else { return Ok(()) };
+    let owner = &wider.as_ref().filter(|wider| wider.age < own.age).unwrap_or(own).namespace;
+    translation.emit("ingress-host-owners", json!([host]), json!(owner));
+    // The host's other paths must not reach another namespace's wildcard, or its rules without a host.
+    let is_exposed = wider.iter().chain(&widest).any(|claim| claim.namespace != *owner);
+    let is_covered = (host != wildcard && wider.as_ref().is_some_and(|wider| wider.namespace == *owner))
+        || claims.iter().any(|claim| claim.namespace == *owner && claim.has_default);
+    if is_exposed && !is_covered && text::is_lower_word(&host, 1..=253, "*.-") {
+        translation.guard_entry("host-default.map", &host, "haptic-default");
+    }
+    Ok(())
+}
+
+/// Returns the spec with the rules and certificates for the hosts that the namespace owns.
+pub(crate) fn restrict(
+    translation: &mut Translation,
+    SpecInput { metadata, mut spec }: SpecInput,
+) -> Result<OptionMap> {
+    let mut foreign: Vec<String> =
+        translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
+    foreign.retain(|host| {
+        let owner = translation.value(Query::first("ingress-host-owners", json!([host])));
+        let owner = owner.as_str().unwrap_or_default();
+        if owner != metadata.namespace {
+            let subject =
+                if host.is_empty() { "rules without a host are".to_owned() } else { format!("host {host} is") };
+            let message = format!("{subject} skipped, because the older namespace {owner} has that name");
+            let hint = "use another host; the setting untrusted_tenants gives each host to one namespace";
+            translation.warn(&Finding::error(Reason::RouteConflict, message, hint));
+        }
+        owner != metadata.namespace
+    });
+    let is_own =
+        |host: &Value| foreign.binary_search_by(|it| it.as_str().cmp(host.as_str().unwrap_or_default())).is_err();
+    let list = |field: Option<&Value>| field.and_then(Value::as_array).cloned().unwrap_or_default();
+    let rules: Vec<_> = list(spec.get("rules")).into_iter().filter(|rule| is_own(&rule["host"])).collect();
+    let mut certificates = Vec::new();
+    for (index, mut tls) in list(spec.get("tls")).into_iter().enumerate() {
+        let of_rules =
+            || rules.iter().map(|rule| rule["host"].clone()).filter(|host| !host.is_null() && host != "").collect();
+        let mut names = non_empty(list(tls.get("hosts"))).unwrap_or_else(of_rules);
+        names.retain(is_own);
+        if !names.is_empty() && tls.is_object() {
+            tls["hosts"] = names.into();
+            certificates.push(tls);
+        } else if foreign.is_empty() {
+            translation.warn(&Finding::invalid(
+                format!("spec.tls[{index}] is skipped, because it names no host"),
+                "list its hosts",
+            ));
+        }
+    }
+    if rules.is_empty() && !foreign.is_empty() {
+        spec.clear();
+    }
+    spec.extend([("rules".to_owned(), rules.into()), ("tls".to_owned(), certificates.into())]);
+    Ok(spec)
+}

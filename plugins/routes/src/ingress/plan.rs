@@ -1,0 +1,159 @@
+//! The second stage: the routes of an Ingress. The templates add the backends, and declare the routes.
+
+mod annotated;
+
+use std::collections::BTreeMap;
+
+use route_model::{Match, Target};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use translation::{Finding, Metadata, Result, Translation};
+
+use super::{
+    ServiceRef, Spec,
+    backend::Variant,
+    canary,
+    certificates::Borrowed,
+    facts::{HostFacts, Hosts},
+    paths::{self, IngressPath},
+    sharing,
+    summary::Summary,
+    target::Settings,
+};
+use crate::options::OptionMap;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    /// The facts about the host of each rule.
+    facts: Option<Vec<HostFacts>>,
+    /// Whether other namespaces may have the same hosts.
+    shares_hosts: bool,
+    /// What only an Ingress with options needs.
+    context: Option<Context>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Context {
+    summary: Option<Summary>,
+    /// The results of the snippets before, which may be overrides.
+    is_closed: bool,
+    balance: String,
+    policy: OptionMap,
+    settings: Settings,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Plan {
+    paths: Vec<PlannedPath>,
+    /// `None` for a plain Ingress.
+    annotated: Option<Annotated>,
+}
+
+/// What the paths of an Ingress with options refer to, and its other routes.
+#[derive(Default, Serialize)]
+struct Annotated {
+    targets: Vec<Target>,
+    variants: Vec<Variant>,
+    /// The complete arguments of `declare_route`.
+    redirects: Vec<Value>,
+    /// The aliases and redirecting names, each with the host whose certificate it needs.
+    extra_hosts: BTreeMap<String, String>,
+    borrowed_certificates: Vec<Borrowed>,
+}
+
+/// A path as the Ingress has it, with its route.
+#[derive(Serialize)]
+struct PlannedPath {
+    field: String,
+    host: Option<String>,
+    path: String,
+    #[serde(rename = "pathType")]
+    path_type: Value,
+    backend: Value,
+    route: PartialRoute,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<Finding>,
+    /// `None` for a plain Ingress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target: Option<PathTarget>,
+}
+
+/// The argument of `declare_route`, without its targets.
+#[derive(Serialize)]
+struct PartialRoute {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    name: String,
+    hosts: Vec<String>,
+    #[serde(rename = "match")]
+    matching: Match,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    claimed: Vec<String>,
+}
+
+#[derive(Default, Serialize)]
+struct PathTarget {
+    /// The position in [`Annotated::targets`], or `None` if the path is closed.
+    index: Option<usize>,
+    /// The position in [`Annotated::variants`], or `None` for a plain backend.
+    variant: Option<usize>,
+    /// The Service and the variant of the canary.
+    canary: Option<(ServiceRef, Option<usize>)>,
+    /// The backend that replaces one without endpoints.
+    fallback: Option<String>,
+    /// Whether its requests must reach no other route.
+    is_guarded: bool,
+}
+
+pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Plan> {
+    let Input { metadata, spec, facts, shares_hosts, context } = input;
+    let spec = spec.unwrap_or_default();
+    let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
+    let plan = match context.filter(|context| context.has_options(&hosts)) {
+        Some(context) if context.summary.as_ref().is_some_and(Summary::is_canary) => {
+            canary::report(translation, &metadata, &spec, &hosts)?;
+            return Ok(Plan { paths: Vec::new(), annotated: Some(Annotated::default()) });
+        }
+        Some(context) => annotated::translate(translation, &metadata, &spec, &hosts, context)?,
+        None => {
+            let paths = paths::list(&spec, None).into_iter().map(|path| PlannedPath::new(translation, path));
+            Plan { paths: paths.collect(), annotated: None }
+        }
+    };
+    if shares_hosts {
+        sharing::publish(translation, &metadata, &spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
+    }
+    Ok(plan)
+}
+
+impl Context {
+    fn has_options(&self, hosts: &Hosts<'_>) -> bool {
+        let needs_options = |summary: &Summary| summary.options.is_some() || summary.closed;
+        !self.policy.contains_key("passthrough")
+            && (self.summary.as_ref().is_some_and(needs_options) || hosts.any_needs_policy())
+    }
+}
+
+impl PlannedPath {
+    /// Plans a path as a plain Ingress has it.
+    fn new(translation: &mut Translation, path: IngressPath<'_>) -> Self {
+        let IngressPath { field, host, text, path_type, backend, matching, claimed, problem, warning, .. } = path;
+        if let Some(finding) = &warning {
+            translation.warn(finding);
+        }
+        let route = PartialRoute { name: String::new(), hosts: host.iter().cloned().collect(), matching, claimed };
+        Self {
+            field,
+            host,
+            path: text,
+            path_type: path_type.clone(),
+            backend: backend.clone(),
+            route,
+            problem,
+            target: None,
+        }
+    }
+}

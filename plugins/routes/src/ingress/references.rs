@@ -1,0 +1,292 @@
+//! Resolves the Secrets, Services and URLs that options refer to. Each step reports why it has no result.
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use route_model::{Destination, regex};
+use serde_json::{Value, json};
+use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, text_of};
+
+use super::{facts::Hosts, passwords, url};
+use crate::options::{OptionMap, Options, is_on};
+
+/// The references of one namespace.
+#[derive(Clone, Copy)]
+pub(crate) struct References<'a> {
+    pub(crate) namespace: &'a str,
+}
+
+/// What the references in some options lead to.
+#[derive(Default)]
+pub(crate) struct Resolved {
+    /// Whether a restriction cannot be enforced.
+    pub(crate) is_closed: bool,
+    pub(crate) auth: Option<Destination>,
+    pub(super) mirror: Option<Destination>,
+    pub(super) fallback: Option<String>,
+    /// The backend's directives, if the operator allows them.
+    pub(super) directives: Option<String>,
+}
+
+/// An option and its value. It may refer to any namespace if it is the operator's default.
+#[derive(Clone, Copy)]
+struct Source<'a>(&'a str, &'a str);
+
+impl References<'_> {
+    pub(super) fn resolve(
+        self,
+        translation: &mut Translation,
+        options: &Options,
+        hosts: &[String],
+    ) -> Result<Resolved> {
+        let mut resolved = self.resolve_access(translation, options, hosts)?;
+        if let Some(service) = &options.fallback_service {
+            resolved.fallback = self.share_service(translation, Source("fallback-service", service), "http")?;
+        } else if options.error_statuses.as_ref().is_some_and(|statuses| !statuses.is_empty()) {
+            let message = "the backend's errors are not replaced, because no Service has the error pages";
+            let hint = "set haptic.rs/fallback-service or a default backend, on the Ingress or in the setting \
+                default_annotations";
+            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        }
+        if let Some(url) = &options.mirror_url {
+            resolved.mirror = self.locate(translation, Source("mirror-url", url), hosts)?;
+        }
+        Ok(resolved)
+    }
+
+    /// Resolves only the references that can close the routes.
+    pub(crate) fn resolve_access(
+        self,
+        translation: &mut Translation,
+        options: &Options,
+        hosts: &[String],
+    ) -> Result<Resolved> {
+        let closes =
+            |translation: &mut Translation| translation.value(Query::setting("unenforced_access_control")) != "serve";
+        let mut resolved = Resolved::default();
+        let secrets = [
+            ("backend-ca-secret", &options.backend_ca_secret),
+            ("backend-client-secret", &options.backend_client_secret),
+        ];
+        for (option, secret) in secrets {
+            if let Some(secret) = secret.as_ref().filter(|secret| secret.contains('/')) {
+                resolved.is_closed |= !self.is_permitted(translation, "Secret", secret, Source(option, secret))?;
+            }
+        }
+        if let Some(text) = options.backend_directives.as_ref().filter(|text| !text.is_empty()) {
+            let is_allowed = translation.value(Query::raw_text("the annotation with HAProxy directives")) == true;
+            let restricts = regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth|return|redirect|lua)\b").is_match(text);
+            resolved.directives = is_allowed.then(|| text.clone());
+            resolved.is_closed |= restricts && !is_allowed && closes(translation);
+        }
+        if let Some(secret) = &options.basic_auth_secret {
+            let format = options.basic_auth_format.as_deref().unwrap_or("htpasswd");
+            resolved.is_closed |= !self.declare_users(translation, secret, format)?;
+        }
+        if let Some(url) = &options.auth_url {
+            resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), hosts)?;
+            resolved.is_closed |= resolved.auth.is_none();
+        } else if is_on(options.default_auth) && closes(translation) {
+            let message = "the Ingress asks for the default authentication, but there is none";
+            let hint = "set an auth-url in the setting default_annotations, or remove the annotation";
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+            resolved.is_closed = true;
+        }
+        let client = [&options.client_certificate, &options.client_ca_secret, &options.client_subject_pattern];
+        if options.client_certificate.as_deref() != Some("off") && client.iter().any(|option| option.is_some()) {
+            resolved.is_closed |= !self.verifies_clients(translation, options.client_ca(), hosts)?;
+        }
+        Ok(resolved)
+    }
+
+    /// Returns whether a Secret can verify client certificates.
+    pub(super) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
+        if !self.is_permitted(translation, "Secret", secret, Source("client-ca-secret", secret))? {
+            return Ok(false);
+        }
+        let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
+        let Some(authority): Option<Authority> = translation.get(Query::authority("secrets", namespace, name))? else {
+            translation.warn(&missing_secret(secret));
+            return Ok(false);
+        };
+        let invalid_list = (authority.revocations == Revocations::Invalid).then(|| "ca.crl is not PEM".to_owned());
+        let Some(problem) = authority.error.or(invalid_list) else { return Ok(true) };
+        let message = format!("Secret {secret} cannot verify client certificates: {problem}");
+        translation.warn(&Finding::warning(
+            Reason::UnresolvedReference,
+            message,
+            "store the CA certificates as PEM under ca.crt",
+        ));
+        Ok(false)
+    }
+
+    /// Returns whether all hosts verify their clients with this Secret.
+    fn verifies_clients(self, translation: &mut Translation, secret: Option<&str>, hosts: &[String]) -> Result<bool> {
+        let Some(secret) = secret else {
+            let message = "the Ingress asks for client certificates, but names no CA";
+            translation.warn(&Finding::invalid(message, "add the annotation for the CA's Secret"));
+            return Ok(false);
+        };
+        if !self.has_client_ca(translation, secret)? {
+            return Ok(false);
+        }
+        let (mut verifies, hint) = (true, "use one CA for each host");
+        for host in hosts {
+            let facts = Hosts::of_namespace(self.namespace).facts(translation, host)?;
+            translation.warn(&match facts.client_ca() {
+                Some(used) if used == secret => continue,
+                Some(used) => Finding::error(
+                    Reason::RouteConflict,
+                    format!("host {host} already verifies clients with Secret {used}"),
+                    hint,
+                ),
+                None => Finding::invalid("client certificates need a host in every rule", hint),
+            });
+            verifies = false;
+        }
+        Ok(verifies)
+    }
+
+    /// Returns whether anybody can log in.
+    fn declare_users(self, translation: &mut Translation, secret: &str, format: &str) -> Result<bool> {
+        if !self.is_permitted(translation, "Secret", secret, Source("basic-auth-secret", secret))? {
+            return Ok(false);
+        }
+        let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
+        let object = Query::object("secrets", &[namespace, name]);
+        let mut entries = |field: &str| -> OptionMap {
+            if format == "map" {
+                return translation.value(object.clone().field(&[field])).as_object().cloned().unwrap_or_default();
+            }
+            let file = translation.value(object.clone().field(&[field, "auth"]));
+            (!file.is_null()).then(|| ("auth".to_owned(), file)).into_iter().collect()
+        };
+        let (encoded, plain) = (entries("data"), entries("stringData"));
+        if translation.value(object.field(&["metadata", "name"])).is_null() {
+            translation.warn(&missing_secret(secret));
+            return Ok(false);
+        }
+        let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or_else(|| "?".to_owned())));
+        let data = decoded.chain(plain.into_iter().map(|(key, value)| (key, text_of(&value)))).collect();
+        Ok(passwords::declare(translation, namespace, secret, format, &data))
+    }
+
+    fn locate_auth(
+        self,
+        translation: &mut Translation,
+        url: &str,
+        service: Option<&str>,
+        hosts: &[String],
+    ) -> Result<Option<Destination>> {
+        let Some(service) = service else { return self.locate(translation, Source("auth-url", url), hosts) };
+        let protocol = if url.starts_with("https") { "https" } else { "http" };
+        let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+        let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        let backend = self.share_service(translation, Source("auth-service", service), protocol)?;
+        Ok(backend.map(|backend| Destination {
+            backend,
+            host: host.to_owned(),
+            path: path.to_owned(),
+            ..Destination::default()
+        }))
+    }
+
+    /// Returns the destination for a URL. A Service's name needs no DNS.
+    fn locate(
+        self,
+        translation: &mut Translation,
+        source: Source<'_>,
+        hosts: &[String],
+    ) -> Result<Option<Destination>> {
+        let domain: String = translation.get(Query::setting("external_names").field(&["cluster_domain"]))?;
+        let url = match url::read(source.0, source.1, self.namespace, hosts, &domain) {
+            Ok(url) => url,
+            Err(finding) => {
+                translation.warn(&finding);
+                return Ok(None);
+            }
+        };
+        let Some(service) = url.service.filter(|name| url.is_internal || !service_spec(translation, name).is_null())
+        else {
+            return Ok(Some(url.remote));
+        };
+        if !self.is_permitted(translation, "Service", &service, source)? {
+            return Ok(None);
+        }
+        let shared = if url.is_pod {
+            None
+        } else {
+            share_port(translation, &service, &url.remote.port.to_string(), &url.scheme)
+        };
+        let Some(backend) = shared else { return Ok(Some(url.remote)) };
+        Ok(Some(Destination { backend, host: url.remote.host, path: url.remote.path, ..Destination::default() }))
+    }
+
+    /// Returns the backend for `NAMESPACE/NAME[:PORT]`.
+    fn share_service(
+        self,
+        translation: &mut Translation,
+        source: Source<'_>,
+        protocol: &str,
+    ) -> Result<Option<String>> {
+        let (name, port) = source.1.split_once(':').unwrap_or((source.1, ""));
+        let is_permitted = self.is_permitted(translation, "Service", name, source)?;
+        Ok(is_permitted.then(|| share_port(translation, name, port, protocol)).flatten())
+    }
+
+    fn is_permitted(
+        self,
+        translation: &mut Translation,
+        kind: &str,
+        reference: &str,
+        Source(option, value): Source<'_>,
+    ) -> Result<bool> {
+        let owner = reference.split('/').next().unwrap_or_default();
+        if owner == self.namespace {
+            return Ok(true);
+        }
+        let setting = format!("shared_{}s", kind.to_ascii_lowercase());
+        let shared: Vec<String> = translation.get(Query::setting(&setting))?;
+        let is_shared = shared.iter().any(|it| it == "*" || it == reference || it.strip_suffix("/*") == Some(owner));
+        let is_open = kind == "Service"
+            && translation.value(Query::setting("external_names").field(&["cross_namespace"])) == true;
+        if is_shared
+            || is_open
+            || translation.value(Query::first("annotation-defaults", json!([])).field(&[option])) == value
+        {
+            return Ok(true);
+        }
+        let message = format!("an annotation refers to {kind} {reference} in another namespace");
+        let hint = format!("use one in the namespace of the Ingress, or add it to the setting {setting}");
+        translation.warn(&Finding::error(Reason::ReferenceNotPermitted, message, &hint));
+        Ok(false)
+    }
+}
+
+/// Returns the backend for a port of `NAMESPACE/NAME`, which all Ingresses share. The empty port selects the first.
+fn share_port(translation: &mut Translation, service: &str, wanted: &str, protocol: &str) -> Option<String> {
+    let (spec, (namespace, name)) = (service_spec(translation, service), service.split_once('/')?);
+    let is_wanted = |port: &&Value| wanted.is_empty() || text_of(&port["port"]) == wanted || port["name"] == wanted;
+    let ports = spec["ports"].as_array().into_iter().flatten();
+    let Some(port) = ports.filter(|port| port["protocol"].is_null() || port["protocol"] == "TCP").find(is_wanted)
+    else {
+        let problem =
+            if spec.is_null() { "does not exist".to_owned() } else { format!("has no port {wanted} for TCP") };
+        let hint = "create the Service or fix the annotation";
+        translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Service {service} {problem}"), hint));
+        return None;
+    };
+    translation.emit("annotation-services", json!([namespace, name, port["port"], protocol]), true.into());
+    Some(format!("{namespace}_-_{name}_{}:{protocol}", port["port"]))
+}
+
+fn service_spec(translation: &mut Translation, service: &str) -> Value {
+    translation.value(Query::object("services", &service.splitn(2, '/').collect::<Vec<_>>()).field(&["spec"]))
+}
+
+fn missing_secret(secret: &str) -> Finding {
+    let message = format!("Secret {secret} does not exist");
+    Finding::warning(Reason::UnresolvedReference, message, "create the Secret, and load the library ssl")
+}
+
+fn decode(value: &Value) -> Option<String> {
+    String::from_utf8(BASE64_STANDARD.decode(value.as_str()?.split_ascii_whitespace().collect::<String>()).ok()?).ok()
+}

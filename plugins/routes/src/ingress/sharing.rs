@@ -1,0 +1,57 @@
+//! The paths that the snippet `_ingress-sharing` compares between namespaces.
+
+use route_model::text;
+use serde_json::json;
+use translation::{Metadata, Translation};
+
+use super::Spec;
+
+const MAX_SEGMENTS: usize = 8;
+
+/// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`, and the keys above and below the Ingress's paths. An
+/// Ingress then reads only those, so that a host can have many tenants.
+pub(super) fn publish<'a>(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &'a Spec,
+    extra_hosts: impl Iterator<Item = &'a String>,
+) {
+    let own = spec.host_paths().map(|(host, path)| (host, path.text(), path.path_type == "Exact"));
+    let paths =
+        own.chain(extra_hosts.map(|host| (&**host, "/".to_owned(), false))).filter(|(host, ..)| !host.is_empty());
+    let (age, mut above, mut below) = (metadata.age(), Vec::new(), Vec::new());
+    for (host, text, is_exact) in paths {
+        let (label, domain) = host.split_once('.').unwrap_or((host, ""));
+        let segments = whole_segments(&text);
+        let key = |label: &str, depth: usize| json!([&[domain, label], &segments[..depth], &["/"]].concat());
+        let stem: String = segments.iter().flat_map(|segment| ["/", segment]).collect();
+        let (route, start) = (format!("{host}{}", if stem.is_empty() { "/" } else { &stem }), stem + "/");
+        let entry = json!({
+            "route": route, "prefix": (!is_exact).then_some(&route), "start": start,
+            "namespace": metadata.namespace, "name": metadata.name, "age": age,
+        });
+        translation.emit("ingress-paths", key(label, segments.len()), entry);
+        above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| json!([key(label, depth), route])));
+        if label != "*" {
+            above.extend((0..=segments.len()).map(|depth| json!([key("*", depth), route])));
+        }
+        if !is_exact {
+            let key = if label == "*" { vec![domain] } else { [&[domain, label], &segments[..]].concat() };
+            below.push(json!([key, route, start]));
+        }
+    }
+    translation.emit("ingress-own-paths", json!([metadata.namespace, metadata.name]), json!([age, above, below]));
+}
+
+/// Returns the literal segments at the start of a path. The last may be only the start of one.
+fn whole_segments(path: &str) -> Vec<&str> {
+    let mut segments = Vec::new();
+    for segment in path.strip_prefix('/').unwrap_or_default().split('/').take(MAX_SEGMENTS) {
+        let literal = text::word_prefix(segment, "._~%@:-");
+        segments.extend((!literal.is_empty()).then_some(literal));
+        if literal.is_empty() || literal != segment {
+            break;
+        }
+    }
+    segments
+}

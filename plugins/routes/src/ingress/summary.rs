@@ -1,0 +1,196 @@
+//! The first stage: the options of an Ingress and of its Services, and what other Ingresses need to know of them.
+
+use std::collections::BTreeMap;
+
+use route_model::regex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, text_of};
+
+use super::{Spec, facts, guards};
+use crate::{
+    annotations::{self, Origin, Settings, Table, basic},
+    options::OptionMap,
+};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    annotations: OptionMap,
+    /// The keys that other libraries implement.
+    claimed: Vec<String>,
+    tables: Vec<Table>,
+    /// The options of the setting `default_annotations`, and the setting itself.
+    defaults: OptionMap,
+    default_annotations: OptionMap,
+    settings: Settings,
+    /// Whether other units can still read what this one emits.
+    publishes: bool,
+}
+
+/// A value of the collection `ingress-options`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Summary {
+    /// The options with all defaults. `None` for a plain Ingress.
+    pub(super) options: Option<OptionMap>,
+    /// The options of a plain Ingress, which it needs if its host has a canary or a client CA.
+    #[serde(skip_serializing_if = "OptionMap::is_empty")]
+    pub(super) own: OptionMap,
+    /// Whether anything restricts access.
+    pub(super) protected: bool,
+    /// Whether a restriction cannot be enforced.
+    pub(super) closed: bool,
+    /// Whether the paths must be closed if the unit fails.
+    guarded: bool,
+    /// The keys that the library `ingress` must not report as unknown.
+    #[serde(skip_deserializing)]
+    handled: Vec<String>,
+    /// The options that a canary's main Ingress must have too.
+    #[serde(skip_serializing_if = "OptionMap::is_empty")]
+    pub(super) protection: OptionMap,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) services: BTreeMap<String, ServiceSummary>,
+    /// The keywords of the servers, if an option selects TLS passthrough.
+    passthrough: Option<OptionMap>,
+    /// What the library `ingress` reads itself, unless an override replaces its snippets. `None` without such keys.
+    pub(super) basic: Option<BasicSummary>,
+}
+
+/// The annotations of a Service, laid over those of the Ingress.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct ServiceSummary {
+    pub(super) options: OptionMap,
+    pub(super) closed: bool,
+    /// Whether one of the Service's own keys restricts access.
+    pub(super) restricts: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct BasicSummary {
+    pub(super) balance: String,
+    pub(super) policy: OptionMap,
+}
+
+pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summary> {
+    let Input { metadata, annotations: all, tables, settings, .. } = input;
+    let mut own = all.clone();
+    own.retain(|key, _| !input.claimed.contains(key));
+    let mut reader = annotations::Input::new(own, tables, &metadata.namespace, settings);
+    (reader.spec, reader.defaults) = (input.spec.unwrap_or_default(), input.defaults);
+    let services = service_annotations(translation, &reader)?;
+    let annotations::Summary { options, own, protected, closed, handled, protection } =
+        annotations::read(translation, &mut reader)?.summary;
+    let mut summary = Summary { options, own, protected, closed, handled, protection, ..Summary::default() };
+    if let Some(options) = summary.options.as_ref().filter(|_| input.publishes && !summary.is_canary()) {
+        facts::publish(translation, &metadata, &reader.spec, options)?;
+    }
+    summary.read_services(translation, &mut reader, services)?;
+    let snippet = all.get("haptic.rs/backend-snippet").map(text_of);
+    if snippet.is_some_and(|text| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(&text)) {
+        summary.protected = true;
+        summary.options.get_or_insert_with(|| summary.own.clone());
+    }
+    summary.read_passthrough(translation, &reader.settings);
+    summary.guarded = summary.protected || summary.closed || guards::has_restriction(&all, &input.default_annotations);
+    if all.keys().any(|key| basic::is_basic(key)) {
+        let basic = basic::of(&all);
+        let policy = basic.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect();
+        summary.basic = Some(BasicSummary { balance: basic.balance, policy });
+    }
+    if summary.options.is_some() {
+        summary.own.clear();
+    }
+    Ok(summary)
+}
+
+/// Returns the annotations of each Service that another controller's table may read.
+fn service_annotations(translation: &mut Translation, reader: &annotations::Input) -> Result<Vec<(String, OptionMap)>> {
+    let mut found = Vec::new();
+    for name in
+        distinct(reader.spec.services().filter(|_| reader.tables.len() > 1).map(|service| service.name).collect())
+    {
+        let query = Query::object("services", &[&reader.namespace, &name]).field(&["metadata", "annotations"]);
+        let mut annotations: OptionMap = translation.get(query)?;
+        annotations.retain(|key, _| reader.tables.iter().any(|table| table.has_prefix_of(key)));
+        found.extend((!annotations.is_empty()).then_some((name, annotations)));
+    }
+    translation.wait()?;
+    Ok(found)
+}
+
+impl Summary {
+    pub(super) fn is_canary(&self) -> bool {
+        self.is_on("canary")
+    }
+
+    fn is_on(&self, option: &str) -> bool {
+        self.options.as_ref().is_some_and(|options| options.get(option) == Some(&json!(true)))
+    }
+
+    fn read_services(
+        &mut self,
+        translation: &mut Translation,
+        reader: &mut annotations::Input,
+        services: Vec<(String, OptionMap)>,
+    ) -> Result<()> {
+        if services.is_empty() {
+            return Ok(());
+        }
+        let of_ingress = reader.annotations.clone();
+        let keys = of_ingress.keys().chain(services.iter().flat_map(|(_, annotations)| annotations.keys()));
+        let names: Vec<_> = keys.filter_map(|key| key.rsplit('/').next()).map(str::to_owned).collect();
+        reader.tables = translation.get(Query::tables(&names))?;
+        translation.wait()?;
+        for (name, mut own) in services {
+            let rows = |key: &str| reader.tables.iter().filter_map(|table| table.service_key_restricts(key)).max();
+            own.retain(|key, _| rows(key).is_some());
+            if own.is_empty() {
+                continue;
+            }
+            let restricts = own.keys().any(|key| rows(key) == Some(true));
+            let mut service = ServiceSummary { restricts, ..ServiceSummary::default() };
+            self.protected |= restricts;
+            if !self.is_canary() && !self.is_on("tls-passthrough") {
+                reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
+                reader.annotations = of_ingress.clone().into_iter().chain(own).collect();
+                let summary = annotations::read(translation, reader)?.summary;
+                (service.options, service.closed) = (summary.options.unwrap_or_default(), summary.closed);
+            }
+            self.services.insert(name, service);
+        }
+        Ok(())
+    }
+
+    fn read_passthrough(&mut self, translation: &mut Translation, settings: &Settings) {
+        if self.closed || !self.is_on("tls-passthrough") {
+            return;
+        }
+        if self.protected || !settings.tls_passthrough {
+            self.closed = true;
+            return translation.warn(&if self.protected {
+                Finding::invalid("TLS passthrough cannot enforce access control", "remove one of the two")
+            } else {
+                Finding::invalid(
+                    "TLS passthrough is not enabled",
+                    "load the library ssl and set extraContext.tls_passthrough",
+                )
+            });
+        }
+        let keyword = match self.options.take().unwrap_or_default().get("proxy-protocol").and_then(Value::as_str) {
+            None | Some("off") => None,
+            Some("v1") => Some("send_proxy"),
+            Some(_) => Some("send_proxy_v2"),
+        };
+        self.passthrough = Some(keyword.into_iter().map(|keyword| (keyword.to_owned(), true.into())).collect());
+        let is_ignored = |name: &&str| !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(name);
+        let ignored: Vec<_> = self.own.keys().map(String::as_str).filter(is_ignored).collect();
+        if !ignored.is_empty() {
+            let message = format!("these options have no effect with TLS passthrough: {}", ignored.join(", "));
+            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove their annotations"));
+        }
+    }
+}

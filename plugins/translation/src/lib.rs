@@ -1,0 +1,145 @@
+//! The protocol between the templates of the bundled libraries and the filters that translate objects for them.
+//!
+//! A filter is pure, so it cannot read an object or declare anything. It returns the lookups that it lacks instead. The
+//! macro `translate` performs them and calls the filter again, until it returns a value and the function calls to make.
+#![forbid(unsafe_code)]
+
+mod calls;
+mod finding;
+mod lookups;
+mod objects;
+pub mod testing;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub use calls::Phase;
+pub use finding::{FIX_ANNOTATION, Finding, Reason, Severity};
+use haptic_plugin_sdk::FilterError;
+pub use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
+pub use objects::{Metadata, controller_key_name, text_of, without_nulls};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+/// One attempt to translate an object.
+#[derive(Default)]
+pub struct Translation {
+    /// The results of earlier lookups, by the JSON of their query.
+    found: BTreeMap<String, Value>,
+    missing: BTreeMap<String, Query>,
+    calls: Vec<calls::Call>,
+}
+
+/// The reason why an attempt has no value.
+#[derive(Debug)]
+pub enum Stop {
+    /// The template must perform the missing lookups first.
+    Waiting,
+    /// The unit or part fails, after the calls so far.
+    Failed(Finding),
+}
+
+pub type Result<T> = std::result::Result<T, Stop>;
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Response<T> {
+    Incomplete { lookups: Vec<Query> },
+    Complete { calls: Vec<calls::Call>, value: Option<T> },
+}
+
+/// Lists the filters of a plugin. Each is wrapped in [`translating`], [`direct`] or [`with_text`].
+#[macro_export]
+macro_rules! filters {
+    ($($name:literal => $wrapper:ident($function:path): $doc:literal,)*) => {
+        &[$(haptic_plugin_sdk::Filter::with_json_text($name, $doc, |_, text, arguments| {
+            arguments.bind([]).and_then(|[]| $crate::$wrapper($function, text))
+        })),*]
+    };
+}
+
+/// Runs a filter for the macro `translate`, whose value is the input and the results of the lookups so far.
+pub fn translating<I: DeserializeOwned, O: Serialize>(
+    function: fn(&mut Translation, I) -> Result<O>,
+    text: &str,
+) -> std::result::Result<String, FilterError> {
+    let (input, found): (I, Vec<(Value, Value)>) = decode(text)?;
+    let mut translation = Translation::with_results(found);
+    let result = function(&mut translation, input);
+    if !translation.missing.is_empty() {
+        return encode(&Response::<O>::Incomplete { lookups: translation.missing.into_values().collect() });
+    }
+    if let Err(Stop::Failed(finding)) = &result {
+        translation.fail(finding);
+    }
+    encode(&Response::Complete { calls: translation.calls, value: result.ok() })
+}
+
+/// Runs a filter that needs no lookups and declares nothing.
+pub fn direct<I: DeserializeOwned, O: Serialize>(
+    function: fn(I) -> O,
+    text: &str,
+) -> std::result::Result<String, FilterError> {
+    encode(&function(decode(text)?))
+}
+
+/// Runs a filter that decodes its input itself.
+pub fn with_text<O: Serialize>(
+    function: fn(&str) -> std::result::Result<O, FilterError>,
+    text: &str,
+) -> std::result::Result<String, FilterError> {
+    encode(&function(text)?)
+}
+
+pub fn parse<T: DeserializeOwned>(value: &Value) -> std::result::Result<T, String> {
+    T::deserialize(value).map_err(|error| error.to_string())
+}
+
+/// Returns the first of each text, ignoring case.
+pub fn distinct(mut texts: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    texts.retain(|text| seen.insert(text.to_ascii_lowercase()));
+    texts
+}
+
+pub fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+    Some(items).filter(|items| !items.is_empty())
+}
+
+pub fn pair(first: &str, second: &str) -> [String; 2] {
+    [first.to_owned(), second.to_owned()]
+}
+
+pub fn decode<T: DeserializeOwned>(text: &str) -> std::result::Result<T, FilterError> {
+    serde_json::from_str(text).map_err(|error| refusal(&error))
+}
+
+/// Drops the position, because it refers to JSON that no user has written.
+fn refusal(error: &serde_json::Error) -> FilterError {
+    let message = error.to_string();
+    FilterError::refused(message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start))
+}
+
+fn encode<T: Serialize>(value: &T) -> std::result::Result<String, FilterError> {
+    serde_json::to_string(value).map_err(|error| FilterError::failed(format!("cannot encode the result: {error}")))
+}
+
+impl Translation {
+    fn with_results(found: Vec<(Value, Value)>) -> Self {
+        Self {
+            found: found.into_iter().map(|(query, result)| (query.to_string(), result)).collect(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Stop {
+    pub fn invalid(message: String, hint: &str) -> Self {
+        Self::Failed(Finding::invalid(message, hint))
+    }
+}
+
+impl From<String> for Stop {
+    fn from(message: String) -> Self {
+        Self::invalid(message, "fix the object; `kubectl explain` lists the types of its fields")
+    }
+}
