@@ -282,6 +282,12 @@ bench: haproxies build-bench guests ## Benchmark renders, changes, plugin calls 
 	cd tests/bench/native && $(CARGO) build --release
 	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH)
 
+.PHONY: bench-baseline
+bench-baseline: haproxies build-debug build ## Benchmark a cold render and a start against the previous release
+	tests/tools/install-previous-release.sh $(HAPTIC_CACHE)/previous-release-optimised release
+	HAPTIC_BIN=$(RELEASE) HAPTIC_BASELINE_BIN=$(HAPTIC_CACHE)/previous-release-optimised/haptic \
+	  $(CARGO_TARGET_DIR)/debug/haptic-bench baseline
+
 .PHONY: bench-gateway
 bench-gateway: haproxies build-bench ## Benchmark route changes of Gateway API against those of Ingress
 	$(BENCH) gateway

@@ -1,17 +1,20 @@
 #!/usr/bin/env bash
-# Builds the previous release from git history, for the upgrade test:
+# Builds the previous release from git history, for the upgrade test and for benchmarks:
 #
-#   ROOT/haptic    its debug binary
+#   ROOT/haptic    its binary
 #   ROOT/charts    its charts, with their libraries and CRDs
 #
-# usage: install-previous-release.sh ROOT      with the environment of the Makefile, after `make build-debug`
+# usage: install-previous-release.sh ROOT [PROFILE]      with the environment of the Makefile
+#
+# PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
 # The build reuses the compiled dependencies in CARGO_TARGET_DIR and embeds the current built-in plugins, so it compiles
 # only haptic's own crates. An existing build of the same commit is reused.
 set -euo pipefail
 
 COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
-ROOT=${1:?usage: install-previous-release.sh ROOT}
+ROOT=${1:?usage: install-previous-release.sh ROOT [PROFILE]}
+PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 
 say() { printf 'previous release: %s\n' "$*"; }
@@ -32,21 +35,28 @@ trap 'rm -rf "$work"' EXIT
 git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$work"
 cd "$work"
 
-# The current profiles make the dependencies identical to those that are already compiled. haptic's own crates are not
-# optimised, which shortens their build.
+# The current profiles make the dependencies identical to those that are already compiled.
+if [ "$PROFILE" = dev ]; then
+  # haptic's own crates are not optimised, which shortens their build. Selecting a test enables the features of the
+  # dev-dependencies, as in `make build-debug`.
+  profiles='/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
+  selection=(--workspace --bin haptic --test sources)
+else
+  profiles='/^\[profile\.release\]/,/^\[profile\.dist\]/{/^\[profile\.dist\]/d; /^haptic-plugin-host/d; p}'
+  selection=(--release -p haptic)
+fi
 {
   sed '/^\[profile\./,$d' Cargo.toml
-  sed -n '/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p' "$REPOSITORY/Cargo.toml"
+  sed -n "$profiles" "$REPOSITORY/Cargo.toml"
 } >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
 
-# Selecting a test enables the features of the dev-dependencies, as in `make build-debug`. A separate target directory
-# keeps the current binary in place.
+# A separate target directory keeps the current binary in place.
 CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
-  "${CARGO:-cargo}" build --target-dir "$work/target" --locked --workspace --bin haptic --test sources
+  "${CARGO:-cargo}" build --target-dir "$work/target" --locked "${selection[@]}"
 
 rm -rf "$ROOT/charts" "$ROOT/haptic"
-cp target/debug/haptic "$ROOT/haptic"
+cp "target/${PROFILE/dev/debug}/haptic" "$ROOT/haptic"
 cp -RL charts "$ROOT/charts"
 echo "$COMMIT" >"$ROOT/commit"
 say "built ${COMMIT:0:7} in $SECONDS s"

@@ -10,10 +10,12 @@
 //! - `kubernetes [SCENARIO...] [OPTION...]`: the Helm chart in a real cluster. `kubernetes --help` lists the arguments.
 //!   Requires root and HAPTIC_REGISTRY_TOOLS_DIR.
 //! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 1,000 and 10,000 routes by default.
+//! - `baseline [ROUTES]`: a cold render and a start against HAPTIC_BASELINE_BIN, with 20,000 routes by default.
 //! - `requests [ROUNDS [REQUESTS]]`: HAProxy's CPU time per request. Requires wrk. A debug build is enough.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod admission;
+mod baseline;
 mod cluster;
 mod kubernetes;
 mod live;
@@ -53,11 +55,12 @@ fn main() -> Result<()> {
         }
         [] | ["plugins" | "admission" | "kubernetes", ..] | ["gateway"] => ROUTES,
         ["requests", ..] => requests::ROUTES,
-        ["gateway", number, ..] => {
-            number.parse().context("the argument after `gateway` must be a number of routes")?
+        ["baseline"] => baseline::ROUTES,
+        [name @ ("gateway" | "baseline"), number, ..] => {
+            number.parse().with_context(|| format!("the argument after `{name}` must be a number of routes"))?
         }
         [number, ..] => number.parse().context(
-            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission` or `requests`",
+            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission`, `baseline` or `requests`",
         )?,
     };
     let env_path = |name: &str| env::var_os(name).map(PathBuf::from).with_context(|| format!("{name} is not set"));
@@ -88,6 +91,9 @@ fn main() -> Result<()> {
     }
     if let Some((&"kubernetes", arguments)) = arguments.split_first() {
         return kubernetes::measure(arguments);
+    }
+    if arguments.first() == Some(&"baseline") {
+        return baseline::measure(&subject);
     }
     if arguments.first() == Some(&"gateway") {
         return live::gateway::measure(&subject);
