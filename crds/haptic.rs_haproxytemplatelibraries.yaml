@@ -450,6 +450,16 @@ spec:
                 additionalProperties:
                   description: A Kubernetes resource that the controller watches. Templates read it as `resources.NAME`.
                   properties:
+                    addressList:
+                      description: |-
+                        The list in the status of these objects that gets the addresses of `controller.ingressStatus` while they are
+                        served, such as `loadBalancer.ingress`. Its items have the field `ip` or `hostname`. Default: the list that a
+                        bundled library names for the same resource, if any.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      pattern: ^[A-Za-z0-9]+(\.[A-Za-z0-9]+)*$
+                      type: string
                     apiVersion:
                       description: The API group and version, such as `v1` or `networking.k8s.io/v1`. Set either this or `apiVersions`.
                       maxLength: 253
