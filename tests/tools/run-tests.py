@@ -28,6 +28,7 @@ SUITE_TIMEOUT_SECONDS = 30 * 60
 # On a full disk, a test cluster does not start and every test waits for it.
 MIN_FREE_BYTES = 2 << 30
 SLOWEST_SHOWN = 10
+POD_USER = 65532
 
 
 @dataclass(frozen=True)
@@ -134,7 +135,7 @@ def report_times(tests: list[TestResult]) -> None:
 
 
 def compile_plugins() -> None:
-    """Fills the plugin cache that the end-to-end tests share, so that the first ones do not all compile the same modules."""
+    """Fills the plugin caches that the end-to-end tests share, so that the first ones do not all compile the same modules."""
     binary, plugins = os.environ.get("HAPTIC_BIN"), os.environ.get("HAPTIC_PLUGINS_DIR")
     if not binary or not plugins:
         return
@@ -146,6 +147,11 @@ def compile_plugins() -> None:
         for name in ("routes", "gateway-api"):
             command = [binary, "plugin", "inspect", f"{plugins}/{name}.wasm"]
             subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stdout=subprocess.DEVNULL, check=True)
+    if os.geteuid() == 0:
+        # A cache must belong to its user, so the controllers in clusters get a copy.
+        pods = shutil.copytree(shared, shared.with_name("e2e-pod-plugin-cache"), dirs_exist_ok=True)
+        for path in (pods, *pods.rglob("*")):
+            os.chown(path, POD_USER, POD_USER)
 
 
 def main() -> None:
