@@ -96,7 +96,12 @@ impl Listeners<'_> {
         let is_for_others = port.family == Family::Tls
             && !has_certificates(listener)
             && self.all.iter().any(|other| other.port == listener.port && has_certificates(other));
-        if port.requires_clients && !is_for_others {
+        if port.requires_clients && port.family == Family::Http {
+            // Gateway API requires that an HTTP listener is accepted.
+            let message = format!("listener {}: spec.tls.frontend.perPort has no effect on plain HTTP", listener.name);
+            let hint = "clients of this port need no certificate; use the protocol HTTPS, or remove the entry";
+            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
+        } else if port.requires_clients && !is_for_others {
             let message = "spec.tls.frontend.perPort requires client certificates on this port, but the listener does \
                 not terminate TLS; terminate it, or remove the entry";
             return Some(Problem::new(Reason::UnsupportedValue, message));

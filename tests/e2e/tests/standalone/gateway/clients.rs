@@ -107,6 +107,7 @@ impl Scene {
             { "port": PASSTHROUGH, "tls": validation("ca", "AllowValidOnly") },
             { "port": OPTIONAL, "tls": validation("ca", "AllowInsecureFallback") },
             { "port": OTHER, "tls": validation("other", "AllowValidOnly") },
+            { "port": PLAIN, "tls": validation("ca", "AllowValidOnly") },
         ] });
         let section = |name| json!({ "name": "mtls", "sectionName": name });
         let routes = [
