@@ -1,15 +1,29 @@
 //! The command line.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::{
-    agent::AgentOptions, crds::CrdsOptions, demo_secret::DemoSecret, diff::DiffOptions, doctor::DoctorOptions,
-    echo::EchoBackend, explain::ExplainOptions, init::InitOptions, library::LibraryCommand, migrate::MigrateOptions,
-    plugin::PluginCommand, preflight::PreflightOptions, probe::ProbeOptions, rbac::RbacOptions, render::RenderOptions,
-    request_test::SandboxCommand, run::RunOptions, validate::ValidateOptions,
+    agent::AgentOptions,
+    crds::CrdsOptions,
+    demo_secret::DemoSecret,
+    diff::DiffOptions,
+    doctor::DoctorOptions,
+    echo::EchoBackend,
+    explain::ExplainOptions,
+    init::InitOptions,
+    library::LibraryCommand,
+    migrate::{MigrateOptions, compare::CompareOptions},
+    plugin::PluginCommand,
+    preflight::PreflightOptions,
+    probe::ProbeOptions,
+    rbac::RbacOptions,
+    render::RenderOptions,
+    request_test::SandboxCommand,
+    run::RunOptions,
+    validate::ValidateOptions,
     webhook_configuration::WebhookConfigurationOptions,
 };
 
@@ -48,7 +62,7 @@ pub(crate) enum Command {
     /// Test a configuration against existing cluster objects before installing it
     Preflight(PreflightOptions),
     /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values
-    Migrate(MigrateOptions),
+    Migrate(Box<Migrate>),
     /// Check this machine or an installation in a cluster, with a next step for each problem
     Doctor(DoctorOptions),
     /// List, print or export the bundled template libraries
@@ -100,8 +114,34 @@ pub(crate) enum Command {
 }
 
 #[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct Migrate {
+    #[command(subcommand)]
+    command: Option<MigrateCommand>,
+    #[command(flatten)]
+    options: MigrateOptions,
+}
+
+#[derive(Subcommand, Debug)]
+enum MigrateCommand {
+    /// Send the same requests to the old and the new controller, and show where the responses differ
+    Compare(CompareOptions),
+}
+
+#[derive(Args, Debug)]
 pub(crate) struct EchoOptions {
     /// Listen address and name of a backend; can be repeated
     #[arg(required = true, value_name = "ADDRESS:PORT=NAME")]
     pub(crate) backends: Vec<EchoBackend>,
+}
+
+// === impl Migrate ===
+
+impl Migrate {
+    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        match self.command {
+            Some(MigrateCommand::Compare(options)) => crate::blocking(options.run()),
+            None => self.options.run(),
+        }
+    }
 }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 20] = [
+const HOST_CRATES: [(&str, &[&str], &str); 21] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -59,6 +59,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 20] = [
         &["haptic-model", "haptic-haproxy", "haptic-agent-api"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
+    ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
         "haptic-pipeline",
@@ -152,6 +153,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 20] = [
             "haptic-admin",
             "haptic-certificates",
             "haptic-controller",
+            "haptic-compare",
         ],
         "the binary wires all crates together and nothing depends on it",
     ),

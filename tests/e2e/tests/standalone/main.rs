@@ -5,6 +5,7 @@ mod annotations;
 mod authoring;
 mod changes;
 mod commands;
+mod compare;
 mod compatibility;
 mod compiler;
 mod example;
