@@ -27,6 +27,9 @@ spec:
           path-type: begin
           ignore-case: begin
           https-redirect: tls
+          default-backend-for-all: true
+          basic-auth-forward: true
+          affinity-private: true
           https-redirect-code: 302
           redirect-from-code: 302
           hsts: max-age=15768000
@@ -38,12 +41,12 @@ spec:
           # Paths and hosts
           path-type: {values: {begin: begin, exact: exact, prefix: prefix, regex: regex}, text: "Selects how `ImplementationSpecific` paths match. The default, `begin`, is a string prefix and the only type that ignores case."}
           rewrite-target: {option: ingress-rewrite, pattern: "/(?:[A-Za-z0-9._~!()*+,=:@/%-]|\\\\[1-9]){0,512}", expected: "a path, with `\\1` for a group of a regex path", service: true, text: "Replaces the part of the path that the rule matched. With `path-type: regex`, it replaces the whole path."}
-          server-alias: {option: host-aliases, form: hosts, class: approximated, text: Serves the first host under another name., difference: The alias gets only this Ingress's paths.}
+          server-alias: {option: host-aliases, form: hosts, text: Serves this Ingress's paths of the first host under another name.}
           server-alias-regex: {class: unsupported, text: Hosts cannot be regular expressions. Use `server-alias` or a wildcard host.}
           http-header-match: &header-match {class: unsupported, access: true, text: Routes only the requests that have a header. Use an HTTPRoute or `haptic.rs/canary-header`.}
           http-header-match-regex: *header-match
           http-frontend: {class: unsupported, access: true, text: Serves the Ingress only on other ports. Use a Gateway.}
-          ssl-passthrough: {option: tls-passthrough, form: boolean, access: true, reload: true, class: approximated, text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`., difference: The only path must be `/`.}
+          ssl-passthrough: {option: tls-passthrough, form: boolean, access: true, reload: true, text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. The only path must be `/`.}
           ssl-passthrough-http-port: {class: unsupported, text: HTTP requests for a passthrough host are always redirected to HTTPS.}
           tcp-service-port: {class: unsupported, access: true, text: Serves the Ingress only as TCP on this port. Use the setting `tcp_services`.}
           tcp-service-proxy-protocol: &tcp {class: no-effect, text: It belongs to `tcp-service-port`.}
@@ -59,11 +62,11 @@ spec:
           redirect-from-code: {values: *codes, text: The status of `redirect-from`. The default is 302.}
           redirect-from-regex: {class: unsupported, text: Hosts cannot be regular expressions. Use `redirect-from`.}
           # Headers
-          request-set-headers: {option: ingress-request-set, form: haproxy-ingress-headers, service: true, class: approximated, text: Sets request headers., difference: &fetches Only common sample fetches are translated.}
-          headers: {option: ingress-headers, form: haproxy-ingress-headers, service: true, class: approximated, text: "The older name of `request-set-headers`, which wins if both are set.", difference: *fetches}
+          request-set-headers: {option: ingress-request-set, form: haproxy-ingress-headers, service: true, text: Sets request headers. Common sample fetches are translated.}
+          headers: {option: ingress-headers, form: haproxy-ingress-headers, service: true, text: "The older name of `request-set-headers`, which wins if both are set."}
           request-add-headers: {option: ingress-request-add, form: haproxy-ingress-headers, service: true, class: approximated, text: Adds request headers., difference: &replaces It replaces a header of the same name.}
           request-del-headers: {option: remove-request-headers, form: names, service: true, text: Removes request headers.}
-          response-set-headers: {option: ingress-response-set, form: haproxy-ingress-headers, service: true, class: approximated, text: Sets response headers., difference: *fetches}
+          response-set-headers: {option: ingress-response-set, form: haproxy-ingress-headers, service: true, text: Sets response headers. Common sample fetches are translated.}
           response-add-headers: {option: ingress-response-add, form: haproxy-ingress-headers, service: true, class: approximated, text: Adds response headers., difference: *replaces}
           response-del-headers: {option: remove-response-headers, form: names, service: true, text: Removes response headers.}
           forwardfor: {class: no-effect, text: "It is a global key of the original controller. HAProxy replaces `X-Forwarded-For`, unless the client is in the setting `trusted_proxies`."}
@@ -88,13 +91,13 @@ spec:
           # Access control
           allowlist-source-range: {option: ingress-allowlist, form: haproxy-ingress-allowlist, access: true, service: true, text: "Rejects all other clients, and the exceptions, with 403."}
           whitelist-source-range: {option: ingress-whitelist, form: haproxy-ingress-allowlist, access: true, service: true, text: "The older name of `allowlist-source-range`, which wins if both are set."}
-          denylist-source-range: {option: deny-list, form: networks, access: true, service: true, class: approximated, text: Rejects these clients with 403., difference: Exceptions with `!` are not supported.}
+          denylist-source-range: {option: deny-list, form: networks, access: true, service: true, text: Rejects these clients with 403. Exceptions with `!` are not supported.}
           allowlist-source-header: {option: client-address-header, form: name, access: true, service: true, class: approximated, text: "Takes the client's address from this header. Every client can set it, so prefer the setting `trusted_proxies`.", difference: The limits and the backend also get this address.}
-          auth-secret: {option: basic-auth-secret, form: secret, access: true, service: true, class: approximated, text: Requires a user name and password from the Secret's key `auth`., difference: "`file://` is not supported."}
+          auth-secret: {option: basic-auth-secret, form: secret, access: true, service: true, text: "Requires a user name and password from the Secret's key `auth`. `file://` is not supported."}
           auth-type: {option: basic-auth-format, values: {basic: htpasswd}, access: true, service: true, text: "It is optional, because `auth-secret` enables basic authentication."}
           auth-realm: {option: basic-auth-realm, form: text, service: true, text: The realm in the password prompt. The default is `localhost`.}
-          auth-url: {option: ingress-auth, form: haproxy-ingress-auth-url, access: true, service: true, class: approximated, text: "Sends each request's headers to this URL or Service. 2xx allows the request.", difference: "Only redirects, 401 and 403 reach the client, and any other result gives 500. A Service is reached without TLS."}
-          auth-method: {values: {get: GET, head: HEAD, post: POST, put: PUT, patch: PATCH, delete: DELETE, options: OPTIONS}, access: true, service: true, class: approximated, text: The method of the authentication request. The default is GET., difference: "`*` is not supported. The service gets the client's method in `X-Original-Method`."}
+          auth-url: {option: ingress-auth, form: haproxy-ingress-auth-url, access: true, service: true, class: approximated, text: "Sends each request's headers to this URL or Service. 2xx allows the request. The client gets the status, the headers and the body of a denial.", difference: A Service is reached without TLS.}
+          auth-method: {values: {get: GET, head: HEAD, post: POST, put: PUT, patch: PATCH, delete: DELETE, options: OPTIONS}, access: true, service: true, text: "The method of the authentication request. The default is GET. `*` is not supported, but the service gets the client's method in `X-Original-Method`."}
           auth-signin: {form: haproxy-ingress-location, service: true, text: Redirects to this URL if the authentication service denies the request.}
           auth-headers-succeed: {option: auth-response-headers, form: haproxy-ingress-auth-headers, access: true, service: true, text: Copies these headers from the authentication response to the request. The default is `*`.}
           auth-headers-request: {class: unsupported, harmless: ["*"], service: true, text: The authentication service gets all headers of the request.}
@@ -102,7 +105,7 @@ spec:
           auth-external-placement: {class: no-effect, service: true, text: Authentication always runs after routing.}
           oauth: {option: ingress-oauth, values: {oauth2_proxy: true, oauth2-proxy: true}, access: true, service: true, text: "Requires a login through oauth2-proxy, which an Ingress of the namespace must serve under `oauth-uri-prefix`. `auth-url` wins if both are set."}
           oauth-uri-prefix: {option: ingress-oauth-prefix, pattern: "(?:/[A-Za-z0-9._~-]{1,64}){1,8}/?", expected: a path other than /, access: true, service: true, text: The path of oauth2-proxy. The default is `/oauth2`.}
-          oauth-headers: {option: ingress-oauth-headers, form: haproxy-ingress-oauth-headers, access: true, service: true, class: approximated, text: Copies these headers from oauth2-proxy's response to the request. The default is `X-Auth-Request-Email`., difference: "In `NAME:SOURCE`, the source must be the header of the same name."}
+          oauth-headers: {option: ingress-oauth-headers, form: haproxy-ingress-oauth-headers, access: true, service: true, text: "Copies these headers from oauth2-proxy's response to the request. The default is `X-Auth-Request-Email`. In `NAME:SOURCE`, the source must be the header of the same name."}
           auth-tls-secret: {option: client-ca-secret, form: secret, access: true, reload: true, class: approximated, text: "Verifies client certificates with the Secret's `ca.crt`, and sets the `X-SSL-Client-*` headers.", difference: "Only this Ingress's paths require a certificate, not the whole host. A request without one gets 400. `X-SSL-Client-DN` has the form `CN=a,O=b`, and the fingerprint is in lower case."}
           auth-tls-verify-client: {option: client-certificate, values: {"on": required, "true": required, optional: optional, optional_no_ca: optional, "off": "off"}, access: true, class: approximated, text: Whether a client certificate is needed. The default is `on`., difference: "`optional_no_ca` verifies the certificate, like `optional`."}
           auth-tls-error-page: {option: client-error-page, form: haproxy-ingress-location, class: approximated, text: Redirects clients without a valid certificate., difference: Only clients without any certificate are redirected.}
@@ -150,8 +153,8 @@ spec:
           backend-server-slots-increment: *slots
           backend-server-naming: &naming {class: no-effect, service: true, text: "A server's name and its place in a hash do not depend on the other servers."}
           assign-backend-server-id: *naming
-          config-backend: {option: ingress-config, form: lines, service: true, reload: true, class: approximated, text: Adds HAProxy directives to the backend., difference: &raw "It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes."}
-          config-backend-late: {option: ingress-config-late, form: lines, service: true, reload: true, class: approximated, text: The same as `config-backend`., difference: *raw}
+          config-backend: {option: ingress-config, form: lines, service: true, reload: true, text: "Adds HAProxy directives to the backend. It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes."}
+          config-backend-late: {option: ingress-config-late, form: lines, service: true, reload: true, text: The same as `config-backend`.}
           config-backend-early: {option: ingress-config-early, form: lines, service: true, reload: true, class: approximated, text: Adds HAProxy directives before those of `config-backend`., difference: "They run after the rules of other annotations, and require `templating.rawText: Allowed`."}
           peers-table: {class: unsupported, service: true, text: HAProxy pods share no stick tables.}
           var-namespace: {class: no-effect, text: The variable `txn.namespace` is not set.}
@@ -168,7 +171,7 @@ spec:
           session-cookie-value-strategy: *cookie-value
           # Health checks
           health-check-uri: {option: check-path, pattern: "/[A-Za-z0-9._~/?=&+,:@-]{0,255}", expected: a path, service: true, reload: true, class: approximated, text: Checks the endpoints with requests for this path., difference: "The method is GET, not OPTIONS."}
-          health-check-interval: {option: check-interval, form: haproxy-time, min: 100, service: true, class: approximated, text: The interval of the health checks. The default is `2s`., difference: Checks are off unless a `health-check-*` key is set. Endpoints that are not ready never get traffic.}
+          health-check-interval: {option: check-interval, form: haproxy-time, min: 100, service: true, text: The interval of the health checks. The default is `2s`. Checks are off unless a `health-check-*` key is set. Endpoints that are not ready never get traffic.}
           backend-check-interval: {option: ingress-check-interval, form: haproxy-time, min: 100, service: true, text: "The older name of `health-check-interval`, which wins if both are set."}
           health-check-port: {option: check-port, form: integer, min: 1, max: 65535, service: true, text: The port of the health checks.}
           health-check-rise-count: {option: check-rise, form: integer, min: 1, max: 1000, service: true, text: The passed checks after which a server is up. The default is 2.}

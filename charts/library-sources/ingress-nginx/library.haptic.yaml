@@ -7,9 +7,25 @@ spec:
   revision: "1"
   requires: {libraries: [annotations]}
   recommends: {plugins: [nginx]}
+  extraContextSchema:
+    nginx_defaults:
+      description: Where the routes of ingress-nginx's Ingresses follow nginx instead of HAProxy.
+      type: object
+      properties:
+        original_path: {description: "Sends the path to the backend as the client spelt it. Routes and guards still use the normalised one.", type: boolean}
+        raw_urls: {description: "Accepts bytes above 127 in the URL of an HTTP/1 request, on every route.", type: boolean}
+        forwarded_host: {description: "Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.", type: boolean}
+        underscores_in_headers: {description: Passes request headers with `_` in their name. Otherwise they are dropped., type: boolean}
+        backend_server_header: {description: Passes the backend's `Server` header. Otherwise it is dropped., type: boolean}
   extraContext:
     connect_timeout: 5s
     server_timeout: 60s
+    nginx_defaults:
+      original_path: true
+      raw_urls: true
+      forwarded_host: true
+      underscores_in_headers: false
+      backend_server_header: false
     annotation_forms:
       nginx-next-upstream: {expected: "`off`, or some of error, timeout, invalid_header, non_idempotent and http_STATUS"}
       nginx-replacement: {expected: "two words, the text to replace and its replacement, or `off`"}
@@ -20,6 +36,7 @@ spec:
         prefixes: [nginx.ingress.kubernetes.io/]
         finish: ingress-nginx-options
         defaults:
+          like-nginx: true
           path-type: begin
           https-redirect: tls
           hsts: max-age=31536000; includeSubDomains
@@ -32,20 +49,21 @@ spec:
           cors-max-age: 1728000000
         keys:
           # Paths and hosts
-          use-regex: {form: boolean, class: approximated, text: Reads the paths as case-insensitive regular expressions., difference: "Other Ingresses of the host keep their plain, case-sensitive paths."}
+          use-regex: {form: boolean, text: Reads the paths of the host's Ingresses in this namespace as case-insensitive regular expressions.}
           rewrite-target: {option: nginx-rewrite, form: template, text: "Replaces the whole path, and implies `use-regex`. A URL redirects with 302."}
           x-forwarded-prefix: {option: nginx-forwarded-prefix, form: template, text: "Sets `X-Forwarded-Prefix`, together with `rewrite-target`."}
-          server-alias: {option: host-aliases, form: hosts, class: approximated, text: Serves the first host under further names., difference: "The aliases get only this Ingress's paths. If another Ingress has the same host and path, the older one keeps it."}
+          server-alias: {option: host-aliases, form: hosts, text: "Serves the first host, with the paths of all its Ingresses in this namespace, under further names."}
           ssl-passthrough: {option: tls-passthrough, form: boolean, reload: true, access: true, text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`.}
           # Redirects
           app-root: {pattern: "/[!-#%-~]{1,1023}", expected: a path other than /, text: Redirects the path `/` to this path with 302.}
-          ssl-redirect: {option: nginx-ssl-redirect, form: boolean, text: Redirects HTTP to HTTPS with 308 if the host is in a TLS entry. It is on by default.}
+          ssl-redirect: {option: nginx-ssl-redirect, form: boolean, text: Redirects HTTP to HTTPS with 308 if an Ingress of the host in this namespace has a TLS entry. It is on by default.}
           force-ssl-redirect: {option: nginx-force-ssl-redirect, form: boolean, text: Redirects HTTP to HTTPS even without a TLS entry.}
           preserve-trailing-slash: {class: no-effect, text: The HTTPS redirect always keeps a trailing slash.}
-          permanent-redirect: {option: nginx-permanent, form: url, text: Redirects every request with 301.}
+          permanent-redirect: {option: nginx-permanent, form: location, text: Redirects every request with 301.}
           permanent-redirect-code: {option: nginx-permanent-code, values: &codes {"301": 301, "302": 302, "303": 303, "307": 307, "308": 308}, text: The status of `permanent-redirect`.}
           temporal-redirect: {option: nginx-temporal, form: url, text: Redirects every request with 302. It wins over `permanent-redirect`.}
           temporal-redirect-code: {option: nginx-temporal-code, values: *codes, text: The status of `temporal-redirect`.}
+          relative-redirects: {form: boolean, text: "Sends the `Location` of a redirect to a path without the scheme and the host."}
           from-to-www-redirect: {option: www-redirect, form: boolean, text: Redirects the host's counterpart with or without `www.` to the host with 308.}
           # Headers
           upstream-vhost: {option: upstream-host, form: template, text: Replaces the `Host` header for the backend.}
@@ -59,7 +77,7 @@ spec:
           http2-push-preload: {class: no-effect, text: Browsers no longer support server push.}
           # CORS
           enable-cors: {option: cors, form: boolean, text: Answers OPTIONS requests with 204 and sets the CORS headers.}
-          cors-allow-origin: {option: cors-origins, form: origins, access: true, text: The allowed origins. The default is `*`.}
+          cors-allow-origin: {option: nginx-origins, form: lines, access: true, text: "The allowed origins. The default is `*`. An entry without a scheme is skipped with a warning."}
           cors-allow-methods: {option: cors-methods, form: names, text: "The allowed methods. The default is GET, PUT, POST, DELETE, PATCH and OPTIONS."}
           cors-allow-headers: {option: cors-headers, form: names, text: The allowed request headers. The default is nine common ones.}
           cors-expose-headers: {option: cors-expose, form: names, text: The response headers that scripts may read.}
@@ -112,9 +130,9 @@ spec:
           ssl-ciphers: {class: unsupported, text: Ciphers apply to all hosts. Use the setting `tls_ciphers`.}
           ssl-prefer-server-ciphers: {class: no-effect, text: HAProxy always prefers its own order.}
           # Snippets
-          configuration-snippet: {option: nginx-location-snippet, form: nginx-snippet, access: true, class: approximated, text: Directives for the paths., difference: "Only [common directives](../annotations.md#nginx-snippets) are translated."}
-          server-snippet: {option: nginx-server-snippet, form: nginx-snippet, access: true, class: approximated, text: Directives for the host., difference: "Only [common directives](../annotations.md#nginx-snippets) are translated, and they apply only to this Ingress's paths."}
-          auth-snippet: {option: nginx-auth-snippet, form: nginx-snippet, access: true, class: approximated, text: Directives for the authentication request., difference: "Only [common directives](../annotations.md#nginx-snippets) are translated."}
+          configuration-snippet: {option: nginx-location-snippet, form: nginx-snippet, access: true, class: approximated, text: "Directives for the paths. [Common directives](../annotations.md#nginx-snippets) are translated.", difference: A rewritten path stays on its route.}
+          server-snippet: {option: nginx-server-snippet, form: nginx-snippet, access: true, class: approximated, text: "Directives for the host's Ingresses in this namespace. The oldest snippet applies. [Common directives](../annotations.md#nginx-snippets) are translated.", difference: A rewritten path stays on its route.}
+          auth-snippet: {option: nginx-auth-snippet, form: nginx-snippet, access: true, text: "Directives for the authentication request. [Common directives](../annotations.md#nginx-snippets) are translated."}
           stream-snippet: {class: unsupported, text: Adds TCP and UDP servers. Use the setting `tcp_services`.}
           # Backends
           backend-protocol: {values: {http: http, auto_http: http, https: https, grpc: grpc, grpcs: grpcs}, text: Selects the protocol for the backends. `AUTO_HTTP` is HTTP/1.1. FastCGI is not supported.}
@@ -151,15 +169,15 @@ spec:
           session-cookie-change-on-failure: {option: nginx-change-on-failure, form: boolean, class: approximated, text: Moves a session to another server if its own fails., difference: This always happens.}
           session-cookie-conditional-samesite-none: {class: no-effect, text: It concerns browsers from before 2020.}
           default-backend: {option: fallback-service, form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `custom-http-errors`."}
-          custom-http-errors: {option: error-statuses, form: statuses, class: approximated, text: Replaces responses that have these statuses with a page from the default backend., difference: "It needs `default-backend`, on the Ingress or in `default_annotations`. Errors of HAProxy itself get the pages of the setting `error_pages`."}
+          custom-http-errors: {option: error-statuses, form: statuses, class: approximated, text: Replaces responses that have these statuses with a page from the default backend., difference: "It needs `default-backend`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`."}
           disable-proxy-intercept-errors: {option: nginx-keep-errors, form: boolean, text: Turns `custom-http-errors` off for the backend's responses.}
           mirror-target: {option: mirror-url, form: url, class: approximated, text: Sends a copy of each request to this URL., difference: A request is copied only if its body has a `Content-Length` of at most `max_header_bytes`.}
           mirror-host: {form: template, text: The `Host` header of the copies.}
           mirror-request-body: {option: mirror-body, values: *switch, text: "`off` sends the copies without a body."}
           # Buffering
-          proxy-buffer-size: {option: nginx-header-size, form: size, class: approximated, text: The size limit of response headers., difference: The setting `max_header_bytes` applies to all routes. A larger value gets a warning.}
+          proxy-buffer-size: {option: nginx-header-size, form: size, text: "Gets a warning if it exceeds the setting `max_header_bytes`, which limits the response headers of all routes."}
           proxy-buffering: &streams {class: no-effect, text: HAProxy streams bodies and does not spool them.}
-          proxy-request-buffering: *streams
+          proxy-request-buffering: {option: request-buffering, values: *switch, text: "By default, a chunked request body that fits into one buffer gets a `Content-Length`. `off` streams it."}
           proxy-buffers-number: *streams
           proxy-busy-buffers-size: *streams
           proxy-max-temp-file-size: *streams

@@ -1,14 +1,20 @@
 //! `haptic migrate`.
 
+mod analysis;
+mod backends;
+pub(crate) mod compare;
 mod controller;
+mod difference;
 mod haproxy;
 mod hosts;
 mod input;
+mod pattern;
 mod placeholders;
 mod protection;
 mod render;
 mod report;
 mod selection;
+mod served;
 mod settings;
 mod text;
 mod vocabulary;
@@ -19,6 +25,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use haptic_kubernetes::Access;
 
 use self::{
+    analysis::Analysis,
     controller::Controller,
     haproxy::Installations,
     input::Input,
@@ -26,6 +33,7 @@ use self::{
     render::Preview,
     report::{IngressReport, Report},
     selection::Selection,
+    served::Served,
     settings::Settings,
     vocabulary::Vocabularies,
 };
@@ -33,9 +41,9 @@ use crate::{exit, offline, output};
 
 /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
 ///
-/// This renders the Ingresses with the bundled libraries and the settings from ingress-nginx's ConfigMap and flags. Of
-/// the two HAProxy controllers' global keys, it takes those for access control. It needs no configuration and no
-/// HAProxy, and writes nothing to the cluster.
+/// This renders the Ingresses with the bundled libraries and the settings from the controller's ConfigMap and flags, and
+/// names the requests that haptic would answer differently. It needs no configuration and no HAProxy, and writes nothing
+/// to the cluster.
 ///
 /// To use a dump instead of a cluster, run `kubectl get
 /// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and pass
@@ -119,10 +127,16 @@ impl MigrateOptions {
         let selection = Selection::new(input, &self.classes, &controller)?;
         let protection = Protection::new(input, &installations, &selection)?;
         let loader = crate::offline::plugin_loader()?;
-        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &protection.libraries(), &loader);
+        let library_of = |ingress| protection.library_of(ingress, &selection, &controller);
+        let known: Vec<_> = selection.ingresses.iter().map(library_of).collect();
+        let vocabularies = Vocabularies::used_by(input, &selection, &controller, &known, &loader);
+        if vocabularies.nginx_prefix().is_none() {
+            // An ingress-nginx in the same cluster serves none of these Ingresses.
+            controller = Controller::default();
+        }
         let mut notes = report::missing_input(input, &controller, &vocabularies);
         let mut settings = Settings::translate(input, &controller, &vocabularies);
-        protection.carry(&mut settings, &vocabularies, &mut notes);
+        protection.carry(input, &mut settings, &vocabularies, &mut notes);
         let mut preview = Preview::new(input, &selection, &vocabularies, loader)?;
 
         if let Some(probe) = settings.probe() {
@@ -136,16 +150,16 @@ impl MigrateOptions {
         while settings.share_references(&findings, &controller, &mut notes) {
             findings = preview.render(&settings.context(), &ingresses)?;
         }
-        findings.extend(hosts::findings(&selection, &vocabularies));
-        findings.extend(settings.replaced_by_ingresses(&selection));
         findings.extend(protection.findings(&selection, &settings, &vocabularies));
+        let served = Served::all(input, &selection, &controller, &protection, &vocabularies);
+        let Analysis { general, by_ingress } = Analysis::new(&served, &settings.reports, &mut findings);
 
-        let (reports, mut findings) = IngressReport::all(&selection, findings, &vocabularies);
+        let (reports, mut findings) = IngressReport::all(&selection, findings, by_ingress, &vocabularies);
         findings.extend(input.findings.iter().cloned());
         let values = settings.chart_values(&vocabularies, selection.chart_values(input, &controller, &mut notes));
         protection.describe(&mut controller);
         vocabularies.check()?;
-        Ok(Report::new(controller, settings.reports, reports, &findings, notes, values))
+        Ok(Report::new(controller, settings.reports, reports, general, &findings, notes, values))
     }
 }
 

@@ -25,6 +25,8 @@ pub(super) struct Controller {
     pub(super) config_map: Option<String>,
     /// The keys of the ConfigMap, and the flags with their leading `--`.
     pub(super) settings: BTreeMap<String, String>,
+    /// The minor version in the tag of the official image.
+    minor_version: Option<u32>,
 }
 
 // === impl Controller ===
@@ -75,6 +77,19 @@ impl Controller {
         self.settings.get(key).map(|text| text.trim()).filter(|text| !text.is_empty())
     }
 
+    /// Returns the settings, and the defaults that turn annotations off, as far as they are known.
+    pub(super) fn effective_settings(&self) -> BTreeMap<String, String> {
+        let is_since = |minor| self.config_map.is_some() && self.minor_version >= Some(minor);
+        let validates = self.switch("--enable-annotation-validation") != Some(false);
+        let defaults = [
+            ("--enable-ssl-passthrough", "false", self.workload.is_some()),
+            ("allow-snippet-annotations", "false", is_since(9)),
+            ("annotations-risk-level", "High", is_since(12) && validates),
+        ];
+        let known = defaults.into_iter().filter(|(.., is_known)| *is_known);
+        known.map(|(key, text, _)| (key.to_owned(), text.to_owned())).chain(self.settings.clone()).collect()
+    }
+
     pub(super) fn switch(&self, key: &str) -> Option<bool> {
         self.get(key).and_then(boolean)
     }
@@ -100,7 +115,9 @@ impl Controller {
         let value = workload.value();
         let container = items(&value["spec"]["template"]["spec"]["containers"]).find(|it| is_ingress_nginx(it))?;
         let settings = flags(container, &workload.namespace);
-        Some(Self { workload: Some(workload.reference().to_string()), config_map: None, settings })
+        let tag = container["image"].as_str().and_then(|image| image.split_once("ingress-nginx/controller"));
+        let minor_version = tag.and_then(|(_, tag)| tag.split_once(":v1.")?.1.split('.').next()?.parse().ok());
+        Some(Self { workload: Some(workload.reference().to_string()), config_map: None, settings, minor_version })
     }
 }
 

@@ -10,6 +10,7 @@ use super::{
     controller::flags,
     input::{Input, items, qualified_name},
     selection::DEFAULT_CLASS_ANNOTATION,
+    vocabulary::{HAPROXY_INGRESS, HAPROXYTECH},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,7 @@ pub(super) struct Globals {
     /// The controller's ConfigMap as `NAMESPACE/NAME`, if it was read.
     pub(super) config_map: Option<String>,
     pub(super) keys: BTreeMap<String, GlobalKey>,
+    pub(super) flags: BTreeMap<String, String>,
     /// The name of the ConfigMap in the class's parameters, if it was not read.
     pub(super) unread_parameters: Option<String>,
 }
@@ -54,8 +56,8 @@ impl Product {
 
     pub(super) fn library(self) -> &'static str {
         match self {
-            Self::Haproxytech => "haproxytech",
-            Self::HaproxyIngress => "haproxy-ingress",
+            Self::Haproxytech => HAPROXYTECH,
+            Self::HaproxyIngress => HAPROXY_INGRESS,
         }
     }
 
@@ -143,8 +145,9 @@ impl Installations {
         let installation = serving.first();
         let Some(product) = installation.map(|it| it.product).or(product) else { return Ok(None) };
         let workload = installation.and_then(|it| it.workload.clone());
+        let flags = installation.map(|it| it.flags.clone()).unwrap_or_default();
         let mut globals =
-            Globals { product, workload, config_map: None, keys: BTreeMap::new(), unread_parameters: None };
+            Globals { product, workload, config_map: None, keys: BTreeMap::new(), flags, unread_parameters: None };
         globals.config_map = names.pop().filter(|name| globals.add(input, name)).map(str::to_owned);
         if let Some(class) = class.filter(|_| product == Product::HaproxyIngress) {
             globals.add_parameters(input, &class["spec"]["parameters"], installation.map(|it| it.namespace.as_str()));

@@ -119,6 +119,12 @@ pub(super) fn object(value: &Value) -> Option<Arc<RawObject>> {
     RawObject::new(value, namespace, SourceLocation { file: "".into(), line: 0, column: 0 }).map(Arc::new)
 }
 
+/// Parses a table that is compiled into the binary.
+pub(super) fn table<T: serde::de::DeserializeOwned>(yaml: &str) -> Vec<T> {
+    let document = haptic_api::yaml::read(yaml).expect("the table is YAML").pop().expect("the table is not empty");
+    serde_json::from_value(document.into_value()).expect("the table has valid rows")
+}
+
 pub(super) fn qualified_name(object: &RawObject) -> String {
     format!("{}/{}", object.namespace, object.name)
 }

@@ -1,18 +1,18 @@
-//! Carries the global access control of the HAProxy controllers into the chart values, and reports what it cannot carry.
+//! Carries the global keys of the HAProxy controllers into the chart values, and reports the protection that is lost.
 
-use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use haptic_model::{Finding, Severity};
 
 use super::{
-    controller::Controller,
+    controller::{Controller, DEFAULT_CONTROLLER_CLASS},
     haproxy::{GlobalKey, Globals, Installations, Product},
     input::Input,
     report::{LESS_PROTECTED, finding},
     selection::{Ingress, Selection},
-    settings::Settings,
+    settings::{Settings, Table},
     text::is_control,
-    vocabulary::{Class, KeyReport, Vocabularies},
+    vocabulary::{Class, KeyReport, NGINX, Vocabularies},
 };
 
 /// The global keys of each class that haptic would serve.
@@ -39,7 +39,7 @@ const SYNONYMS: [&[&str]; 4] = [
     &["auth-secret"],
 ];
 const NOT_READ: &str =
-    "The values lack its global access control, if it has any. Select its ConfigMap with --configmap.";
+    "The values lack its global keys, including any access control. Select its ConfigMap with --configmap.";
 const SEPARATE: &str = "move the key from default_annotations to the Ingresses of its class";
 
 // === impl Protection ===
@@ -58,13 +58,34 @@ impl Protection {
         Ok(Self { by_class, main })
     }
 
-    /// Returns the libraries of the controllers that serve the classes.
-    pub(super) fn libraries(&self) -> BTreeSet<&'static str> {
-        self.by_class.values().flatten().map(|globals| globals.product.library()).collect()
+    /// Returns the library for the controller of an Ingress, if an IngressClass or a workload shows which it is.
+    pub(super) fn library_of(
+        &self,
+        ingress: &Ingress,
+        selection: &Selection,
+        nginx: &Controller,
+    ) -> Option<&'static str> {
+        let is_nginx = match selection.controller_of(ingress.class.as_deref()) {
+            Some(name) => name == nginx.controller_class() || name == DEFAULT_CONTROLLER_CLASS,
+            None => nginx.workload.is_some() && ingress.class.as_deref() == Some(nginx.class_name()),
+        };
+        is_nginx.then_some(NGINX).or_else(|| Some(self.of(ingress.class.as_ref())?.product.library()))
     }
 
-    /// Adds the main class's protection to the default annotations.
-    pub(super) fn carry(&self, settings: &mut Settings, vocabularies: &Vocabularies, notes: &mut Vec<String>) {
+    /// Returns the global keys and the flags that apply to an Ingress.
+    pub(super) fn texts_of(&self, ingress: &Ingress) -> BTreeMap<String, String> {
+        let Some(globals) = self.of(ingress.class.as_ref()) else { return BTreeMap::new() };
+        globals.keys.iter().map(|(name, key)| (name.clone(), key.text.clone())).chain(globals.flags.clone()).collect()
+    }
+
+    /// Adds the main class's keys to the settings and the default annotations.
+    pub(super) fn carry(
+        &self,
+        input: &Input,
+        settings: &mut Settings,
+        vocabularies: &Vocabularies,
+        notes: &mut Vec<String>,
+    ) {
         let Some(globals) = self.of(self.main.as_ref()) else {
             if vocabularies.libraries().iter().any(|library| library.starts_with("haproxy")) {
                 notes.push(format!("No HAProxy ingress controller was found for these classes. {NOT_READ}"));
@@ -74,23 +95,35 @@ impl Protection {
         if globals.config_map.is_none() {
             notes.push(format!("The ConfigMap of {} was not found. {NOT_READ}", globals.product.library()));
         }
-        let mut others = Vec::new();
+        let table = Table::haproxy();
         for (name, key) in &globals.keys {
             let target = vocabularies.key_of(globals.product.library(), name);
-            if !protects(name, key, &target, vocabularies) {
-                others.push(name.as_str());
-            } else if let Some(reason) = obstacle(name, key, &target, vocabularies) {
-                settings.reports.push(KeyReport::new(name, Class::Unsupported, Some(reason.to_owned())));
-            } else {
-                settings.add_default(name, target, &key.text, vocabularies);
+            let is_protecting = protects(name, key, &target, vocabularies);
+            // For the other controller, this key concerns the connections to backends.
+            let is_listener = name == "proxy-protocol" && globals.product == Product::Haproxytech;
+            let row = if is_listener { "proxy-protocol-sources" } else { name };
+            if !is_protecting && settings.add(&table, row, &key.text, &Controller::default(), input, vocabularies) {
+                settings.reports.last_mut().expect("the key has a report").key.clone_from(name);
+                continue;
+            }
+            match (classify(key, &target, vocabularies), obstacle(name, key, &target, vocabularies)) {
+                (_, None) => settings.add_default(name, target, &key.text, vocabularies),
+                (Some(report), _)
+                    if !is_protecting && !matches!(report.class, Class::Supported | Class::Approximated) =>
+                {
+                    settings.reports.push(KeyReport { key: name.clone(), ..report });
+                }
+                (_, reason) => {
+                    settings.reports.push(KeyReport::new(name, Class::Unsupported, reason.map(str::to_owned)));
+                }
             }
         }
-        if !others.is_empty() {
-            notes.push(format!("These global keys restrict no access, and are not translated: {}.", others.join(", ")));
+        for (flag, text) in &globals.flags {
+            settings.add(&table, flag, text, &Controller::default(), input, vocabularies);
         }
     }
 
-    /// Reports the Ingresses whose global protection is not the one in the values.
+    /// Reports the Ingresses whose global keys are not those in the values.
     pub(super) fn findings(
         &self,
         selection: &Selection,
@@ -109,6 +142,16 @@ impl Protection {
             for name in main.keys.keys().filter(is_added) {
                 let message = format!("the values apply the global {name} of another class to this Ingress too");
                 findings.push(finding(ingress, Severity::Warning, "GlobalSettingAdded", message).hint(SEPARATE));
+            }
+            for (name, key) in own.iter().flat_map(|globals| &globals.keys) {
+                let target = vocabularies.key_of(main.product.library(), name);
+                if main.keys.get(name).is_none_or(|it| it.text != key.text)
+                    && !protects(name, key, &target, vocabularies)
+                {
+                    let message = format!("the values lack {name} of ConfigMap {}", key.config_map);
+                    let lost = finding(ingress, Severity::Warning, "GlobalSettingLost", message);
+                    findings.push(lost.hint("set it as an annotation of this Ingress"));
+                }
             }
         }
         findings
@@ -175,7 +218,7 @@ fn protects(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     !is_idle && (is_listed || vocabularies.restricts_access(target))
 }
 
-/// Returns why a protecting key cannot be a default annotation.
+/// Returns why a key cannot be a default annotation.
 fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<&'static str> {
     if is_snippet(name) {
         Some("Its directives may restrict access. Rewrite them as annotations or as a snippet of the hook `frontend`.")
@@ -185,7 +228,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
         Some("haptic has no default for it. docs/reference/annotations.md lists the keys for each Ingress.")
     } else if key.text.contains(|it| is_control(it) && it != '\n') {
         Some("The value has a control character.")
-    } else if (name.ends_with("-secret") || name == "server-ca") && !key.text.contains('/') {
+    } else if (name.ends_with("-secret") || ["server-ca", "server-crt"].contains(&name)) && !key.text.contains('/') {
         Some("A default annotation needs the Secret as NAMESPACE/NAME.")
     } else {
         None
@@ -193,7 +236,11 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
 }
 
 fn class_of(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<Class> {
-    vocabularies.classify(target, &[(target.to_owned(), key.text.clone())].into()).map(|report| report.class)
+    classify(key, target, vocabularies).map(|report| report.class)
+}
+
+fn classify(key: &GlobalKey, target: &str, vocabularies: &Vocabularies) -> Option<KeyReport> {
+    vocabularies.classify(target, &[(target.to_owned(), key.text.clone())].into())
 }
 
 fn is_snippet(name: &str) -> bool {

@@ -1,6 +1,6 @@
-//! Combines the classes of keys and the findings of the render into a verdict for each Ingress.
+//! Combines the classes of keys, the findings and the differences into a verdict for each Ingress.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use haptic_model::{Finding, FindingCode, ObjectRef, Severity};
 use serde::Serialize;
@@ -8,15 +8,19 @@ use serde_json::Value;
 
 use super::{
     controller::Controller,
+    difference::{Difference, Harm},
     input::{Input, is_name_character, split_name},
     selection::{Ingress, Selection},
-    vocabulary::{Class, KeyReport, Vocabularies},
+    vocabulary::{Class, KeyReport, Vocabularies, name_of},
 };
 
 /// The result of the command, and the layout of its JSON output.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Report {
+    pub(super) summary: Summary,
+    /// The differences that apply to every Ingress, ordered by harm.
+    pub(super) differences: Vec<Difference>,
     /// The Deployment or DaemonSet of the controller.
     pub(super) controller: Option<String>,
     pub(super) config_map: Option<String>,
@@ -26,7 +30,6 @@ pub(super) struct Report {
     /// The findings that belong to none of `ingresses`, such as those about skipped manifests.
     pub(super) findings: Vec<FindingReport>,
     pub(super) notes: Vec<String>,
-    pub(super) summary: Summary,
     pub(super) values: Value,
 }
 
@@ -38,6 +41,8 @@ pub(super) struct IngressReport {
     pub(super) verdict: MigrationVerdict,
     /// Whether routes answer 403 because their access control cannot be enforced.
     pub(super) closed: bool,
+    /// Ordered by harm.
+    pub(super) differences: Vec<Difference>,
     pub(super) keys: Vec<KeyReport>,
     pub(super) findings: Vec<FindingReport>,
 }
@@ -70,6 +75,17 @@ pub(super) struct Summary {
     pub(super) annotated: usize,
     pub(super) keys: usize,
     pub(super) classes: Vec<ClassCount>,
+    /// The differences of single Ingresses, ordered by harm.
+    pub(super) differences: Vec<Affected>,
+}
+
+/// The Ingresses that have one kind of difference.
+#[derive(Serialize)]
+pub(super) struct Affected {
+    pub(super) harm: Harm,
+    pub(super) id: String,
+    /// As `NAMESPACE/NAME`.
+    pub(super) ingresses: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -93,6 +109,7 @@ impl Report {
         controller: Controller,
         settings: Vec<KeyReport>,
         ingresses: Vec<IngressReport>,
+        differences: Vec<Difference>,
         findings: &[Finding],
         notes: Vec<String>,
         values: Value,
@@ -111,6 +128,7 @@ impl Report {
             controller: controller.workload,
             config_map: controller.config_map,
             summary: Summary::new(&ingresses),
+            differences,
             ingresses,
             settings,
             findings: findings.iter().map(located).collect(),
@@ -133,6 +151,7 @@ impl IngressReport {
     pub(super) fn all(
         selection: &Selection,
         findings: Vec<Finding>,
+        mut differences: BTreeMap<ObjectRef, Vec<Difference>>,
         vocabularies: &Vocabularies,
     ) -> (Vec<Self>, Vec<Finding>) {
         let mut by_object: BTreeMap<Option<ObjectRef>, Vec<Finding>> = BTreeMap::new();
@@ -141,32 +160,42 @@ impl IngressReport {
         }
         let report = |ingress: &Ingress| {
             let findings = by_object.remove(&Some(ingress.object.reference())).unwrap_or_default();
-            Self::new(ingress, findings, vocabularies)
+            let differences = differences.remove(&ingress.object.reference()).unwrap_or_default();
+            Self::new(ingress, findings, differences, vocabularies)
         };
         let reports = selection.ingresses.iter().map(report).collect();
         (reports, by_object.into_values().flatten().collect())
     }
 
-    fn new(ingress: &Ingress, mut findings: Vec<Finding>, vocabularies: &Vocabularies) -> Self {
+    fn new(
+        ingress: &Ingress,
+        mut findings: Vec<Finding>,
+        differences: Vec<Difference>,
+        vocabularies: &Vocabularies,
+    ) -> Self {
         let annotations = &ingress.annotations;
         let mut keys: Vec<_> = annotations.keys().filter_map(|key| vocabularies.classify(key, annotations)).collect();
         for key in keys.iter_mut().filter(|key| key.class != Class::Unsupported) {
             if findings.iter().any(|finding| key_of(finding) == Some(&*key.key) && is_rejection(finding)) {
                 (key.class, key.detail) = (Class::Unsupported, None);
             }
+            let is_cause = differences.iter().flat_map(|it| &it.keys).any(|name| name == name_of(&key.key));
+            if key.class == Class::Approximated && !is_cause {
+                (key.class, key.detail) = (Class::Supported, None);
+            }
         }
         findings.retain(|finding| !IGNORED_KEYS.iter().any(|start| finding.message.starts_with(start)));
 
-        let has_key = |class| keys.iter().any(|key| key.class == class);
+        let has_unsupported_key = keys.iter().any(|key| key.class == Class::Unsupported);
         let closed = findings.iter().any(|finding| finding.reason() == CLOSED);
         // ingress-nginx also gives a contested route to the older Ingress.
         let is_error = |it: &Finding| is_rejection(it) && it.code != FindingCode::RouteConflict;
-        let verdict = if closed || has_key(Class::Unsupported) || findings.iter().any(is_error) {
+        let verdict = if closed || has_unsupported_key || findings.iter().any(is_error) {
             MigrationVerdict::Unsupported
-        } else if has_key(Class::Approximated) || !findings.is_empty() {
-            MigrationVerdict::Differs
-        } else {
+        } else if differences.is_empty() {
             MigrationVerdict::Works
+        } else {
+            MigrationVerdict::Differs
         };
         Self {
             namespace: ingress.object.namespace.to_string(),
@@ -174,6 +203,7 @@ impl IngressReport {
             class: ingress.class.clone(),
             verdict,
             closed,
+            differences,
             keys,
             findings: findings.iter().map(FindingReport::new).collect(),
         }
@@ -254,7 +284,15 @@ impl Summary {
             ingresses: worst().filter(|other| *other == class).count(),
             keys: keys().filter(|other| *other == class).count(),
         };
+        let mut affected: BTreeMap<_, Vec<String>> = BTreeMap::new();
+        for ingress in ingresses {
+            for kind in ingress.differences.iter().map(|it| (it.harm, &it.id)).collect::<BTreeSet<_>>() {
+                affected.entry(kind).or_default().push(format!("{}/{}", ingress.namespace, ingress.name));
+            }
+        }
+        let affected = affected.into_iter().map(|((harm, id), ingresses)| Affected { harm, id: id.clone(), ingresses });
         Self {
+            differences: affected.collect(),
             ingresses: ingresses.len(),
             works: with(MigrationVerdict::Works),
             differs: with(MigrationVerdict::Differs),

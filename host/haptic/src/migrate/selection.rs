@@ -28,6 +28,7 @@ pub(super) struct Ingress {
     pub(super) class: Option<String>,
     pub(super) annotations: BTreeMap<String, String>,
     pub(super) spec: Value,
+    pub(super) created: Option<String>,
 }
 
 struct IngressClass {
@@ -133,7 +134,7 @@ impl Selection {
     }
 
     /// Returns the controller of the IngressClass with this name, or of the default one.
-    fn controller_of(&self, name: Option<&str>) -> Option<&str> {
+    pub(super) fn controller_of(&self, name: Option<&str>) -> Option<&str> {
         let class = name.map_or_else(|| self.classes.values().find(|it| it.is_default), |name| self.classes.get(name));
         class.map(|class| class.controller.as_str())
     }
@@ -149,6 +150,11 @@ impl Ingress {
         })
     }
 
+    /// Returns the hosts of all rules, also of those without paths.
+    pub(super) fn hosts(&self) -> BTreeSet<&str> {
+        items(&self.spec["rules"]).map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
+    }
+
     /// Returns the namespace and name of every backend's Service.
     pub(super) fn services(&self) -> impl Iterator<Item = (&str, &str)> {
         let backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);
@@ -161,7 +167,8 @@ impl Ingress {
         let field = value["spec"]["ingressClassName"].as_str().filter(|name| !name.is_empty()).map(str::to_owned);
         let class = field.or_else(|| annotations.get("kubernetes.io/ingress.class").cloned());
         let class = class.filter(|name| !name.is_empty());
-        Self { object: Arc::clone(object), class, annotations, spec: value["spec"].take() }
+        let created = value["metadata"]["creationTimestamp"].as_str().map(str::to_owned);
+        Self { object: Arc::clone(object), class, annotations, spec: value["spec"].take(), created }
     }
 }
 

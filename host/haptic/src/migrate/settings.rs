@@ -1,4 +1,4 @@
-//! Translates the ConfigMap and the flags of ingress-nginx into chart values, by the table in `settings/table.yaml`.
+//! Translates the ConfigMap and the flags of a controller into chart values, by the tables in `settings/`.
 
 mod form;
 
@@ -16,8 +16,8 @@ use serde_json::{Map, Value, json};
 use self::form::Form;
 use super::{
     controller::Controller,
-    input::{Input, boolean, items, object},
-    report::{NOT_PERMITTED, finding, is_rejection, key_of, referenced},
+    input::{Input, boolean, items, object, table},
+    report::{NOT_PERMITTED, is_rejection, key_of, referenced},
     selection::Selection,
     vocabulary::{Class, KeyReport, Vocabularies},
 };
@@ -37,8 +37,12 @@ struct DefaultAnnotation {
     text: String,
     /// The original settings that the text comes from.
     sources: Vec<String>,
-    /// Whether ingress-nginx applies the setting in addition to an Ingress's own annotation.
-    is_additive: bool,
+}
+
+/// The rows for one kind of controller, and the schemas of the settings that they refer to.
+pub(super) struct Table {
+    rows: Vec<Row>,
+    schemas: Map<String, Value>,
 }
 
 /// A row of the table. `settings/table.yaml` describes the fields.
@@ -56,34 +60,48 @@ struct Row {
     note: Option<String>,
     #[serde(default)]
     same: Vec<String>,
-    #[serde(default)]
-    additive: bool,
 }
 
 // === impl Settings ===
 
 impl Settings {
     pub(super) fn translate(input: &Input, controller: &Controller, vocabularies: &Vocabularies) -> Self {
-        let (table, schemas) = (table(), schemas());
+        let table = Table::nginx();
         let mut settings =
             Self { reports: Vec::new(), context: json!({}), annotations: BTreeMap::new(), blocking: BTreeMap::new() };
         // The keys of the ConfigMap come before the flags.
         let mut keys: Vec<_> = controller.settings.iter().collect();
         keys.sort_by_key(|(key, _)| key.starts_with("--"));
         for (key, text) in keys {
-            let text = text.trim();
-            let report = match table.iter().find(|row| row.has(key)) {
-                None => KeyReport::new(key, Class::Unknown, Some("haptic does not know this setting.".to_owned())),
-                Some(row) if text.is_empty() || row.is_same(text) => KeyReport::new(key, Class::Supported, None),
-                Some(row) => {
-                    let value = row.form.convert(text, controller, input);
-                    let applied = value.and_then(|value| settings.apply(row, key, value, &schemas, vocabularies));
-                    applied.unwrap_or_else(|reason| KeyReport::new(key, Class::Unsupported, Some(reason)))
-                }
-            };
-            settings.reports.push(report);
+            if !settings.add(&table, key, text, controller, input, vocabularies) {
+                let detail = "haptic does not know this setting.".to_owned();
+                settings.reports.push(KeyReport::new(key, Class::Unknown, Some(detail)));
+            }
         }
         settings
+    }
+
+    /// Translates and reports one key. Returns whether the table has it.
+    pub(super) fn add(
+        &mut self,
+        table: &Table,
+        key: &str,
+        text: &str,
+        controller: &Controller,
+        input: &Input,
+        vocabularies: &Vocabularies,
+    ) -> bool {
+        let Some(row) = table.rows.iter().find(|row| row.has(key)) else { return false };
+        let text = text.trim();
+        let report = if text.is_empty() || row.is_same(text) {
+            KeyReport::new(key, Class::Supported, None)
+        } else {
+            let value = row.form.convert(text, controller, input);
+            let applied = value.and_then(|value| self.apply(row, key, value, &table.schemas, vocabularies));
+            applied.unwrap_or_else(|reason| KeyReport::new(key, Class::Unsupported, Some(reason)))
+        };
+        self.reports.push(report);
+        true
     }
 
     /// Adds the default annotation `target` for the global key `source` of an HAProxy controller.
@@ -95,8 +113,7 @@ impl Settings {
         }
         report.values.push(format!("default_annotations[{target}]"));
         self.reports.push(report);
-        let annotation =
-            DefaultAnnotation { text: text.to_owned(), sources: vec![source.to_owned()], is_additive: false };
+        let annotation = DefaultAnnotation { text: text.to_owned(), sources: vec![source.to_owned()] };
         self.annotations.insert(target, annotation);
     }
 
@@ -147,7 +164,8 @@ impl Settings {
         vocabularies: &Vocabularies,
         notes: &mut Vec<String>,
     ) {
-        let is_on = |text: &str| boolean(text) == Some(true) || text.trim() == "on";
+        let is_on =
+            |text: &str| boolean(text) == Some(true) || ["on", "enabled"].contains(&&*text.trim().to_lowercase());
         let passes_through = |all: &BTreeMap<String, String>| {
             all.iter().any(|(key, text)| vocabularies.option(key, all) == Some("tls-passthrough") && is_on(text))
         };
@@ -187,23 +205,6 @@ impl Settings {
             }
         }
         is_changed
-    }
-
-    /// Reports the Ingresses whose own annotation replaces a global setting that ingress-nginx would add to it.
-    pub(super) fn replaced_by_ingresses(&self, selection: &Selection) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for (key, annotation) in self.annotations.iter().filter(|(_, annotation)| annotation.is_additive) {
-            let message = format!(
-                "ingress-nginx applies {key} in addition to the global {}. With haptic it replaces the global setting",
-                annotation.sources.join(" and ")
-            );
-            let lacks_global = |text: &String| !text.contains(&annotation.text);
-            for ingress in selection.ingresses.iter().filter(|it| it.annotations.get(key).is_some_and(lacks_global)) {
-                let found = finding(ingress, Severity::Error, "GlobalSettingReplaced", message.clone());
-                findings.push(found.hint("add the text of the global setting to the annotation"));
-            }
-        }
-        findings
     }
 
     pub(super) fn context_without_annotations(&self) -> Value {
@@ -279,7 +280,7 @@ impl Settings {
             }
             if matches!(report.class, Class::Supported | Class::Approximated) {
                 report.values.push(format!("default_annotations[{target}]"));
-                let empty = DefaultAnnotation { text: String::new(), sources: Vec::new(), is_additive: false };
+                let empty = DefaultAnnotation { text: String::new(), sources: Vec::new() };
                 let annotation = self.annotations.entry(target).or_insert(empty);
                 // Several keys can add to one list.
                 if annotation.text != text {
@@ -287,7 +288,6 @@ impl Settings {
                     annotation.text = format!("{}{separator}{text}", annotation.text);
                 }
                 annotation.sources.push(key.to_owned());
-                annotation.is_additive |= row.additive;
             }
         }
         Ok(report)
@@ -298,7 +298,10 @@ impl Settings {
 
 impl Row {
     fn has(&self, key: &str) -> bool {
-        self.keys.iter().any(|pattern| pattern.strip_suffix('*').map_or(pattern == key, |start| key.starts_with(start)))
+        self.keys.iter().any(|pattern| match pattern.split_once('*') {
+            Some((start, end)) => key.starts_with(start) && key.ends_with(end),
+            None => pattern == key,
+        })
     }
 
     fn is_same(&self, text: &str) -> bool {
@@ -306,16 +309,22 @@ impl Row {
     }
 }
 
-fn table() -> Vec<Row> {
-    let document = haptic_api::yaml::read(include_str!("settings/table.yaml")).ok().and_then(|mut all| all.pop());
-    serde_json::from_value(document.expect("the table is YAML").into_value()).expect("the table has valid rows")
-}
+// === impl Table ===
 
-/// Returns the schemas of the settings that the table refers to.
-fn schemas() -> Map<String, Value> {
-    let libraries = ["base", "ssl", "tcp"].into_iter().filter_map(BundledLibrary::find);
-    let schemas = libraries.filter_map(|it| it.object().value()["spec"]["extraContextSchema"].as_object().cloned());
-    schemas.flatten().collect()
+impl Table {
+    pub(super) fn haproxy() -> Self {
+        Self::new(include_str!("settings/haproxy.yaml"))
+    }
+
+    fn nginx() -> Self {
+        Self::new(include_str!("settings/table.yaml"))
+    }
+
+    fn new(yaml: &str) -> Self {
+        let libraries = ["base", "ssl", "tcp", "ingress-nginx"].into_iter().filter_map(BundledLibrary::find);
+        let schemas = libraries.filter_map(|it| it.object().value()["spec"]["extraContextSchema"].as_object().cloned());
+        Self { rows: table(yaml), schemas: schemas.flatten().collect() }
+    }
 }
 
 #[cfg(test)]
@@ -324,7 +333,10 @@ mod tests {
 
     #[test]
     fn every_key_of_the_table_has_one_reachable_row_with_existing_targets() {
-        let (table, schemas) = (table(), schemas());
+        [Table::nginx(), Table::haproxy()].into_iter().for_each(check);
+    }
+
+    fn check(Table { rows: table, schemas }: Table) {
         let keys_of = |library: &str, vocabulary: &str| {
             let manifest = BundledLibrary::find(library).expect("the library is bundled").object().value();
             manifest["spec"]["extraContext"]["annotation_vocabularies"][vocabulary]["keys"].clone()

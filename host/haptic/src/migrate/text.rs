@@ -3,12 +3,20 @@
 use haptic_model::Severity;
 
 use super::{
-    report::{FindingReport, IngressReport, MigrationVerdict, Report, Summary},
+    difference::Difference,
+    report::{Affected, FindingReport, IngressReport, MigrationVerdict, Report, Summary},
     vocabulary::{Class, KeyReport},
 };
 
+/// The number of Ingresses that a line of the summary names.
+const NAMED: usize = 3;
+
 pub(super) fn report(report: &Report) -> anyhow::Result<String> {
-    let mut lines: Vec<String> = report.ingresses.iter().flat_map(ingress).collect();
+    let mut lines = summary(report);
+    let mut ingresses: Vec<_> = report.ingresses.iter().collect();
+    ingresses.sort_by_key(|it| (it.verdict == MigrationVerdict::Works, it.differences.first().map(|first| first.harm)));
+    lines.extend(ingresses.into_iter().flat_map(ingress));
+    lines.extend(section("Differences for every Ingress", report.differences.iter().flat_map(difference)));
     if !report.settings.is_empty() {
         let config_map = report.config_map.as_ref().map(|name| format!("ConfigMap {name}"));
         let sources: Vec<_> = config_map.into_iter().chain(report.controller.clone()).collect();
@@ -16,7 +24,7 @@ pub(super) fn report(report: &Report) -> anyhow::Result<String> {
     }
     lines.extend(section("Other findings", report.findings.iter().flat_map(finding)));
     lines.extend(section("Notes", report.notes.iter().map(|note| format!("  {note}"))));
-    lines.extend(summary(&report.summary));
+    lines.extend(classes(&report.summary));
     lines.push("Chart values (--output values prints only these)".to_owned());
     lines.extend(haptic_api::yaml::write(&report.values)?.lines().map(|line| format!("  {line}")));
     Ok(joined(&lines))
@@ -64,9 +72,22 @@ fn ingress(ingress: &IngressReport) -> Vec<String> {
         MigrationVerdict::Unsupported => "unsupported",
     };
     let mut lines = vec![format!("Ingress {}/{}: {verdict}", ingress.namespace, ingress.name)];
-    lines.extend(ingress.keys.iter().flat_map(key).chain(ingress.findings.iter().flat_map(finding)));
+    lines.extend(ingress.differences.iter().flat_map(difference).chain(ingress.keys.iter().flat_map(key)));
+    // A warning that repeats a difference adds nothing, but an error explains the verdict.
+    let is_new = |it: &&FindingReport| {
+        let repeats = |other: &Difference| it.message.starts_with(&other.request) || other.new.ends_with(&it.message);
+        it.severity == Severity::Error || !ingress.differences.iter().any(repeats)
+    };
+    lines.extend(ingress.findings.iter().filter(is_new).flat_map(finding));
     lines.push(String::new());
     lines
+}
+
+fn difference(difference: &Difference) -> Vec<String> {
+    let Difference { id, harm, request, old, new, hint, .. } = difference;
+    let details = [Some(format!("before: {old}")), Some(format!("haptic: {new}"))].into_iter();
+    let details = details.chain([hint.as_ref().map(|hint| format!("next step: {hint}"))]).flatten();
+    [format!("  {:<13} {id}: {request}", harm.label())].into_iter().chain(details.map(|it| continuation(&it))).collect()
 }
 
 fn key(key: &KeyReport) -> Vec<String> {
@@ -86,7 +107,8 @@ fn continuation(text: &str) -> String {
     format!("{:18}{text}", "")
 }
 
-fn summary(summary: &Summary) -> Vec<String> {
+fn summary(report: &Report) -> Vec<String> {
+    let summary = &report.summary;
     let mut lines = vec![format!("Summary of {} Ingresses", summary.ingresses)];
     for (label, count) in [("works", summary.works), ("differs", summary.differs), ("unsupported", summary.unsupported)]
     {
@@ -94,6 +116,25 @@ fn summary(summary: &Summary) -> Vec<String> {
     }
     lines.push(format!("    closed     {}", share(summary.closed, summary.ingresses)));
     lines.push(String::new());
+    lines.extend(section("Differences by harm", summary.differences.iter().map(affected)));
+    let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
+    lines.extend(section("Unsupported settings", unsupported.map(|setting| format!("  {}", setting.key))));
+    lines.push(format!(
+        "{} further differences apply to every Ingress. They follow the Ingresses.",
+        report.differences.len()
+    ));
+    lines.push(String::new());
+    lines
+}
+
+fn affected(Affected { harm, id, ingresses }: &Affected) -> String {
+    let (named, others) = ingresses.split_at(ingresses.len().min(NAMED));
+    let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    format!("  {:<13} {id}: {}{more}", harm.label(), named.join(", "))
+}
+
+fn classes(summary: &Summary) -> Vec<String> {
+    let mut lines = Vec::new();
     if summary.keys > 0 {
         lines.push(format!(
             "Classes of {} annotated Ingresses, each by its worst key, and of their {} keys",

@@ -88,7 +88,9 @@ pub(super) struct KeyReport {
     pub(super) values: Vec<String>,
 }
 
-const NGINX: &str = "ingress-nginx";
+pub(super) const NGINX: &str = "ingress-nginx";
+pub(super) const HAPROXYTECH: &str = "haproxytech";
+pub(super) const HAPROXY_INGRESS: &str = "haproxy-ingress";
 const NATIVE: &str = "annotations";
 /// The fallback prefix that stands for keys without one.
 const NO_PREFIX: &str = "/";
@@ -99,27 +101,31 @@ const CONTROLLER_DOMAINS: [&str; 6] =
 // === impl Vocabularies ===
 
 impl Vocabularies {
-    /// Selects the vocabularies by the keys of the objects, and adds those of `libraries`.
+    /// Selects the vocabularies of the controllers. `known` has the library for each Ingress whose controller is known.
+    /// For the others, their keys decide.
     pub(super) fn used_by(
         input: &Input,
         selection: &Selection,
         controller: &Controller,
-        libraries: &BTreeSet<&str>,
+        known: &[Option<&str>],
         loader: &PluginLoader,
     ) -> Self {
-        let mut keys: Vec<String> = selection.ingresses.iter().flat_map(|it| it.annotations.keys().cloned()).collect();
-        let backends: BTreeSet<_> = selection.ingresses.iter().flat_map(Ingress::services).collect();
+        let unknown =
+            || selection.ingresses.iter().zip(known).filter(|(_, it)| it.is_none()).map(|(ingress, _)| ingress);
+        let mut keys: Vec<String> = unknown().flat_map(|it| it.annotations.keys().cloned()).collect();
+        let backends: BTreeSet<_> = unknown().flat_map(Ingress::services).collect();
+        let may_be_nginx = unknown().next().is_some() && (controller.is_found() || selection.has_nginx_class());
         for service in input.of_kind("Service").filter(|it| backends.contains(&(&*it.namespace, &*it.name))) {
             keys.extend(texts(&service.value()["metadata"]["annotations"]).into_keys());
         }
         let is_used = |prefixes: &[String]| keys.iter().any(|key| strip(prefixes, key).is_some());
         let (used, unused): (Vec<_>, Vec<_>) = bundled(controller).into_iter().partition(|vocabulary| {
             vocabulary.library == NATIVE
-                || libraries.contains(vocabulary.library)
+                || known.contains(&Some(vocabulary.library))
                 || is_used(&vocabulary.prefixes)
                 || (!selection.has_nginx_class()
                     && keys.iter().any(|key| vocabulary.unprefixed(key).is_some_and(|entry| entry.access)))
-                || (vocabulary.library == NGINX && (controller.is_found() || selection.has_nginx_class()))
+                || (vocabulary.library == NGINX && may_be_nginx)
         });
         let mut this = Self { used, plugin: BuiltinPlugin::new(loader, "routes"), error: RefCell::default() };
         // Several controllers share the fallback prefix, so it selects a vocabulary only if nothing else does.
@@ -141,6 +147,14 @@ impl Vocabularies {
         // Every other vocabulary loads the native one.
         let needed = self.used.iter().map(|it| it.library).filter(|library| *library != NATIVE || self.used.len() == 1);
         ["base", "ssl", "ingress"].into_iter().chain(needed).collect()
+    }
+
+    /// Returns the libraries whose keys an Ingress has, or else the one whose defaults it gets.
+    pub(super) fn libraries_of(&self, ingress: &Ingress) -> Vec<&'static str> {
+        let foreign = || self.used.iter().filter(|vocabulary| vocabulary.library != NATIVE);
+        let is_used = |it: &&Vocabulary| ingress.annotations.keys().any(|key| strip(&it.prefixes, key).is_some());
+        let used: Vec<_> = foreign().filter(is_used).map(|vocabulary| vocabulary.library).collect();
+        if used.is_empty() { vec![foreign().next().map_or(NATIVE, |vocabulary| vocabulary.library)] } else { used }
     }
 
     /// Returns the prefix of ingress-nginx's keys, if its vocabulary is used.
@@ -234,7 +248,7 @@ impl Vocabulary {
     }
 }
 
-fn name_of(key: &str) -> &str {
+pub(super) fn name_of(key: &str) -> &str {
     key.rsplit('/').next().unwrap_or(key)
 }
 

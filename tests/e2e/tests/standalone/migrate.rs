@@ -1,5 +1,6 @@
 //! `haptic migrate` on dumps. `cluster/migrate.rs` tests it with an API server and the chart.
 
+mod differences;
 mod haproxy;
 
 use std::{fs, process::Command};
@@ -82,6 +83,11 @@ fn find<'a>(list: &'a Value, field: &str, text: &str) -> &'a Value {
 /// Returns a field of every item, separated by spaces.
 fn column(list: &Value, field: &str) -> String {
     items(list).filter_map(|item| item[field].as_str()).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the ids of an Ingress's differences.
+fn ids(report: &Value, name: &str) -> String {
+    column(&find(&report["ingresses"], "name", name)["differences"], "id")
 }
 
 #[test]
@@ -173,39 +179,6 @@ fn shares_references_to_other_namespaces_and_never_prints_a_secret() -> Result<(
 }
 
 #[test]
-fn reports_ingresses_that_relied_on_a_neighbour_of_their_host() -> Result<()> {
-    let client = [("auth-tls-secret", "ca")];
-    let mut other_class = ingress("other-class", "mtls.example", "/other", &[]);
-    other_class["spec"]["ingressClassName"] = "internal".into();
-    let objects = [
-        ingress("mtls", "mtls.example", "/", &client),
-        ingress("mtls-too", "mtls.example", "/too", &client),
-        ingress("mtls-lost", "mtls.example", "/api", &[]),
-        other_class,
-        ingress("deny", "deny.example", "/app", &[("server-snippet", "location /admin {\n deny all;\n}")]),
-        ingress("deny-lost", "deny.example", "/", &[]),
-        ingress("regex", "regex.example", "/a/(.*)", &[("rewrite-target", "/$1"), ("app-root", "/a/")]),
-        ingress("regex-lost", "regex.example", "/b", &[]),
-        ingress("root-lost", "regex.example", "/", &[]),
-    ];
-    let flags = ["--default-ssl-certificate=edge/wildcard"];
-    let report = report(&[&objects[..], &[workload("edge", &flags)]].concat(), &[], 1)?;
-    for found in items(&report["ingresses"]) {
-        let (reasons, key) = match found["name"].as_str().unwrap_or_default() {
-            "mtls-lost" => ("LessProtected", "auth-tls-secret"),
-            "deny-lost" => ("LessProtected", "server-snippet"),
-            "regex-lost" => ("SharedHost", "rewrite-target"),
-            "root-lost" => ("SharedHost", "app-root"),
-            _ => ("", ""),
-        };
-        assert_eq!(column(&found["findings"], "reason"), reasons, "{found:#}");
-        assert!(column(&found["findings"], "message").contains(key), "{found:#}");
-        assert_eq!(found["verdict"] == "unsupported", reasons == "LessProtected", "{found:#}");
-    }
-    Ok(())
-}
-
-#[test]
 fn translates_the_config_map_and_the_flags() -> Result<()> {
     let data = json!({
         "proxy-body-size": "20m", "hsts-max-age": "600", "hsts-preload": "True", "proxy-read-timeout": "120",
@@ -214,6 +187,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
         "add-headers": "edge/headers", "global-auth-url": "https://login.example/check", "use-gzip": "true",
         "block-cidrs": "198.51.100.0/24", "denylist-source-range": "203.0.113.7", "ssl-protocols": "TLSv1.3",
         "ssl-session-ticket-key": "hunter2", "proxy-buffering": "on", "tpyo": "1",
+        "enable-underscores-in-headers": "true", "allow-backend-server-header": "false",
     });
     let flags = [
         "--configmap=$(POD_NAMESPACE)/settings",
@@ -241,6 +215,7 @@ fn translates_the_config_map_and_the_flags() -> Result<()> {
             "server_timeout": "300s", "tunnel_timeout": "300s", "trusted_proxies": ["10.0.0.0/8", "192.0.2.0/24"],
             "max_header_bytes": 65536, "compression": { "enabled": true }, "minimum_tls_version": "TLSv1.3",
             "default_certificate": { "namespace": "edge", "name": "wildcard" }, "tls_passthrough": true,
+            "nginx_defaults": { "underscores_in_headers": true },
             "annotation_vocabularies": { "ingress-nginx": { "prefixes": ["edge.example.com/"] } },
             "default_annotations": {
                 "edge.example.com/proxy-body-size": "20m",
@@ -286,19 +261,6 @@ fn skips_a_bad_setting_unless_that_would_open_routes() -> Result<()> {
     assert_eq!(column(&report["settings"], "class"), ["unsupported"; 6].join(" "), "{report:#}");
     let kept = json!({ "default_annotations": { format!("{NGINX}whitelist-source-range"): "office" } });
     assert_eq!(report["values"]["config"]["extraContext"], kept);
-    Ok(())
-}
-
-#[test]
-fn reports_an_annotation_that_replaces_a_global_block_list() -> Result<()> {
-    let objects = [
-        on_own_host("own-list", &[("denylist-source-range", "192.0.2.1")]),
-        on_own_host("plain", &[]),
-        config_map("edge", "ingress-nginx-controller", json!({ "block-cidrs": "198.51.100.0/24" })),
-    ];
-    let report = report(&objects, &[], 1)?;
-    assert_eq!(column(&report["ingresses"], "verdict"), "unsupported works");
-    assert_eq!(column(&report["ingresses"][0]["findings"], "reason"), "GlobalSettingReplaced");
     Ok(())
 }
 

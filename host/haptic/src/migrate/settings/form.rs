@@ -1,4 +1,4 @@
-//! Converts the text of an ingress-nginx setting into the value that haptic expects.
+//! Converts the text of a global setting into the value that haptic expects.
 
 use std::collections::BTreeMap;
 
@@ -20,13 +20,17 @@ pub(super) enum Form {
     Boolean,
     Negated,
     Seconds,
-    /// A number of threads, or `auto`.
-    Threads,
+    /// A number with a unit, or of milliseconds.
+    HaproxyTime,
+    /// A number, or `auto`.
+    Count,
+    /// Addresses separated by commas, or cipher suites separated by colons.
+    List,
     /// `NAMESPACE/NAME`, as an object.
     Reference,
     /// `SIZE` or `COUNT SIZE`, as a number of bytes if that is above haptic's default.
     HeaderBytes,
-    /// The larger of `proxy-read-timeout` and `proxy-send-timeout`.
+    /// `proxy-read-timeout`, or `proxy-send-timeout` if that is set and larger.
     BackendTimeout,
     /// The header that the four `hsts` keys describe.
     Hsts,
@@ -66,8 +70,11 @@ impl Form {
             Self::Boolean => switch()?.into(),
             Self::Negated => (!switch()?).into(),
             Self::Seconds => format!("{}s", seconds(text)?).into(),
-            Self::Threads if text == "auto" => Value::Null,
-            Self::Threads => text.parse::<u32>().map_err(|_| expected("a number or auto"))?.into(),
+            Self::HaproxyTime => text.parse::<u64>().map_or_else(|_| text.to_owned(), |it| format!("{it}ms")).into(),
+            Self::List if text.starts_with("TLS_") => text.split(':').collect(),
+            Self::List => words().collect(),
+            Self::Count if text == "auto" => Value::Null,
+            Self::Count => text.parse::<u32>().map_err(|_| expected("a number or auto"))?.into(),
             Self::Reference => {
                 let (namespace, name) = split_name(text).ok_or_else(|| expected("NAMESPACE/NAME"))?;
                 json!({ "namespace": namespace, "name": name })
@@ -78,8 +85,9 @@ impl Form {
                 (total > DEFAULT_HEADER_BYTES).then_some(total.min(MAX_HEADER_BYTES)).into()
             }
             Self::BackendTimeout => {
-                let of = |key| controller.get(key).and_then(|text| seconds(text).ok()).unwrap_or(60);
-                format!("{}s", seconds(text)?.max(of("proxy-read-timeout")).max(of("proxy-send-timeout"))).into()
+                let of = |key| controller.get(key).and_then(|text| seconds(text).ok());
+                let (read, send) = (of("proxy-read-timeout").unwrap_or(60), of("proxy-send-timeout").unwrap_or(0));
+                format!("{}s", seconds(text)?.max(read).max(send)).into()
             }
             Self::Hsts => hsts(controller)?.into(),
             Self::Proxies if switch()? => match controller.get("proxy-real-ip-cidr") {
@@ -134,6 +142,9 @@ fn tcp_services(entries: &BTreeMap<String, String>) -> Result<Value, String> {
         let (namespace, service) = split_name(service).ok_or_else(invalid)?;
         if options.first() == Some(&"PROXY") {
             return Err(format!("The entry {key} expects a PROXY header. Use proxy_protocol_sources, for all ports."));
+        }
+        if options.iter().any(|option| !["", "PROXY"].contains(option)) {
+            return Err(format!("The entry {key} has an option for TLS, checks or PROXY version 2. Use a Gateway."));
         }
         // HAProxy runs unprivileged, so the Service maps a low port to a high one.
         let port = if public < 1024 || POD_PORTS.contains(&public) {

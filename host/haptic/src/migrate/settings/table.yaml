@@ -1,13 +1,12 @@
 # The keys of ingress-nginx's ConfigMap and its flags. The first row that has a key applies.
 #
-#   keys        Names, or prefixes that end in `*`.
+#   keys        Names, in which one `*` stands for any text.
 #   settings    The paths in extraContext that get the value.
 #   annotation  The entry of default_annotations that gets it. A name without a prefix is one of ingress-nginx, and `same` is
 #               the key's own name without `global-`. If the library's table gives it a worse class, that one applies.
 #   form        The conversion of the text; see form.rs.
 #   class       As in the libraries' tables. Every class but `supported` needs a `note`.
 #   same        The texts with which haptic already behaves like ingress-nginx.
-#   additive    ingress-nginx applies the setting in addition to an Ingress's annotation, which replaces it in haptic.
 
 # Defaults for Ingresses
 - keys: [proxy-body-size, ssl-redirect, force-ssl-redirect, whitelist-source-range, allowlist-source-range,
@@ -16,6 +15,7 @@
     proxy-next-upstream-tries, proxy-next-upstream-timeout, proxy-buffering, proxy-request-buffering, proxy-buffers-number,
     proxy-busy-buffers-size, proxy-max-temp-file-size, client-body-buffer-size, proxy-http-version, preserve-trailing-slash,
     disable-proxy-intercept-errors, upstream-hash-by, enable-modsecurity, modsecurity-snippet, enable-opentelemetry,
+    relative-redirects,
     global-auth-url, global-auth-method, global-auth-signin, global-auth-signin-redirect-param, global-auth-response-headers,
     global-auth-request-redirect, global-auth-snippet, global-auth-cache-key, global-auth-cache-duration,
     global-auth-always-set-cookie]
@@ -26,9 +26,9 @@
 - {keys: [proxy-set-headers], annotation: haptic.rs/request-headers, form: headers}
 - {keys: [hide-headers], annotation: haptic.rs/remove-response-headers}
 - {keys: [http-redirect-code], annotation: haptic.rs/https-redirect-code, same: ["308"]}
-- {keys: [location-snippet], annotation: configuration-snippet, additive: true}
-- {keys: [server-snippet], annotation: server-snippet, additive: true}
-- {keys: [block-cidrs], annotation: denylist-source-range, additive: true}
+- {keys: [location-snippet], annotation: configuration-snippet}
+- {keys: [server-snippet], annotation: server-snippet}
+- {keys: [block-cidrs], annotation: denylist-source-range}
 - keys: [limit-req-status-code]
   annotation: haptic.rs/limit-status
   same: ["503"]
@@ -58,14 +58,9 @@
   same: ["false"]
   class: unsupported
   note: "Add `X-Original-URI: $request_uri` to haptic.rs/request-headers in default_annotations."
-- keys: [enable-underscores-in-headers]
-  same: ["true"]
-  class: approximated
-  note: Headers with underscores always reach the backend.
-- keys: [allow-backend-server-header]
-  same: ["true"]
-  class: approximated
-  note: The backend's Server header reaches the client, unless server_header replaces it.
+- {keys: [enable-underscores-in-headers], settings: [nginx_defaults.underscores_in_headers], form: boolean, same: ["false"]}
+- {keys: [allow-backend-server-header], settings: [nginx_defaults.backend_server_header], form: boolean, same: ["false"]}
+- {keys: [use-port-in-redirects], same: ["false"], class: approximated, note: Redirects use the setting public_https_port.}
 - {keys: [bind-address], class: approximated, note: "HAProxy listens on all addresses, or on the one in bind_address."}
 - {keys: [disable-ipv6, disable-ipv6-dns], class: no-effect, note: HAProxy listens on IPv6 if the kernel has it.}
 
@@ -85,7 +80,7 @@
   form: header-bytes
   class: approximated
   note: One limit applies to request and response headers. It is between 32 and 256 KiB.
-- {keys: [worker-processes], settings: [threads], form: threads}
+- {keys: [worker-processes], settings: [threads], form: count}
 - keys: [max-worker-connections, max-worker-open-files]
   class: no-effect
   note: The connection limit follows the pod's memory limit, unless max_connections is set.
@@ -172,8 +167,7 @@
 - keys: [server-tokens, default-type, ignore-invalid-headers, client-header-buffer-size, keep-alive-requests, http2-*,
     upstream-keepalive-*, map-hash-*, server-name-hash-*, proxy-headers-hash-*, variables-hash-*, lua-shared-dicts, reuse-port,
     enable-multi-accept, enable-aio-write, enable-serial-reloads, worker-cpu-affinity, nginx-status-*, debug-connections,
-    proxy-protocol-header-timeout, grpc-buffer-size-kb, geoip2-*, relative-redirects, use-port-in-redirects,
-    enable-vts-status, metrics-per-undefined-host]
+    proxy-protocol-header-timeout, grpc-buffer-size-kb, geoip2-*, enable-vts-status, metrics-per-undefined-host]
   class: no-effect
   note: It tunes nginx itself.
 

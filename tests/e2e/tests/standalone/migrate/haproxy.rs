@@ -1,10 +1,10 @@
-//! The global access control of the two HAProxy controllers.
+//! The global keys of the two HAProxy controllers.
 
 use anyhow::Result;
 use haptic_e2e::{Haptic, Shop, builds};
 use serde_json::{Value, json};
 
-use super::{Annotations, column, config_map, find, ingress, items, on_own_host, report, workload};
+use super::{Annotations, column, config_map, find, ids, ingress, items, on_own_host, report, workload};
 
 const HAPROXYTECH: &str = "haproxy.org/ingress-controller/haproxy";
 const HAPROXY_INGRESS: &str = "haproxy-ingress.github.io/controller";
@@ -182,5 +182,55 @@ fn reports_a_path_that_relied_on_the_client_certificates_of_its_host() -> Result
         object["spec"]["ingressClassName"] = "haproxy".into();
     }
     assert_eq!(reasons(&report(&objects, &[], 1)?, "api"), "LessProtected");
+    Ok(())
+}
+
+#[test]
+fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
+    let data = json!({
+        "timeout-client": "10s", "timeout-server": "90000", "maxconn": "5000", "proxy-protocol": "10.0.0.0/8, 192.0.2.1",
+        "ssl-redirect-code": "301", "response-set-header": "X-Edge a", "scale-server-slots": "10", "syslog-server": "stdout",
+        "global-config-snippet": "tune.bufsize 32768", "tpyo": "1",
+    });
+    let own = of_class("haproxy", "own", &[("haproxy.org/response-set-header", "X-Own b")]);
+    let report = report(&[haproxytech(data), vec![of_class("haproxy", "web", &[]), own]].concat(), &[], 1)?;
+    let expected = json!({
+        "client_timeout": "10s", "server_timeout": "90000ms", "max_connections": 5000,
+        "proxy_protocol_sources": ["10.0.0.0/8", "192.0.2.1"],
+        "default_annotations": { "haproxy.org/ssl-redirect-code": "301", "haproxy.org/response-set-header": "X-Edge a" },
+    });
+    assert_eq!(report["values"]["config"]["extraContext"], expected, "{report:#}");
+    let classes = ["proxy-protocol", "scale-server-slots", "syslog-server", "global-config-snippet", "tpyo"]
+        .map(|key| &find(&report["settings"], "key", key)["class"]);
+    assert_eq!(json!(classes), json!(["supported", "no-effect", "approximated", "unsupported", "unknown"]));
+    assert_eq!(["own", "web"].map(|name| ids(&report, name)), ["global-response-headers", ""]);
+    Ok(())
+}
+
+#[test]
+fn the_controller_selects_the_library_whatever_the_keys() -> Result<()> {
+    let objects = [
+        class("haproxy", HAPROXYTECH, None),
+        of_class("haproxy", "leftover", &[("ssl-redirect", "false")]),
+        config_map("other", "ingress-nginx-controller", json!({ "proxy-body-size": "8m" })),
+    ];
+    let report = report(&objects, &[], 0)?;
+    assert_eq!(report["values"]["libraries"], json!(["base", "ssl", "ingress", "haproxytech"]));
+    assert_eq!((defaults(&report), &report["ingresses"][0]["verdict"]), (&Value::Null, &json!("works")));
+    Ok(())
+}
+
+#[test]
+fn reports_a_key_that_applied_to_the_whole_backend() -> Result<()> {
+    let mut other_service = of_class("haproxy", "other-service", &[]);
+    other_service["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]["name"] = "other".into();
+    let objects = [
+        class("haproxy", HAPROXY_INGRESS, None),
+        of_class("haproxy", "tls", &[("haproxy-ingress.github.io/backend-protocol", "h1-ssl")]),
+        of_class("haproxy", "plain", &[]),
+        other_service,
+    ];
+    let report = report(&objects, &[], 0)?;
+    assert_eq!(["tls", "plain", "other-service"].map(|name| ids(&report, name)), ["", "backend-protocol", ""]);
     Ok(())
 }
