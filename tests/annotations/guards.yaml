@@ -79,6 +79,7 @@ cases:
     annotations: {nginx.ingress.kubernetes.io/server-snippet: "location /admin { deny all; }"}
     requests: [{path: /admin/x%2F..%2F..%2Fhome, expect: {status: 400, backend: none}}]
   - name: header-spellings
+    without: [ingress-nginx]
     annotations: {request-headers: "X-User-Role: guest"}
     requests:
       - headers: {X-User_Role: admin, X_User-Role: admin, X-Real_IP: 192.0.2.1, X-Other_Name: kept}

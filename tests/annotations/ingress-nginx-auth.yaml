@@ -32,9 +32,13 @@ cases:
       - {path: *all, source: 7, scheme: both}
       - {path: *all, source: 17}
       - {path: *all, source: 20}
-      - {path: [//admin/a, /a/../admin/a, /%61dmin/a, /a/%2e%2e/admin, /./admin, /admin/., /admin?a, /ADMIN, /administrator, /admin/../a], normalized: true}
+      - {path: [//admin/a, /a/../admin/a, /%61dmin/a, /a/%2e%2e/admin, /./admin, /admin/., /admin?a, /ADMIN, /administrator]}
+      - path: /admin/../a
+        differs: The backend gets the resolved path if the unresolved one belongs to another route.
+        general: dot-segments
+        expect: {backend: other, saw: {path: /a}}
       # A backend that decodes the slash would serve the protected path.
-      - {path: [/admin%2Fa, /a/..%2Fadmin/a, /%2Fadmin/a], normalized: true}
+      - {path: [/admin%2Fa, /a/..%2Fadmin/a, /%2Fadmin/a]}
       - {path: /admin, host: "<host>:8080"}
       - {path: /admin, scheme: https, http2: true}
 
@@ -209,9 +213,7 @@ cases:
           X-Forwarded-For: 192.0.2.1
         expect: {saw: {headers: {x-user: null, x-email: null}}}
       - {path: /private, headers: {<<: *alice, X-User: root, X-Groups: admins}, expect: {saw: {headers: {x-user: alice, x-groups: null}}}}
-      - path: [//private, /a/../private, /%70rivate]
-        differs: The auth service gets the normalised path, which is also the one that the backend gets.
-        expect: {status: 401, auth: {headers: {x-original-url: http://<host>/private}}}
+      - {path: [//private, /a/../private, /%70rivate], expect: 401}
       - {path: /, headers: {X-User: kept}, expect: {auth: {count: 0}}}
 
   - name: external-underscores

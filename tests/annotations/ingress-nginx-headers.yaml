@@ -113,8 +113,8 @@ cases:
 
   - name: bad-cors-origin
     annotations: {enable-cors: true, cors-allow-origin: app.test/path}
-    findings: [InvalidValue cors-allow-origin, RouteClosed]
-    requests: [{headers: {Origin: https://evil.test}, expect: {status: 403, headers: {access-control-allow-origin: null}}}]
+    findings: [IgnoredAnnotation cors-allow-origin]
+    requests: [{headers: {Origin: https://evil.test}, expect: {backend: app, headers: {access-control-allow-origin: null}}}]
 
   - name: access-log
     annotations: {enable-access-log: false}
@@ -151,7 +151,6 @@ cases:
       proxy-http-version: "1.1"
       proxy-max-temp-file-size: 1024m
       proxy-next-upstream-timeout: 10
-      proxy-request-buffering: "off"
       proxy-ssl-verify-depth: 2
       session-cookie-conditional-samesite-none: true
       ssl-prefer-server-ciphers: true

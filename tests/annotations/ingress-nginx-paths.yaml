@@ -23,7 +23,7 @@ cases:
       - {path: /beginner, scheme: both, expect: {backend: app}}
       - path: [/exact, /exact/, /exactly, /EXACT, /exact?a=b, /prefix, /prefix/, /prefix/a, /prefixes, /begin, /begin/a, /BEGIN, /begi,
           /begin/longer, /begin/longerx, /prefix/beginner, /begin/prefix/a, /begin/prefixes, /]
-      - {path: [//exact, /a/../exact, /%65xact, /prefix/../begin/longer, /begin//longer, /./prefix], normalized: true}
+      - {path: [//exact, /a/../exact, /%65xact, /prefix/../begin/longer, /begin//longer, /./prefix]}
 
   - name: regex
     annotations: {use-regex: true}
@@ -47,7 +47,7 @@ cases:
       - {path: /API/v2/Admin, scheme: both, expect: {backend: other}}
       - path: [/api/v1/, /api/v12/a?b=c, /api/vx/, /x/api/v1/, /api/v1/admin/, /api/v1/administrator, /files/a/b.PNG, /files/a.png?b=c,
           /files/a.pngx, /files/apng, /id/1, /id/12, /id/1234, /plain, /PLAINer, /shop/a, /shop/internal, /shop/INTERNAL/a, /]
-      - {path: [//api//v1//admin, /api/v1/a/../admin, /api/v1/%61dmin, /shop/%69nternal, /shop/a/../internal, /files/a%2Epng], normalized: true}
+      - {path: [//api//v1//admin, /api/v1/a/../admin, /api/v1/%61dmin, /shop/%69nternal, /shop/a/../internal, /files/a%2Epng]}
 
   - name: regex-isolation
     annotations: {use-regex: true}
@@ -101,12 +101,14 @@ cases:
   - name: bad-regex
     annotations: {use-regex: true}
     paths: ["/open(", /good]
-    ingresses: [{paths: [/neighbour], service: other}, {paths: [/literal.], annotations: {use-regex: maybe}}]
+    ingresses: [{paths: [/neighbour], service: other}, {host: literal.<host>, paths: [/literal.], annotations: {use-regex: maybe}}]
     findings: [InvalidValue /open(, InvalidValue use-regex ... maybe]
     requests:
-      - {path: [/good, /literal.], expect: {backend: app}}
+      - {path: /good, expect: {backend: app}}
+      - {host: literal.<host>, path: /literal., expect: {backend: app}}
       - {path: /neighbour, expect: {backend: other}}
-      - {path: [/open, /literalx], expect: 404}
+      - {path: /open, expect: 404}
+      - {host: literal.<host>, path: /literalx, expect: 404}
 
   - name: rewrite-groups
     annotations: {rewrite-target: /$2, x-forwarded-prefix: /app}
@@ -148,6 +150,7 @@ cases:
       location ~* "^/host/(.*)" { rewrite "(?i)/host/(.*)" /$host/$1 break; proxy_pass http://app; }
       location ~* "^/bare(/.*)" { rewrite "(?i)/bare(/.*)" $1 break; proxy_pass http://app; }
       location ~* "^/whole" { rewrite "(?i)/whole" / break; proxy_pass http://app; }
+      location ~* "^/same/" { rewrite "(?i)/same/" /same break; proxy_pass http://app; }
       location ~* "^/same" { proxy_pass http://app; }
       location ~* "^/" { return 404; }
     requests:
@@ -158,8 +161,8 @@ cases:
 
   - name: rewrite-injection
     ingresses:
-      - {paths: ["/away/([^/]*)"], annotations: {rewrite-target: https://new.test/$1}}
       - {paths: ["/in/([^/]*)"], annotations: {rewrite-target: /public/$1}}
+      - {paths: ["/away/([^/]*)"], annotations: {rewrite-target: https://new.test/$1}}
       - {paths: ["/all/(.*)"], annotations: {rewrite-target: /public/$1}}
       - {paths: [/bad], annotations: {rewrite-target: "/a\nhttp-request deny"}}
     findings: [InvalidValue rewrite-target]

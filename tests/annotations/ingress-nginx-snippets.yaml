@@ -165,7 +165,7 @@ cases:
       - {path: /metrics, scheme: both, expect: 403}
       - path: [/robots.txt, /robots.txt2, /metricsx, /METRICS, /metrics/public, /metrics/public/a.php, /static/a.php, /a.php, /a.PHP, /a.php?b,
           /Admin/a, /administrator, /go/abc, /nested/a.txt, /nested/a, /nested/a.php, /nothing, /]
-      - {path: [//metrics, /a/../metrics, /%6Detrics, /a%2Ephp, /static/../a.php, /admin%2Fa, /a/..%2Fmetrics, /%2Fmetrics, /a.php%0A], normalized: true}
+      - {path: [//metrics, /a/../metrics, /%6Detrics, /a%2Ephp, /static/../a.php, /admin%2Fa, /a/..%2Fmetrics, /%2Fmetrics, /a.php%0A]}
       - {path: [/admin/a, /metrics], source: 7}
 
   - name: nested-locations
@@ -243,7 +243,7 @@ cases:
       - {path: /app/actuator/env, headers: &alice {Cookie: session=alice}, expect: 403}
       - {path: [/app, /app/a?b=c, /app/Actuator, /app//actuator, /app/%61ctuator, /app%2Factuator, /app/health], headers: *alice}
       - {path: [/app, /app/a]}
-      - {path: /health, differs: A snippet applies only to its own Ingress's paths., expect: 404}
+      - {path: /health, expect: {body: up}}
 
   - name: auth-request-set
     annotations:
@@ -298,10 +298,11 @@ cases:
             sub_filter a b;
       - {paths: [/lua], annotations: {configuration-snippet: "add_header X-Kept 1;\naccess_by_lua_block { ngx.exit(403) }"}}
       - {paths: [/method], annotations: {configuration-snippet: "limit_except GET { deny all; }"}}
-      - {paths: [/variable], annotations: {server-snippet: "if ($geoip_country_code != DE) { return 403; }"}}
+      - {host: server.<host>, paths: [/variable], annotations: {server-snippet: "if ($geoip_country_code != DE) { return 403; }"}}
       - {paths: [/syntax], annotations: {configuration-snippet: "deny all"}}
       - {paths: [/escape], annotations: {configuration-snippet: "} location /neighbour { return 200;"}}
       - {paths: [/neighbour], service: other}
+      - {host: server.<host>, paths: [/sibling]}
     findings:
       - UntranslatedSnippet ingress-1 ... line 3 ... sub_filter
       - UntranslatedSnippet ingress-2 ... line 2 ... access_by_lua_block
@@ -313,7 +314,8 @@ cases:
     forbidden_findings: [RouteClosed ingress-1]
     requests:
       - {path: /open, expect: {headers: {x-kept: 1}}}
-      - {path: [/lua, /method, /variable, /syntax, /escape], scheme: both, expect: 403}
+      - {path: [/lua, /method, /syntax, /escape], scheme: both, expect: 403}
+      - {host: server.<host>, path: [/variable, /sibling], scheme: both, expect: 403}
       - {path: /neighbour, expect: {backend: other}}
 
   - name: hostile-text

@@ -25,12 +25,12 @@ cases:
     ingresses: [{paths: [/], namespace: <other_namespace>, age: 1}]
     findings: [InvalidValue regular expression]
     requests: [{path: /about, expect: 200}]
-  - name: app-root-keeps-wildcard-routes
+  - name: app-root-beside-a-wildcard
     annotations: {app-root: /x}
     paths: [/x]
     host: a.<host>
     ingresses: [{paths: [/], host: "*.<host>", namespace: <other_namespace>, age: 1}]
-    requests: [{path: /other, host: a.<host>, expect: 200}, {path: /, host: a.<host>, expect: 302}]
+    requests: [{path: /other, host: a.<host>, expect: 404}, {host: b.<host>}, {path: /, host: a.<host>, expect: 302}]
   - name: canary-service-access
     paths: [/]
     service_annotations: {canary: {haproxy-ingress.github.io/allowlist-source-range: <net>.7}}

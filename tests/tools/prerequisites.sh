@@ -36,6 +36,7 @@ find_missing_packages() {
   need script bsdutils
   need curl curl
   need openssl openssl
+  need gunicorn gunicorn
   need nginx nginx
   [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
   [ "$level" != check ] || return 0

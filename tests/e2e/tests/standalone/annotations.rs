@@ -12,6 +12,7 @@ pub(crate) mod mock;
 mod resumption;
 mod run;
 mod stage;
+mod verdicts;
 mod vocabulary;
 
 use std::{

@@ -38,6 +38,7 @@ pub(super) struct Case {
     pub(super) forbidden_findings: Vec<String>,
     pub(super) access_log: Option<Value>,
     pub(super) nginx: Option<String>,
+    pub(super) nginx_servers: Texts,
     pub(super) compare: ComparedHeaders,
     pub(super) requests: Vec<Request>,
 }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     process::Stdio,
     sync::Arc,
     time::{Duration, Instant},
@@ -44,6 +44,10 @@ pub(super) struct Request {
     pub(super) host: Option<String>,
     sni: Option<String>,
     pub(super) headers: Map<String, Value>,
+    header_copies: Option<usize>,
+    /// Replaces the request line and the `Host` header.
+    pub(super) head: Vec<String>,
+    pub(super) proxy_protocol: Option<ProxyHeader>,
     user: Option<String>,
     body: Option<Body>,
     chunked: bool,
@@ -55,8 +59,11 @@ pub(super) struct Request {
     pub(super) repeat: Option<usize>,
     pub(super) concurrency: Option<usize>,
     pub(super) wait: bool,
-    pub(super) normalized: bool,
     pub(super) differs: Option<String>,
+    /// The Ingress that `haptic migrate` must report the difference for.
+    pub(super) concerns: Option<String>,
+    /// The ID under which `haptic migrate` must list the difference for all Ingresses.
+    pub(super) general: Option<String>,
     pub(super) expect: Option<Expectation>,
 }
 
@@ -66,6 +73,14 @@ pub(super) enum Schemes {
     Http,
     Https,
     Both,
+}
+
+/// The client's address and the destination port in a PROXY protocol header.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ProxyHeader {
+    client: Ipv4Addr,
+    port: u16,
 }
 
 #[derive(Deserialize)]
@@ -116,6 +131,14 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const CHUNK_BYTES: usize = 8000;
 /// The last octet of the client's address, unless a request has `source`.
 const DEFAULT_SOURCE: u8 = 100;
+
+/// Returns the last common name in a DER certificate. It is the subject's, which follows the issuer's.
+fn common_name(certificate: &[u8]) -> Option<String> {
+    const IDENTIFIER: [u8; 5] = [6, 3, 0x55, 4, 3];
+    let start = certificate.windows(IDENTIFIER.len()).rposition(|bytes| bytes == IDENTIFIER)?;
+    let [_tag, length, rest @ ..] = &certificate[start + IDENTIFIER.len()..] else { return None };
+    Some(String::from_utf8_lossy(rest.get(..usize::from(*length))?).into_owned())
+}
 
 // === impl Request ===
 
@@ -174,7 +197,8 @@ impl Call<'_> {
         let mut lines = vec![format!("{ID_HEADER}: {id}")];
         for (name, value) in &self.request.headers {
             let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-            lines.extend(values.iter().map(|value| format!("{name}: {}", text(value))));
+            let copies = values.iter().cycle().take(values.len() * self.request.header_copies.unwrap_or(1));
+            lines.extend(copies.map(|value| format!("{name}: {}", text(value))));
         }
         if let Some(user) = &self.request.user {
             lines.push(format!("Authorization: Basic {}", STANDARD.encode(user)));
@@ -217,8 +241,11 @@ impl Call<'_> {
         }
         let socket = TcpSocket::new_v4()?;
         socket.bind(SocketAddr::new(self.source(stage).parse()?, 0))?;
-        let stream = socket.connect(address).await?;
+        let mut stream = socket.connect(address).await?;
         stream.set_nodelay(true)?;
+        if let Some(ProxyHeader { client, port }) = &self.request.proxy_protocol {
+            stream.write_all(format!("PROXY TCP4 {client} {} 40000 {port}\r\n", address.ip()).as_bytes()).await?;
+        }
         if self.variant.scheme == "http" {
             return self.exchange(stream, headers).await;
         }
@@ -227,7 +254,9 @@ impl Call<'_> {
         let name = ServerName::try_from(if config.enable_sni { self.server_name() } else { "unused" }.to_owned())?;
         let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
         let resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
+        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| common_name(chain.first()?));
         let mut response = self.exchange(stream, headers).await?;
+        response.headers.extend(certificate.map(|name| ("mock-certificate".to_owned(), name)));
         response.headers.push(("mock-resumed".to_owned(), resumed.to_string()));
         Ok(response)
     }
@@ -254,9 +283,11 @@ impl Call<'_> {
             let frame = |chunk: &[u8]| [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat();
             body = body.chunks(CHUNK_BYTES).chain([&[][..]]).map(frame).collect::<Vec<_>>().concat();
         }
-        let (method, headers) = (self.method(), headers.join("\r\n"));
-        [format!("{method} {} HTTP/1.1\r\nHost: {}\r\n{headers}\r\n\r\n", self.path, self.host).into_bytes(), body]
-            .concat()
+        let head = match self.request.head.as_slice() {
+            [] => format!("{} {} HTTP/1.1\r\nHost: {}", self.method(), self.path, self.host),
+            lines => lines.join("\r\n"),
+        };
+        [format!("{head}\r\n{}\r\n\r\n", headers.join("\r\n")).into_bytes(), body].concat()
     }
 
     fn tls_config(&self, stage: &Stage, client: &Client) -> Result<Arc<ClientConfig>> {

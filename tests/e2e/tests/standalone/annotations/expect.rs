@@ -163,7 +163,7 @@ pub(super) fn violations(stage: &Stage, call: &Call, exchange: &Exchange) -> Vec
     let mut problems = Vec::new();
     for seen in [Role::Backend, Role::Auth, Role::Mirror].into_iter().flat_map(|role| exchange.seen(stage, role)) {
         let target = seen.request.word(1);
-        if call.path.starts_with('/') && !target.starts_with('/') {
+        if call.request.head.is_empty() && call.path.starts_with('/') && !target.starts_with('/') {
             problems.push(format!(
                 "{} got the target {}, which is not in origin form",
                 seen.server,
@@ -209,13 +209,13 @@ fn observations(stage: &Stage, call: &Call, compared: &ComparedHeaders, exchange
         ("location".to_owned(), response.header("location").map(absolute)),
         ("body".to_owned(), body),
     ];
-    observations.extend(compared.response.iter().map(|name| (format!("response {name}"), response.header(name))));
+    observations.extend(compared.response.iter().map(|name| (format!("response {name}"), response.field(name))));
     for (mock, role, headers) in [("backend", Role::Backend, &compared.backend), ("auth", Role::Auth, &compared.auth)] {
         let seen = exchange.seen(stage, role).pop();
         let target = seen.as_ref().map(|seen| format!("{} at {}", seen.request.word(0), seen.server));
-        let path = seen.as_ref().filter(|_| !call.request.normalized).map(|seen| seen.request.word(1).to_owned());
+        let path = seen.as_ref().map(|seen| seen.request.word(1).to_owned());
         observations.extend([(format!("{mock} request"), target), (format!("{mock} path"), path)]);
-        let header = |name: &str| seen.as_ref()?.request.header(name);
+        let header = |name: &str| seen.as_ref()?.request.field(name);
         observations.extend(headers.iter().map(|name| (format!("{mock} {name}"), header(name))));
     }
     observations
@@ -239,7 +239,7 @@ impl Problems {
 
     fn headers(&mut self, subject: &str, expected: &Map<String, Value>, message: &Message) {
         for (name, matcher) in expected {
-            self.text(&format!("{subject} {name}"), Some(matcher), message.header(name).as_deref());
+            self.text(&format!("{subject} {name}"), Some(matcher), message.field(name).as_deref());
         }
     }
 

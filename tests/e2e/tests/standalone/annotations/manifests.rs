@@ -24,9 +24,10 @@ pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec
             objects.extend(service(stage, namespace, name, fixture, case.service_annotations.get(*name)));
         }
         if case.ingresses.iter().any(|ingress| ingress.tls) {
-            let pair = stage.server_certificate(&source.host())?;
-            let data = BTreeMap::from([("tls.crt".to_owned(), pair.certificate), ("tls.key".to_owned(), pair.key)]);
-            objects.push(secret(namespace, "tls", &data));
+            objects.push(tls_secret(stage, namespace, "tls", &source.host())?);
+        }
+        if source.mentions("wildcard-tls") {
+            objects.push(tls_secret(stage, namespace, "wildcard-tls", &format!("*.{}", source.host()))?);
         }
     }
     for (name, data) in &case.secrets {
@@ -138,6 +139,12 @@ fn service(
         "endpoints": fixture.endpoints.iter().map(endpoint).collect::<Value>(),
     });
     [service, slice]
+}
+
+fn tls_secret(stage: &Stage, namespace: &str, name: &str, host: &str) -> Result<Value> {
+    let pair = stage.server_certificate(host)?;
+    let data = BTreeMap::from([("tls.crt".to_owned(), pair.certificate), ("tls.key".to_owned(), pair.key)]);
+    Ok(secret(namespace, name, &data))
 }
 
 fn secret(namespace: &str, name: &str, data: &Texts) -> Value {

@@ -96,7 +96,7 @@ impl Variant {
         let version = |scheme| match request.http2 {
             Some(true) => Version::Http2,
             Some(false) => Version::Http1,
-            None if has_header(&HTTP1_HEADERS) || !is_origin_form => Version::Http1,
+            None if has_header(&HTTP1_HEADERS) || !is_origin_form || !request.head.is_empty() => Version::Http1,
             // HAProxy resets an HTTP/2 stream instead, if it had reused the connection to the backend.
             None if has_header(&["mock-close"]) && request.expects(&["502"]) => Version::Http1,
             None if self.version == Version::Http3 && (scheme == "http" || request.controls_tls()) => Version::Http1,

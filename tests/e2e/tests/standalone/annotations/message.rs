@@ -9,6 +9,8 @@ pub(crate) struct Message {
     pub(crate) start_line: String,
     /// The headers in their original order, with lower-case names.
     pub(crate) headers: Vec<(String, String)>,
+    /// The names as the sender spelt them over HTTP/1.1.
+    pub(crate) spellings: Vec<String>,
     pub(crate) body: Vec<u8>,
 }
 
@@ -19,6 +21,7 @@ impl Message {
         let mut message = Self { start_line: read_line(stream).await?, ..Self::default() };
         while let Some((name, value)) = read_line(stream).await?.split_once(':') {
             message.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
+            message.spellings.push(name.to_owned());
         }
         Ok(message)
     }
@@ -52,6 +55,12 @@ impl Message {
     pub(crate) fn header(&self, name: &str) -> Option<String> {
         let values: Vec<_> = self.values(name).collect();
         (!values.is_empty()).then(|| values.join(", "))
+    }
+
+    /// Returns a header's value, or for `name/NAME` the spelling of its name.
+    pub(super) fn field(&self, name: &str) -> Option<String> {
+        let Some(name) = name.strip_prefix("name/") else { return self.header(name) };
+        self.spellings.iter().find(|spelling| spelling.eq_ignore_ascii_case(name)).cloned()
     }
 
     async fn read_bytes(&mut self, stream: &mut (impl AsyncBufRead + Unpin), length: usize) -> Result<()> {

@@ -267,8 +267,8 @@ impl Run<'_> {
         let (default_host, default_paths) = (prepared.source.host(), ["/".to_owned()]);
         for (number, (request, wanted)) in (1..).zip(case.requests.iter().zip(variants)) {
             ensure!(
-                request.differs.is_none() || (request.expect.is_some() && case.nginx.is_some()),
-                "request {number}: `differs` needs `expect`, and `nginx` in the case"
+                request.differs.is_none() || request.expect.is_some(),
+                "request {number}: `differs` needs `expect`"
             );
             let host = request.host.as_deref().unwrap_or(&default_host);
             let paths = request.path.as_ref().map_or(&default_paths[..], OneOrMore::as_slice);
@@ -326,7 +326,7 @@ impl Run<'_> {
             .extend(exchanges.iter().flat_map(|exchange| violations(stage, call, exchange)).collect::<BTreeSet<_>>());
         if case.nginx.is_some() && call.variant.bodies == Bodies::AsWritten {
             let reference = Call { variant: Variant { version: Version::Http1, ..call.variant }, ..*call };
-            let references = self.send(&reference, stage.nginx()?, &mut session.nginx_client).await;
+            let references = self.send(&reference, stage.nginx(request)?, &mut session.nginx_client).await;
             let pairs = references.iter().zip(&exchanges);
             let found: Vec<_> =
                 pairs.flat_map(|(nginx, haptic)| differences(stage, call, &case.compare, nginx, haptic)).collect();

@@ -1,4 +1,4 @@
-//! Everything around one haptic process: its configuration, the mocks, the certificates, nginx and oauth2-proxy.
+//! Everything around one haptic process: its configuration, the mocks, the certificates and the other programs.
 
 use std::{
     collections::BTreeMap,
@@ -21,7 +21,7 @@ use tokio::{
 
 use super::{
     case::{Case, Placeholders, Source, merge},
-    client::Proxy,
+    client::{Proxy, Request},
     mock::Mocks,
     repository,
 };
@@ -66,6 +66,7 @@ pub(super) struct ServiceFixture {
 const MOCK_PORT: u16 = 9000;
 /// The last octet of nginx's address.
 const NGINX: u8 = 2;
+const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
 const BACKEND_NAME: &str = "backend.test";
 
 // === impl Stage ===
@@ -160,7 +161,9 @@ impl Stage {
         let mut servers = String::new();
         for (source, case) in cases {
             let Some(directives) = &case.nginx else { continue };
-            servers.push_str(&format!("server {{\nserver_name {};\n<listen>\n{directives}\n}}\n", source.host()));
+            for (name, directives) in case.nginx_servers.iter().chain([(&source.host(), directives)]) {
+                servers.push_str(&format!("server {{\nserver_name {name};\n<listen>\n{directives}\n}}\n"));
+            }
             for (name, data) in &case.secrets {
                 let directory = self.directory.path().join(&source.namespace).join(name);
                 fs::create_dir_all(&directory)?;
@@ -172,7 +175,15 @@ impl Stage {
             let mut command = Command::new(if debian.exists() { debian } else { "nginx".into() });
             command.args(["-e", "stderr", "-p"]).arg(self.directory.path());
             command.arg("-c").arg(self.write_fixture("nginx.conf", &servers)?);
-            self.spawn("nginx", command, &self.nginx()?.https.to_string()).await?;
+            self.spawn("nginx", command, &self.nginx(&Request::default())?.https.to_string()).await?;
+        }
+        if cases.iter().any(|(source, _)| source.mentions("gunicorn")) {
+            let mut command = Command::new("gunicorn");
+            // Unlike the default worker, one with threads exits within a second after its parent is killed.
+            command.args(["--threads", "4", "--keep-alive", "0", "--bind", &self.placeholders.expand("<gunicorn>")]);
+            command.arg("--chdir").arg(repository("tests/tools")).arg("wsgi_echo:application");
+            command.env("PYTHONDONTWRITEBYTECODE", "1");
+            self.spawn("gunicorn", command, "<gunicorn>").await?;
         }
         if cases.iter().any(|(_, case)| case.oauth2_proxy) {
             self.write_fixture("oauth2-proxy.htpasswd", "")?;
@@ -187,8 +198,9 @@ impl Stage {
         Proxy { http: self.shop.http(), https: self.shop.https() }
     }
 
-    pub(super) fn nginx(&self) -> Result<Proxy> {
-        let (mut proxy, address) = (self.haptic(), self.shop.address(NGINX).parse()?);
+    pub(super) fn nginx(&self, request: &Request) -> Result<Proxy> {
+        let last = if request.proxy_protocol.is_some() { NGINX_WITH_PROXY_PROTOCOL } else { NGINX };
+        let (mut proxy, address) = (self.haptic(), self.shop.address(last).parse()?);
         proxy.http.set_ip(address);
         proxy.https.set_ip(address);
         Ok(proxy)
