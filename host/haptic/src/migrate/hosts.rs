@@ -116,8 +116,9 @@ impl<'a> Host<'a> {
         let has_root = |it: &&&Served<'_>| self.paths(it).any(|path| path_text(path) == "/");
         let root = self.members.iter().find(has_root).or(self.members.first());
         let losing = self.losing(owner, "app-root").filter(|it| root.is_some_and(|root| std::ptr::eq(*root, *it)));
-        let target = |it: &Served<'_>| it.target_of(self.name, &Value::Null);
-        losing.map(|other| self.report("app-root-of-host", other, &target(other), owner, "app-root")).collect()
+        let target = owner.target_of(self.name, &Value::Null);
+        let concerned = losing.flat_map(|root| [root, owner]);
+        concerned.map(|it| self.report("app-root-of-host", it, &target, owner, "app-root")).collect()
     }
 
     fn aliases(&self, is_host: impl Fn(&str) -> bool) -> Vec<Found<'a>> {

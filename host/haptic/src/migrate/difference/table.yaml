@@ -78,6 +78,13 @@
   request: GET http://<host>/docs/, if it is redirected to HTTPS
   old: "Location: https://<host>/docs"
   new: "Location: https://<host>/docs/"
+- id: dot-segments
+  libraries: *nginx
+  when: {}
+  harm: detail
+  request: GET http://<host>/a/../b, if /a/ and /b belong to different routes
+  old: the backend of /b gets the path as it was sent
+  new: it gets /b
 - id: retry-after-timeout
   libraries: *nginx
   when: {global:proxy-next-upstream: ^$}
@@ -750,8 +757,8 @@
   harm: change
   request: GET <url>
   old: a redirect to the <key> of Ingress <other>
-  new: this Ingress responds
-  hint: *copy
+  new: the Ingress that has the path / responds
+  hint: copy <key> to that Ingress
   reason: SharedHost
 - id: alias-of-host
   harm: failure

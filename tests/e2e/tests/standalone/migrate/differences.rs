@@ -55,7 +55,10 @@ fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
         (tenant("deny", 0, "deny.example/app", &deny), ""),
         (tenant("deny-near", 1, "deny.example/near", &[]), ""),
         (tenant("other/deny-far", 2, "deny.example/", &[]), "restricting-snippet-of-host"),
-        (tenant("regex", 0, "regex.example/a/(.*)", &[("rewrite-target", "/$1"), ("app-root", "/a/")]), ""),
+        (
+            tenant("regex", 0, "regex.example/a/(.*)", &[("rewrite-target", "/$1"), ("app-root", "/a/")]),
+            "app-root-of-host",
+        ),
         (tenant("regex-near", 1, "regex.example/near", &[]), ""),
         (tenant("other/regex-far", 2, "regex.example/far", &[]), "regex-mode-of-host"),
         (tenant("third/root-far", 3, "regex.example/", &[]), "app-root-of-host"),
