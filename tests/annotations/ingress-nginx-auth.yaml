@@ -213,10 +213,9 @@ cases:
           X-Forwarded-For: 192.0.2.1
         expect: {saw: {headers: {x-user: null, x-email: null}}}
       - {path: /private, headers: {<<: *alice, X-User: root, X-Groups: admins}, expect: {saw: {headers: {x-user: alice, x-groups: null}}}}
-      - {path: [//private, /%70rivate], expect: 401}
-      - path: /a/../private
-        differs: The auth service gets the resolved path, which is also the one that the backend gets.
-        general: dot-segments
+      - path: [//private, /a/../private, /%70rivate]
+        differs: The auth service gets the normalised path.
+        general: normalised-for-guards
         expect: {status: 401, auth: {headers: {x-original-url: http://<host>/private}}}
       - {path: /, headers: {X-User: kept}, expect: {auth: {count: 0}}}
 

@@ -56,7 +56,11 @@ cases:
     requests:
       - {path: [/, /unknown], expect: {backend: other, saw: {headers: {host: inner.test}}}}
       - {path: [/app, /newer], expect: {backend: app}}
-      - {host: late.<host>, path: /unknown, expect: 404}
+      - host: late.<host>
+        path: /unknown
+        differs: The default backend of a newer Ingress also serves the host's other paths.
+        general: default-backend-of-newer-ingress
+        expect: {backend: other}
       - {host: unknown.<host>, expect: 404}
 
   - name: rule-for-root-wins
