@@ -215,7 +215,7 @@ cases:
       - {path: /private, headers: {<<: *alice, X-User: root, X-Groups: admins}, expect: {saw: {headers: {x-user: alice, x-groups: null}}}}
       - path: [//private, /a/../private, /%70rivate]
         differs: The auth service gets the normalised path.
-        general: normalised-for-guards
+        general: dot-segments
         expect: {status: 401, auth: {headers: {x-original-url: http://<host>/private}}}
       - {path: /, headers: {X-User: kept}, expect: {auth: {count: 0}}}
 

@@ -47,11 +47,7 @@ cases:
       - {path: &dots [/./admin, /a/../admin, /a/%2E%2e/admin, /a//../admin, /é/../admin], expect: 403}
       - {path: [/café, /é/../admin], http2: true, expect: 403}
       - {path: *spellings, source: 7, expect: 200}
-      - path: *dots
-        source: 7
-        differs: The backend gets the resolved path if the unresolved one belongs to another route.
-        general: dot-segments
-        expect: {saw: {path: /admin}}
+      - {path: *dots, source: 7, expect: 200}
 
   # nginx forwards these, but a backend that resolves no dot segments would serve the guarded path.
   - name: unresolved-reading-of-a-guarded-path
