@@ -24,6 +24,8 @@ pub(crate) struct MapClaim {
     pub(crate) backends: Option<BackendNames>,
     /// Whether the entry restricts access.
     pub(crate) guard: bool,
+    /// Whether the claim yields to every other claim of the key, without a finding.
+    pub(crate) yields: bool,
     /// The template that called `map_entry`.
     pub(crate) writer: Option<Arc<str>>,
 }
@@ -35,6 +37,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
     let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
+    let yields = kwargs.get::<Option<Value>>("yields")?.is_some_and(|yields| yields.is_true());
     kwargs.assert_all_used()?;
     let key = words(&key)?.concat();
     let value = words(&value)?.concat();
@@ -50,7 +53,8 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     try_with(|session| {
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
-        let claim = MapClaim { join, order, backends, guard, writer, ..MapClaim::plain(map, key.into(), value.into()) };
+        let plain = MapClaim::plain(map, key.into(), value.into());
+        let claim = MapClaim { join, order, backends, guard, yields, writer, ..plain };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -79,6 +83,7 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        Self { map, key, value, join: None, order: Box::default(), backends: None, guard: false, writer: None }
+        let (join, order, backends, guard, yields, writer) = Default::default();
+        Self { map, key, value, join, order, backends, guard, yields, writer }
     }
 }

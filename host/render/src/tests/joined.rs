@@ -143,3 +143,21 @@ fn a_line_is_a_guard_while_any_of_its_claims_is() {
         assert_eq!(rendered.iter().map(is_guard).collect::<Vec<_>>(), [false, true, false], "{join:?} {claims}");
     }
 }
+
+#[test]
+fn a_yielding_claim_applies_only_while_it_is_the_oldest_and_no_other_kind_exists() {
+    let claim = "{{ map_entry('m.map', key='k', value=item.value, yields=item.yields) }}";
+    let step = |claims: &[(&str, bool)]| {
+        things(&claims.iter().map(|(value, yields)| json!({ "value": value, "yields": yields })).collect::<Vec<_>>())
+    };
+    let steps = [
+        step(&[("first", true)]),
+        step(&[("firm", false), ("first", true), ("second", true)]),
+        step(&[("first", true), ("second", true)]),
+    ];
+    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    for (rendered, expected) in rendered.iter().zip(["k first", "k firm", "k second"]) {
+        assert_eq!(text(rendered, "maps/m.map").trim(), expected);
+        assert!(rendered.findings.is_empty(), "{:?}", findings(rendered));
+    }
+}

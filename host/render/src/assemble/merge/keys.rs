@@ -52,7 +52,7 @@ pub(super) struct UnitOrder<'a> {
 
 /// Returns true if the only claim of a key becomes its line unchanged.
 pub(super) fn is_simple(claim: &MapClaim, top_level: &TopLevel) -> bool {
-    claim.join.is_none() && sink::map_line(&claim.key, &claim.value, top_level.map_line_limit).is_ok()
+    claim.join.is_none() && !claim.yields && sink::map_line(&claim.key, &claim.value, top_level.map_line_limit).is_ok()
 }
 
 /// Returns the lines of an ordered map.
@@ -77,8 +77,12 @@ impl ResolvedKey {
     pub(super) fn new(claims: Vec<Arc<KeyClaim>>, top_level: &TopLevel) -> Self {
         let mut key = Self::default();
         let mut length = claims.first().map_or(0, |first| first.claim.key.len());
-        for next in &claims {
-            let MapClaim { value, join, .. } = &next.claim;
+        let having = |yields: bool| claims.iter().filter(move |it| it.claim.yields == yields);
+        for next in having(false).chain(having(true)) {
+            let MapClaim { value, join, yields, .. } = &next.claim;
+            if *yields && !key.accepted.is_empty() {
+                break;
+            }
             let joined_length =
                 length + value.len() + join.filter(|_| !key.accepted.is_empty()).map_or(1, char::len_utf8);
             match next.rejection(key.accepted.first().map(Arc::as_ref), joined_length, top_level) {
