@@ -104,9 +104,9 @@ spec:
           {% endif %}
         {% endmacro %}
 
-        {# Declares the redirects for requests that no path takes, and the certificates that hosts with a client CA lack. #}
+        {# Declares the routes for requests that no path takes, and the certificates that hosts with a client CA lack. #}
         {% macro declare_other_routes() %}
-          {% for route in state.plan.annotated.redirects %}{{ declare_route(route) }}{% endfor %}
+          {% for route in state.plan.annotated.routes %}{{ declare_route(route) }}{% endfor %}
           {% for host, secret in state.plan.annotated.borrowed_certificates %}
             {% call try_part(field="the certificate for host " ~ host) %}
               {% from "_secrets" import find, declare_key_pair %}

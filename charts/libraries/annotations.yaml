@@ -639,7 +639,8 @@ spec:
       template: |
         {% from "_filters" import translate %}
         {% set settings = {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
-            "https_redirect": https_redirect, "hsts": hsts, "tls_passthrough": tls_passthrough is true} %}
+            "https_redirect": https_redirect, "hsts": hsts, "server_timeout": server_timeout, "tls_passthrough": tls_passthrough is true,
+            "passthrough_lists": tls_passthrough is true and "ingress-passthrough" in find_templates("passthrough_lists")} %}
 
         {# Returns the tables with only these rows, because the whole tables would be most of a filter's input. #}
         {% macro tables_with(names) %}

@@ -57,6 +57,7 @@ spec:
     public_https_port: 443
     hsts: ''
     server_header: ''
+    header_case: []
     compression:
       enabled: false
       types:
@@ -228,6 +229,12 @@ spec:
       description: The `Server` header of every response. Empty leaves the backend's header unchanged.
       type: string
       pattern: ^(?:[A-Za-z0-9][ -~]{0,199})?$
+    header_case:
+      description: Header names that keep this spelling in HTTP/1 requests and responses, such as `SOAPAction`. All others are in lower case.
+      type: array
+      items:
+        type: string
+        pattern: ^[A-Za-z0-9_.-]{1,128}$
     compression:
       description: Response compression.
       type: object
@@ -415,6 +422,12 @@ spec:
         {% endif %}
         http-error status {{ status }} content-type {{ (page | dig("content_type") or "text/html; charset=utf-8") | literal }} file {{ file("error-" ~ status ~ ".body", page.body) }} hdr Cache-Control no-store
         {% endfor %}
+    defaults/25-header-case:
+      template: |
+        {% if header_case %}
+        option h1-case-adjust-bogus-client
+        option h1-case-adjust-bogus-server
+        {% endif %}
     frontend/00-accept-proxy:
       template: |
         {# The file has a fixed name, so that changing the networks needs no reload. #}
@@ -554,6 +567,7 @@ spec:
             {% set text.rules = text.rules | replace("#shortcut:" ~ kind, kind) %}
           {% endfor %}
           {{- text.rules }}
+          {% if "#shortcut:http-request" in text.rules %}{% include "_original-path" ignore missing %}{% endif %}
         {% endmacro %}
     global/10-normalize-path:
       template: |
@@ -561,6 +575,11 @@ spec:
         {% if normalize_paths %}
         expose-experimental-directives
         {% endif %}
+    global/20-header-case:
+      template: |
+        {% for name in header_case | unique %}
+        h1-case-adjust {{ name | lower }} {{ name }}
+        {% endfor %}
     log-macros:
       template: |
         {# Macros for logging. The agent reads records of the form `\x1eSTATUS MILLISECONDS LABELS LINE`. It counts those with a

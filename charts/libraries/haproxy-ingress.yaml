@@ -39,6 +39,9 @@ spec:
           path-type: begin
           ignore-case: begin
           https-redirect: tls
+          default-backend-for-all: true
+          basic-auth-forward: true
+          affinity-private: true
           https-redirect-code: 302
           redirect-from-code: 302
           hsts: max-age=15768000
@@ -78,9 +81,7 @@ spec:
           server-alias:
             option: host-aliases
             form: hosts
-            class: approximated
-            text: Serves the first host under another name.
-            difference: The alias gets only this Ingress's paths.
+            text: Serves this Ingress's paths of the first host under another name.
           server-alias-regex:
             class: unsupported
             text: Hosts cannot be regular expressions. Use `server-alias` or a wildcard host.
@@ -101,9 +102,7 @@ spec:
             form: boolean
             access: true
             reload: true
-            class: approximated
-            text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`.
-            difference: The only path must be `/`.
+            text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. The only path must be `/`.
           ssl-passthrough-http-port:
             class: unsupported
             text: HTTP requests for a passthrough host are always redirected to HTTPS.
@@ -169,16 +168,12 @@ spec:
             option: ingress-request-set
             form: haproxy-ingress-headers
             service: true
-            class: approximated
-            text: Sets request headers.
-            difference: Only common sample fetches are translated.
+            text: Sets request headers. Common sample fetches are translated.
           headers:
             option: ingress-headers
             form: haproxy-ingress-headers
             service: true
-            class: approximated
             text: The older name of `request-set-headers`, which wins if both are set.
-            difference: Only common sample fetches are translated.
           request-add-headers:
             option: ingress-request-add
             form: haproxy-ingress-headers
@@ -195,9 +190,7 @@ spec:
             option: ingress-response-set
             form: haproxy-ingress-headers
             service: true
-            class: approximated
-            text: Sets response headers.
-            difference: Only common sample fetches are translated.
+            text: Sets response headers. Common sample fetches are translated.
           response-add-headers:
             option: ingress-response-add
             form: haproxy-ingress-headers
@@ -320,9 +313,7 @@ spec:
             form: networks
             access: true
             service: true
-            class: approximated
-            text: Rejects these clients with 403.
-            difference: Exceptions with `!` are not supported.
+            text: Rejects these clients with 403. Exceptions with `!` are not supported.
           allowlist-source-header:
             option: client-address-header
             form: name
@@ -336,9 +327,7 @@ spec:
             form: secret
             access: true
             service: true
-            class: approximated
-            text: Requires a user name and password from the Secret's key `auth`.
-            difference: '`file://` is not supported.'
+            text: Requires a user name and password from the Secret's key `auth`. `file://` is not supported.
           auth-type:
             option: basic-auth-format
             values:
@@ -357,8 +346,8 @@ spec:
             access: true
             service: true
             class: approximated
-            text: Sends each request's headers to this URL or Service. 2xx allows the request.
-            difference: Only redirects, 401 and 403 reach the client, and any other result gives 500. A Service is reached without TLS.
+            text: Sends each request's headers to this URL or Service. 2xx allows the request. The client gets the status, the headers and the body of a denial.
+            difference: A Service is reached without TLS.
           auth-method:
             values:
               get: GET
@@ -370,9 +359,7 @@ spec:
               options: OPTIONS
             access: true
             service: true
-            class: approximated
-            text: The method of the authentication request. The default is GET.
-            difference: '`*` is not supported. The service gets the client''s method in `X-Original-Method`.'
+            text: The method of the authentication request. The default is GET. `*` is not supported, but the service gets the client's method in `X-Original-Method`.
           auth-signin:
             form: haproxy-ingress-location
             service: true
@@ -419,9 +406,7 @@ spec:
             form: haproxy-ingress-oauth-headers
             access: true
             service: true
-            class: approximated
-            text: Copies these headers from oauth2-proxy's response to the request. The default is `X-Auth-Request-Email`.
-            difference: In `NAME:SOURCE`, the source must be the header of the same name.
+            text: Copies these headers from oauth2-proxy's response to the request. The default is `X-Auth-Request-Email`. In `NAME:SOURCE`, the source must be the header of the same name.
           auth-tls-secret:
             option: client-ca-secret
             form: secret
@@ -653,17 +638,13 @@ spec:
             form: lines
             service: true
             reload: true
-            class: approximated
-            text: Adds HAProxy directives to the backend.
-            difference: 'It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes.'
+            text: 'Adds HAProxy directives to the backend. It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes.'
           config-backend-late:
             option: ingress-config-late
             form: lines
             service: true
             reload: true
-            class: approximated
             text: The same as `config-backend`.
-            difference: 'It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes.'
           config-backend-early:
             option: ingress-config-early
             form: lines
@@ -750,9 +731,7 @@ spec:
             form: haproxy-time
             min: 100
             service: true
-            class: approximated
-            text: The interval of the health checks. The default is `2s`.
-            difference: Checks are off unless a `health-check-*` key is set. Endpoints that are not ready never get traffic.
+            text: The interval of the health checks. The default is `2s`. Checks are off unless a `health-check-*` key is set. Endpoints that are not ready never get traffic.
           backend-check-interval:
             option: ingress-check-interval
             form: haproxy-time

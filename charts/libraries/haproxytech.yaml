@@ -11,6 +11,8 @@ spec:
   extraContext:
     connect_timeout: 5s
     annotation_forms:
+      haproxytech-boolean:
+        expected: true or false
       haproxytech-rewrite:
         expected: lines of the form `PATH` or `REGEX PATH`, with `\1` for a group
       haproxytech-origin:
@@ -31,6 +33,11 @@ spec:
           path-type: begin
           trim-path-slash: true
           https-redirect: tls
+          redirect-by-own-tls: true
+          passthrough-address-lists: true
+          default-backend-for-all: true
+          basic-auth-forward: true
+          affinity-private: true
           https-redirect-code: 302
           limit-status: 403
           basic-auth-realm: Protected Content
@@ -42,13 +49,11 @@ spec:
             text: Replaces the whole path, or only the paths that match a regular expression. The lines apply one after the other.
           ssl-passthrough:
             option: tls-passthrough
-            form: boolean
+            form: haproxytech-boolean
             access: true
             reload: true
             service: true
-            class: approximated
-            text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`.
-            difference: It must be on the Ingress. On a Service, it closes the Service's routes.
+            text: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. On a Service, it closes the Service's routes.
           route-acl:
             class: unsupported
             access: true
@@ -56,8 +61,8 @@ spec:
             text: Routes to the Service only if a HAProxy condition holds. Use `haptic.rs/canary` or an HTTPRoute.
           ssl-redirect:
             option: https-redirect
-            form: boolean
-            text: Redirects HTTP to HTTPS. By default, the hosts in a TLS entry are redirected.
+            form: haproxytech-boolean
+            text: Redirects HTTP to HTTPS. It is on by default if the Ingress has a TLS entry.
           ssl-redirect-code:
             option: https-redirect-code
             values:
@@ -72,9 +77,7 @@ spec:
             form: integer
             min: 1
             max: 65535
-            class: approximated
-            text: The port in the HTTPS redirect.
-            difference: The default is the setting `public_https_port`, not 8443.
+            text: The port in the HTTPS redirect. The default is the setting `public_https_port`, not 8443.
           request-redirect:
             option: haproxytech-redirect
             pattern: (?:https?://)?[A-Za-z0-9](?:[A-Za-z0-9.-]{0,251}[A-Za-z0-9])?(?::[0-9]{1,5})?
@@ -97,17 +100,15 @@ spec:
             option: request-headers
             form: haproxy-headers
             class: approximated
-            text: Sets request headers.
-            difference: Only common sample fetches are translated. A new `Host` does not change the route.
+            text: Sets request headers. Common sample fetches are translated.
+            difference: A new `Host` does not change the route.
           response-set-header:
             option: response-headers
             form: haproxy-headers
-            class: approximated
-            text: Sets response headers.
-            difference: Only common sample fetches are translated.
+            text: Sets response headers. Common sample fetches are translated.
           forwarded-for:
             option: haproxytech-forwarded-for
-            form: boolean
+            form: haproxytech-boolean
             service: true
             class: approximated
             text: Sends the client's address in `X-Forwarded-For`. It is on by default.
@@ -119,11 +120,11 @@ spec:
             text: Takes the client's address from this header. Every client can set it, so prefer the setting `trusted_proxies`.
           cors-enable:
             option: cors
-            form: boolean
+            form: haproxytech-boolean
             text: Sets the CORS headers on responses.
           cors-respond-to-options:
             option: cors-preflight
-            form: boolean
+            form: haproxytech-boolean
             text: Answers preflight requests with 204. By default, the backend gets them.
           cors-allow-origin:
             option: haproxytech-origin
@@ -140,7 +141,7 @@ spec:
             text: The allowed request headers. The default is `*`.
           cors-allow-credentials:
             option: cors-credentials
-            form: boolean
+            form: haproxytech-boolean
             text: Allows requests with credentials.
           cors-max-age:
             form: haproxy-time
@@ -168,25 +169,19 @@ spec:
           rate-limit-whitelist:
             option: limit-exempt
             form: networks
-            class: approximated
-            text: The clients to which the limit does not apply.
-            difference: Pattern files (`patterns/NAME`) are not supported.
+            text: The clients to which the limit does not apply. Pattern files (`patterns/NAME`) are not supported.
           rate-limit-size:
             class: no-effect
             text: All limits share their storage.
           allow-list:
             form: networks
             access: true
-            class: approximated
-            text: Rejects all other clients with 403.
-            difference: Pattern files (`patterns/NAME`) are not supported.
+            text: Rejects all other clients with 403. Pattern files (`patterns/NAME`) are not supported.
           whitelist:
             option: haproxytech-whitelist
             form: networks
             access: true
-            class: approximated
             text: The older name of `allow-list`, which wins if both are set.
-            difference: Pattern files (`patterns/NAME`) are not supported.
           allowlist:
             option: haproxytech-allowlist
             form: networks
@@ -195,16 +190,12 @@ spec:
           deny-list:
             form: networks
             access: true
-            class: approximated
-            text: Rejects these clients with 403.
-            difference: Pattern files (`patterns/NAME`) are not supported.
+            text: Rejects these clients with 403. Pattern files (`patterns/NAME`) are not supported.
           blacklist:
             option: haproxytech-blacklist
             form: networks
             access: true
-            class: approximated
             text: The older name of `deny-list`, which wins if both are set.
-            difference: Pattern files (`patterns/NAME`) are not supported.
           denylist:
             option: haproxytech-denylist
             form: networks
@@ -237,7 +228,7 @@ spec:
             text: It is a global key of the original controller. Use `spec.tls` or the setting `default_certificate`.
           server-ssl:
             option: haproxytech-ssl
-            form: boolean
+            form: haproxytech-boolean
             service: true
             class: approximated
             text: Connects to the backend with TLS.
@@ -306,9 +297,7 @@ spec:
             form: lines
             service: true
             reload: true
-            class: approximated
-            text: Adds HAProxy directives to the backend.
-            difference: 'It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes.'
+            text: 'Adds HAProxy directives to the backend. It requires `templating.rawText: Allowed`. Otherwise, directives that could restrict access close the routes.'
           cr-backend:
             class: unsupported
             access: true
@@ -337,11 +326,9 @@ spec:
             service: true
             text: haptic adds servers at run time, without spare slots.
           check:
-            form: boolean
+            form: haproxytech-boolean
             service: true
-            class: approximated
-            text: Enables TCP health checks of the endpoints.
-            difference: Checks are off unless one of the four keys for them is set. Endpoints that are not ready never get traffic.
+            text: Enables TCP health checks of the endpoints. Checks are off unless one of the four keys for them is set. Endpoints that are not ready never get traffic.
           check-http:
             option: check-request
             form: haproxytech-check

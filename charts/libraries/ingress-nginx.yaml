@@ -11,9 +11,35 @@ spec:
   recommends:
     plugins:
     - nginx
+  extraContextSchema:
+    nginx_defaults:
+      description: Where the routes of ingress-nginx's Ingresses follow nginx instead of HAProxy.
+      type: object
+      properties:
+        original_path:
+          description: Sends the path to the backend as the client spelt it. Routes and guards still use the normalised one.
+          type: boolean
+        raw_urls:
+          description: Accepts bytes above 127 in the URL of an HTTP/1 request, on every route.
+          type: boolean
+        forwarded_host:
+          description: Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.
+          type: boolean
+        underscores_in_headers:
+          description: Passes request headers with `_` in their name. Otherwise they are dropped.
+          type: boolean
+        backend_server_header:
+          description: Passes the backend's `Server` header. Otherwise it is dropped.
+          type: boolean
   extraContext:
     connect_timeout: 5s
     server_timeout: 60s
+    nginx_defaults:
+      original_path: true
+      raw_urls: true
+      forwarded_host: true
+      underscores_in_headers: false
+      backend_server_header: false
     annotation_forms:
       nginx-next-upstream:
         expected: '`off`, or some of error, timeout, invalid_header, non_idempotent and http_STATUS'
@@ -28,6 +54,7 @@ spec:
         - nginx.ingress.kubernetes.io/
         finish: ingress-nginx-options
         defaults:
+          like-nginx: true
           path-type: begin
           https-redirect: tls
           hsts: max-age=31536000; includeSubDomains
@@ -56,9 +83,7 @@ spec:
         keys:
           use-regex:
             form: boolean
-            class: approximated
-            text: Reads the paths as case-insensitive regular expressions.
-            difference: Other Ingresses of the host keep their plain, case-sensitive paths.
+            text: Reads the paths of the host's Ingresses in this namespace as case-insensitive regular expressions.
           rewrite-target:
             option: nginx-rewrite
             form: template
@@ -70,9 +95,7 @@ spec:
           server-alias:
             option: host-aliases
             form: hosts
-            class: approximated
-            text: Serves the first host under further names.
-            difference: The aliases get only this Ingress's paths. If another Ingress has the same host and path, the older one keeps it.
+            text: Serves the first host, with the paths of all its Ingresses in this namespace, under further names.
           ssl-passthrough:
             option: tls-passthrough
             form: boolean
@@ -86,17 +109,22 @@ spec:
           ssl-redirect:
             option: nginx-ssl-redirect
             form: boolean
-            text: Redirects HTTP to HTTPS with 308 if the host is in a TLS entry. It is on by default.
+            text: Redirects HTTP to HTTPS with 308 if an Ingress of the host in this namespace has a TLS entry. It is on by default.
           force-ssl-redirect:
             option: nginx-force-ssl-redirect
             form: boolean
             text: Redirects HTTP to HTTPS even without a TLS entry.
+          use-port-in-redirects:
+            class: unsupported
+            harmless:
+            - 'false'
+            text: Adds the pod's own port to redirects. Use the setting `public_https_port`.
           preserve-trailing-slash:
             class: no-effect
             text: The HTTPS redirect always keeps a trailing slash.
           permanent-redirect:
             option: nginx-permanent
-            form: url
+            form: location
             text: Redirects every request with 301.
           permanent-redirect-code:
             option: nginx-permanent-code
@@ -120,6 +148,9 @@ spec:
               '307': 307
               '308': 308
             text: The status of `temporal-redirect`.
+          relative-redirects:
+            form: boolean
+            text: Sends the `Location` of a redirect to a path without the scheme and the host.
           from-to-www-redirect:
             option: www-redirect
             form: boolean
@@ -161,10 +192,10 @@ spec:
             form: boolean
             text: Answers OPTIONS requests with 204 and sets the CORS headers.
           cors-allow-origin:
-            option: cors-origins
-            form: origins
+            option: nginx-origins
+            form: lines
             access: true
-            text: The allowed origins. The default is `*`.
+            text: The allowed origins. The default is `*`. An entry without a scheme is skipped with a warning.
           cors-allow-methods:
             option: cors-methods
             form: names
@@ -403,22 +434,20 @@ spec:
             form: nginx-snippet
             access: true
             class: approximated
-            text: Directives for the paths.
-            difference: Only [common directives](../annotations.md#nginx-snippets) are translated.
+            text: Directives for the paths. [Common directives](../annotations.md#nginx-snippets) are translated.
+            difference: A rewritten path stays on its route.
           server-snippet:
             option: nginx-server-snippet
             form: nginx-snippet
             access: true
             class: approximated
-            text: Directives for the host.
-            difference: Only [common directives](../annotations.md#nginx-snippets) are translated, and they apply only to this Ingress's paths.
+            text: Directives for the host's Ingresses in this namespace. The oldest snippet applies. [Common directives](../annotations.md#nginx-snippets) are translated.
+            difference: A rewritten path stays on its route.
           auth-snippet:
             option: nginx-auth-snippet
             form: nginx-snippet
             access: true
-            class: approximated
-            text: Directives for the authentication request.
-            difference: Only [common directives](../annotations.md#nginx-snippets) are translated.
+            text: Directives for the authentication request. [Common directives](../annotations.md#nginx-snippets) are translated.
           stream-snippet:
             class: unsupported
             text: Adds TCP and UDP servers. Use the setting `tcp_services`.
@@ -602,7 +631,7 @@ spec:
             form: statuses
             class: approximated
             text: Replaces responses that have these statuses with a page from the default backend.
-            difference: It needs `default-backend`, on the Ingress or in `default_annotations`. Errors of HAProxy itself get the pages of the setting `error_pages`.
+            difference: It needs `default-backend`, on the Ingress or in `default_annotations`. A page must fit into one buffer. Errors of HAProxy itself get the pages of the setting `error_pages`.
           disable-proxy-intercept-errors:
             option: nginx-keep-errors
             form: boolean
@@ -627,15 +656,18 @@ spec:
           proxy-buffer-size:
             option: nginx-header-size
             form: size
-            class: approximated
-            text: The size limit of response headers.
-            difference: The setting `max_header_bytes` applies to all routes. A larger value gets a warning.
+            text: Gets a warning if it exceeds the setting `max_header_bytes`, which limits the response headers of all routes.
           proxy-buffering:
             class: no-effect
             text: HAProxy streams bodies and does not spool them.
           proxy-request-buffering:
-            class: no-effect
-            text: HAProxy streams bodies and does not spool them.
+            option: request-buffering
+            values:
+              'on': true
+              'true': true
+              'off': false
+              'false': false
+            text: By default, a chunked request body that fits into one buffer gets a `Content-Length`. `off` streams it.
           proxy-buffers-number:
             class: no-effect
             text: HAProxy streams bodies and does not spool them.
@@ -698,6 +730,124 @@ spec:
             - 'false'
             text: HAProxy creates no spans. It passes trace headers on.
   templateSnippets:
+    _original-path:
+      template: |
+        {# Restores the path that the client has sent, unless a rule has edited it. Rules that run later must not test it. #}
+        {% set fetch = ".*[\\s{](?:path|pathq|url|base)(?:_\\w+)?[\\s,(]" %}
+        {% set in_backends = find_templates("(?m)^\\s*(?:http-request|acl|use-server)\\s" ~ fetch)
+            | map("regex_search", "^(?:ingress|route-declarations|defaults/|routing-backend|route-policies-backend).*") | select | list %}
+        {% set in_frontends = find_templates("(?m)^\\s*(?:use_backend|acl)\\s" ~ fetch) | reject("eq", "frontend/00-health") | list %}
+        {% if not (in_backends or in_frontends) %}
+        {% if is_shortcut is defined %}#shortcut:{% endif %}http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
+        {% elif is_shortcut is defined and nginx_defaults.original_path %}
+        {{ warn("backends get the normalised path, because these templates may test it: " ~ (in_backends + in_frontends) | unique | join(", "),
+            hint="test `var(txn.path)` instead, or set nginx_defaults.original_path to false") }}
+        {% endif %}
+    filters/69-ingress-nginx:
+      template: |
+        {# These come after the policy, so that an authentication service never sees them. A route's own edits win. #}
+        {% for name in ["method", "uri"] + (["prefix"] if trusted_proxies else []) %}
+        {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
+        http-request add-header X-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { var(txn.relays) -m found } { {{ sent }} -m found } !{ req.fhdr(x-forwarded-{{ name }}) -m found }
+          {%- if name == "prefix" %} { var(req.hop) -m found }{% endif +%}
+        {% endfor %}
+        {% for name in ["X-Forwarded-Host", "Host"] if trusted_proxies %}
+        http-request set-header {{ name }} %[var(txn.forwarded_host)] if { var(txn.forwarded_host) -m found } { req.fhdr({{ name }}),strcmp(txn.sent_host) eq 0 }
+        {% endfor %}
+    filters/78-ingress-nginx:
+      template: |
+        {# Many application servers need the length of a body. The backend `haptic-metered` adds it. #}
+        acl haptic_streams var(txn.nginx) -m sub stream
+        acl haptic_streams req.fhdr(content-length) -m found
+        acl haptic_streams req.fhdr(upgrade) -m found
+        acl haptic_streams req.fhdr(content-type) -m beg application/grpc application/connect+
+        acl haptic_has_body req.fhdr(transfer-encoding) -m found
+        acl haptic_has_body req.body_len gt 0
+        acl haptic_has_body internal.htx.has_eom -m int 0
+        http-request set-var(txn.buffered) int(1) if { var(txn.nginx) -m found } haptic_has_body !haptic_streams
+        http-request wait-for-body time {{ tunnel_timeout }} if { var(txn.buffered) -m found }
+        http-request unset-var(txn.buffered) if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
+    filters/99-ingress-nginx:
+      template: |
+        {# Every rule sees the normalised path. `with_shortcuts` moves this one behind any that follow. #}
+        {% with is_shortcut = true %}{% include "_original-path" %}{% endwith %}
+    frontend/00-allow-raw-urls:
+      template: |
+        {# The option that admits bytes above 127 also turns off other checks, so these rules repeat them. #}
+        {% if nginx_defaults.raw_urls %}
+        option {{ "accept-unsafe-violations-in-http-request" if haproxy.at_least(3, 2) else "accept-invalid-http-request" }}
+        acl haptic_http1 fc_http_major 1
+        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' }
+        http-request deny deny_status 400 if haptic_http1 !{ req.ver 1.0 1.1 }
+        {% if not haproxy.at_least(3, 4) %}
+        http-request set-var-fmt(req.protocol) %HV if haptic_http1
+        http-request deny deny_status 400 if haptic_http1 !{ var(req.protocol) -m beg HTTP/ }
+        {% endif %}
+        http-request deny deny_status 400 if haptic_http1 { req.hdrs -m reg '(?m)\x00|^(?![\x21\x23-\x27*+.^_`|~0-9A-Za-z-]+: |\r$)' }
+        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if haptic_http1 !{ url_beg / }
+        http-request deny deny_status 400 if haptic_http1 !{ url_beg / } !{ url '*' } !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
+        {% endif %}
+    frontend/00-ingress-nginx:
+      template: |
+        {# Keeps what the client has sent, before later snippets replace it. The route is not known yet. #}
+        {% if nginx_defaults.original_path and normalize_paths %}
+        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
+        {% endif %}
+        {% for name in ["forwarded-for", "forwarded-proto", "forwarded-host", "forwarded-port", "forwarded-method", "forwarded-uri",
+            "forwarded-prefix", "real-ip"] %}
+        http-request set-var(txn.original_x_{{ name | replace("-", "_") }}) req.fhdr(x-{{ name }})
+        {% endfor %}
+        {% if proxy_protocol_sources %}
+        {# A load balancer that terminates TLS names the port that the client has used. #}
+        http-request set-var(txn.scheme) str(https) if { fc_rcvd_proxy } { dst_port 443 } { fe_name -m str http }
+        {% endif %}
+    global/10-ingress-nginx:
+      template: |
+        {# nginx limits the size of headers, not their number. #}
+        tune.http.maxhdr 512
+    routed/15-ingress-nginx:
+      template: |
+        {# The filter `nginx` marks the routes that get nginx's defaults, and lists the exceptions. #}
+        http-request set-var(txn.nginx) var(txn.filters),param(nginx)
+        acl haptic_nginx var(txn.nginx) -m found
+        http-request deny deny_status 405 if haptic_nginx METH_TRACE
+        {% if not nginx_defaults.underscores_in_headers %}
+        http-request del-header _ -m sub if haptic_nginx !{ var(txn.nginx) -m sub underscores }
+        {% endif %}
+        {% if not nginx_defaults.backend_server_header %}
+        http-response del-header Server if haptic_nginx !{ var(txn.nginx) -m sub server }
+        {% endif %}
+        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request del-header X-Original-Forwarded-Host if haptic_nginx
+        {% for name in ["for", "host"] %}
+        {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
+        http-request add-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
+        {% endfor %}
+
+        {# `filters/69-ingress-nginx` passes on the headers of a trusted proxy, or of a request to an authentication URL. #}
+        {% for namespace in ["var(txn.route),field(1,/),concat(|,txn.host)", "str(|),concat(,txn.host)"] %}
+        acl haptic_auth_endpoint {{ namespace | literal }},concat(,txn.path),map_beg({{ map_file("auth-endpoints.map") }}) -m found
+        {% endfor %}
+        http-request set-var(txn.relays) int(1) if { req.fhdr(x-haptic-depth) -m found } haptic_nginx haptic_auth_endpoint
+        {% if trusted_proxies %}
+        acl haptic_nginx_relayed var(txn.original_x_forwarded_method) -m found
+        acl haptic_nginx_relayed var(txn.original_x_forwarded_uri) -m found
+        acl haptic_nginx_relayed var(txn.original_x_forwarded_prefix) -m found
+        http-request set-var(txn.relays) int(1) if haptic_nginx_relayed haptic_nginx { var(req.hop) -m found }
+        http-request set-header X-Forwarded-Port %[var(txn.original_x_forwarded_port)] if { var(txn.original_x_forwarded_port) -m reg '^[0-9]{1,5}$' } haptic_nginx { var(req.hop) -m found }
+        {% if nginx_defaults.forwarded_host %}
+        http-request set-var(txn.forwarded_host) "var(txn.original_x_forwarded_host),word(1,', ')" if { var(txn.original_x_forwarded_host) -m reg '^[\w.:\[\]-]{1,260}(?:[, ]|$)' } haptic_nginx { var(req.hop) -m found }
+        http-request set-var(txn.sent_host) req.fhdr(host) if { var(txn.forwarded_host) -m found }
+        http-request set-var(txn.needs_filters) int(1) if { var(txn.forwarded_host) -m found }
+        {% endif %}
+        {% endif %}
+        http-request set-var(txn.needs_filters) int(1) if { var(txn.relays) -m found }
+        http-request lua.check_sent_target if { var(txn.sent_target) -m found } haptic_nginx !{ var(txn.nginx) -m sub path }
+    routed/32-ingress-nginx:
+      template: |
+        {# nginx sends HSTS only on its own TLS connections. #}
+        http-request unset-var(txn.hsts) if { var(txn.hsts) -m found } { fe_name -m str http } { var(txn.nginx) -m found } !{ var(txn.nginx) -m sub hsts }
     units/45-ingress-nginx:
       template: |
         {# nginx decodes a path before it selects a location, on every host. #}

@@ -104,7 +104,7 @@ spec:
             format: network
   validationTests:
     ingress-prefix-matches-by-element:
-      description: The prefix /foo matches /foo and /foo/x. A trailing slash in the rule is ignored.
+      description: The prefix /foo matches /foo and /foo/x.
       extraContext:
         ingress_controller: haptic.rs/ingress
         default_annotations: false
@@ -150,7 +150,7 @@ spec:
             - host: test.example
               http:
                 paths:
-                - path: /foo/
+                - path: /foo
                   pathType: Prefix
                   backend:
                     service:
@@ -222,7 +222,7 @@ spec:
             - host: test.example
               http:
                 paths:
-                - path: /foo/
+                - path: /foo
                   pathType: Prefix
                   backend:
                     service:
@@ -284,6 +284,11 @@ spec:
 
         {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
 
+        {% macro marks_of(host) %}
+          {{ returns(collected_keys("ingress-host-marks", metadata.namespace, host)
+              + collected_keys("ingress-host-marks", metadata.namespace, host | regex_replace("^[^.]*", "*"))) }}
+        {% endmacro %}
+
         {% macro owned_spec() %}{{ translate("haptic_ingress_owned_spec", {"metadata": metadata, "spec": item.spec or {}}) }}{% endmacro %}
 
         {% macro close_paths(spec, when) %}
@@ -294,7 +299,10 @@ spec:
 
         {% macro plan_routes(spec, balance, summary, shares_hosts=false) %}
           {% set facts = results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else [] %}
+          {% set hosts = (spec | dig("rules") or []) | map("dig", "host") | map("default", "", true) | map("string") | unique | list
+              if summary | dig("options", "like-nginx") else [] %}
           {% set context = {"summary": summary, "is_closed": state.closed | bool, "balance": balance, "policy": state.policy,
+              "marks": results_of(marks_of, hosts),
               "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}}
               if summary or facts | select | first else none %}
           {{ translate("haptic_ingress_routes",
@@ -316,11 +324,11 @@ spec:
         {% from "route-declarations" import encode_route %}
         {% set write_entry = map_entry %}
 
-        {% macro map_entry(map, key, value, join=none, order=[], backends=[], guard=false) %}
+        {% macro map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false) %}
           {% set path = state.plan.paths | selectattr("route.match.type", "eq", "default") | first if map == "host-default.map" else state.path %}
           {% if not state.plan.annotated or "|" in value | string
               or map not in ["path-exact.map", "path-prefix-exact.map", "path-prefix.map", "host-default.map"] %}
-            {{ write_entry(map, key=key, value=value, join=join, order=order, backends=backends, guard=guard) }}
+            {{ write_entry(map, key=key, value=value, join=join, order=order, backends=backends, guard=guard, yields=yields) }}
           {% elif not path %}
             {{ write_entry(map, key=key, value="haptic-closed" if state.summary | dig("guarded") else value) }}
           {% else %}
@@ -697,6 +705,12 @@ spec:
               {% endif %}
               {% set name = name_of(paths[0].backend) | trim ~ ":tls" %}
               {% call backend(name, from="haptic-tcp", mode="tcp", balance=balance, hash_type="consistent" if balance == "source" else none) %}
+                {% for name, networks in (state.summary | dig("passthrough_lists") or {}) | dictsort if networks %}
+                  {% for network in networks %}
+                    acl {{ name }} src {{ network }}
+                  {% endfor %}
+                  tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
+                {% endfor %}
                 {{ servers(paths[0].backend.service, mode="tcp", options=state.server_options | default({})) }}
               {% endcall %}
               {{ map_entry("tls-hosts.map", key=rule.host, value=name) }}
@@ -737,6 +751,7 @@ spec:
         {% for wanted in protocol.files %}
           {% set secret = result_of(find, "secrets", *wanted.secret) %}
           {% set pem = result_of(read, secret, wanted.key) %}
+          {% if secret and not pem and wanted.is_optional %}{% continue %}{% endif %}
           {% if not pem %}
             {{ warn("Secret " ~ wanted.secret | join("/") ~ " does not exist or has no " ~ wanted.key, reason="UnresolvedReference",
                 hint="create the Secret and load the library ssl; until then clients get 503") }}
@@ -776,10 +791,14 @@ spec:
 
         {% macro servers(ref, mode="http", options={}, address=none) %}
           {% set service, wanted = resources.services.get_single(namespace_name, ref.name), ref | dig("port", "name") or ref | dig("port", "number") %}
-          {% set port = (service | dig("spec", "ports") or []) | selectattr("name" if wanted is string else "port", "eq", wanted)
-              | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first | default(none) %}
+          {% set ports = (service | dig("spec", "ports") or []) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | list %}
+          {# ingress-nginx also finds a port by its target, and connects to the target port of an ExternalName. #}
+          {% set by_target = state | dig("options", "like-nginx") %}
+          {% set port = ports | selectattr("name" if wanted is string else "port", "eq", wanted) | first
+              or by_target and ports | selectattr("targetPort", "eq", wanted) | first or none %}
           {% set external = service | dig("spec", "type") == "ExternalName" %}
-          {% set number = ref | dig("port", "number") if external and port is none else port | dig("port") %}
+          {% set number = ref | dig("port", "number") if external and port is none
+              else port.targetPort if external and by_target and port.targetPort is integer else port | dig("port") %}
           {% if not number or external and mode == "tcp" %}
             {% set problem, hint = ["does not exist", "create the Service or fix the backend; until then clients get 503"] if not service
                 else ["has no port " ~ wanted ~ " for TCP", "use a port of the Service; until then clients get 503"] if not number
@@ -893,7 +912,8 @@ spec:
           {% endif %}
           {% for entry in declared.entries %}
             {{ map_entry(entry.map, key=entry.key, join=entry.join or none, guard=declared.guard, value=entry.value or declared.value,
-                order=none if entry.value else declared.order, backends=none if entry.value else declared.backends) }}
+                order=none if entry.value else declared.order, backends=none if entry.value else declared.backends,
+                yields=route.yields and not entry.join) }}
           {% endfor %}
           {% if route.listener and route.hosts | select("startingwith", "*.") | list %}
             {{ emit("routing-wildcards", key=["routes.map", route.listener]) }}

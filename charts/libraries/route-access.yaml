@@ -10,7 +10,7 @@ spec:
       template: |
         -- Access control: client certificates, address lists, passwords and external authentication.
         local Request = require("haptic.request")
-        local rules = require("haptic.rules")
+        local readings, rules = require("haptic.readings"), require("haptic.rules")
         local has_password = require("haptic.passwords")
         local access = {}
         package.loaded["haptic.access"] = access
@@ -82,6 +82,31 @@ spec:
           end
         end
 
+        local function is_equal(a, b)
+          if type(a) ~= "table" or type(b) ~= "table" then return a == b end
+          for key in pairs(b) do
+            if a[key] == nil then return false end
+          end
+          for key, value in pairs(a) do
+            if not is_equal(value, b[key]) then return false end
+          end
+          return true
+        end
+
+        -- A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
+        -- the path of a route that has other access control.
+        function access.check_rewrite(request, path)
+          local target = not request.txn:get_var("txn.listener") and readings.ingress(request.txn, path) or ""
+          if target:find("^haptic%-closed") then request:reply(403) end
+          if target:find("^haptic%-default") or not target:find("[|&]guard=1") then return end
+          local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
+          local own_block, other_block = own.location or {}, other.location or {}
+          for _, field in ipairs({ "addresses", "basic", "auth", "certificate", "access", "locations", "rules" }) do
+            local wanted = other_block[field] or field ~= "rules" and other[field]
+            if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
+          end
+        end
+
         -- The checks return 200, another status with its headers, or nil if they do not apply.
         local function check_address(request, list)
           for _, rule in ipairs(list or {}) do
@@ -116,7 +141,7 @@ spec:
             for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
           end
           headers["x-haptic-depth"] = { tostring(depth) }
-          return request:subrequest(auth.destination, auth.method or "GET", headers)
+          return request:subrequest(auth.destination, auth.method or "GET", headers, auth.relay)
         end
 
         -- A name may end with `*`. A lone `*` stands for the headers that the service has `returned`, except those of its message.
@@ -137,7 +162,7 @@ spec:
           local auth = request.policy.auth
           local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
           if not auth or is_exempt(request.path) and is_exempt(request.target) then return nil end
-          local status, headers = call_auth_service(request, auth)
+          local status, headers, body = call_auth_service(request, auth)
           if not status then return 500 end
           request.auth_headers, request.cookies = headers, headers["set-cookie"] or {}
           request.cookie_edit = auth.always_set_cookie and "always" or "add"
@@ -149,6 +174,13 @@ spec:
               if is_copied(auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
             end
             return 200
+          end
+          if auth.relay then
+            for name in pairs(headers) do
+              if Request.HOP_HEADERS[name] or not body and name:find("^content%-") then headers[name] = nil end
+            end
+            request.cookies, request.denial = {}, { headers = headers, body = body or nil }
+            return status, headers
           end
           if auth.redirects and status >= 300 and status < 400 and headers.location then
             return status, { location = headers.location }
@@ -162,7 +194,7 @@ spec:
         local function deny(request, status, headers)
           local signin = status == 401 and request.policy.auth and request.policy.auth.signin
           if signin then request:redirect(302, request:expand(signin)) end
-          request:reply(status, headers)
+          request:reply(status, headers, request.denial and request.denial.headers == headers and request.denial.body or nil)
         end
 
         -- Responds to the client unless the request may pass.
@@ -348,7 +380,8 @@ spec:
         {% from "_ingress-filters" import translate, metadata %}
         {% from "_secrets" import find, read %}
         {% for entry in result_of(translate, "haptic_ingress_certificate", {"metadata": metadata, "spec": spec,
-            "names": hosts or certificate_names(pem), "extra_hosts": state | dig("plan", "annotated", "extra_hosts") or {}}) %}
+            "names": hosts or certificate_names(pem), "subjects": certificate_names(pem) if state | dig("options", "like-nginx") else [],
+            "extra_hosts": state | dig("plan", "annotated", "extra_hosts") or {}}) %}
           {% if entry.ca %}
             {% set secret, name = result_of(find, "secrets", *entry.ca.split("/")), entry.ca | replace("/", "_") %}
             {% set ca, crl = result_of(read, secret, "ca.crt"), result_of(read, secret, "ca.crl") %}

@@ -15,6 +15,8 @@ spec:
         local rules = require("haptic.rules")
 
         local AFFINITY_COOKIE = "haptic-affinity"
+        -- The number of Services for which one cookie names a server.
+        local MAX_AFFINITIES = 8
         local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
         local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
         local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
@@ -23,8 +25,8 @@ spec:
           local status = tonumber(request:filter("https")) or 0
           local is_challenge = request.target:find("^/%.well%-known/acme%-challenge/")
           if request.replied or status == 0 or is_challenge or request:variable("scheme") == "https" then return end
-          local host = request:variable("http_host"):gsub(":%d*$", "")
-          request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. request.target)
+          local host = request:variable("best_http_host"):gsub(":%d*$", "")
+          request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. (request.sent_target or request.target))
         end
 
         local function take_client_address(request, header)
@@ -63,6 +65,7 @@ spec:
           if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
           rules.apply(request)
           if request.result then rules.respond(request) end
+          if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
           if policy.limits then start_limits(request, policy.limits) end
           request.started = true
         end)
@@ -86,15 +89,21 @@ spec:
           return math.random(canary.total) <= canary.weight
         end
 
-        -- Backends share one cookie name, so that the route's own needs no reload. A canary's cookie has a suffix.
+        -- Backends share one cookie name, so that the route's own needs no reload. The cookie lists the servers of all Services
+        -- that share it, the latest first, and a canary's has a suffix.
         local function select_backend(request)
           local txn, policy = request.txn, request.policy
-          local server, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^(%x+)(%.?c?)$")
+          local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?c?)$")
           local canary = policy.canary
           request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
           if request.to_canary then txn:set_var("txn.backend", canary.backend) end
-          if server then
-            request:set_header("cookie", AFFINITY_COOKIE .. "=" .. server .. "; " .. request:header("cookie"))
+          request.servers, request.suffix = {}, request.to_canary and ".c" or not canary and suffix or ""
+          for server in (servers or ""):gmatch("%x+") do
+            if rawlen(request.servers) < MAX_AFFINITIES and server:len() <= 16 then table.insert(request.servers, server) end
+          end
+          if request.servers[1] then
+            local cookies = AFFINITY_COOKIE .. "=" .. table.concat(request.servers, "; " .. AFFINITY_COOKIE .. "=")
+            request:set_header("cookie", cookies .. "; " .. request:header("cookie"))
           end
           local hash = policy.hash and request:expand(policy.hash) or ""
           if hash ~= "" then txn:set_var("txn.hash", txn.c:hex(txn.c:sha1(hash))) end
@@ -109,7 +118,7 @@ spec:
             local host, path, remote = request:locate(policy.mirror)
             txn:set_var("txn.mirror_to", table.concat({ Request.header_value(host), path, remote or "", policy.mirror.body }, "\n"))
           end
-          if policy.basic then request:set_header("authorization") end
+          if policy.basic and not policy.basic.forward then request:set_header("authorization") end
           for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
           local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
           for _, replacement in ipairs(policy.replace_path or {}) do
@@ -173,7 +182,7 @@ spec:
           if not request.policy.errors.statuses:find(original, 1, true) then return end
           request.error_headers["x-code"] = { original }
           local status, headers, body = request:subrequest(request.policy.errors.destination, "GET", request.error_headers, true)
-          if not status then return end
+          if not body then return end
           for name in pairs(Request.HOP_HEADERS) do headers[name] = nil end
           request:reply(status, headers, body)
         end)
@@ -192,7 +201,12 @@ spec:
           local affinity, replacements = request.policy.affinity, request.policy.replace or {}
           if affinity and cookie:sub(1, AFFINITY_COOKIE:len() + 1) == AFFINITY_COOKIE .. "=" then
             local secure = (affinity.secure or request.txn:get_var("txn.scheme") == "https") and "; Secure" or ""
-            local value = cookie:match("=(%x*)") .. (request.to_canary and ".c" or "")
+            local servers = { cookie:match("=(%x*)") }
+            for _, server in ipairs(request.servers) do
+              if server ~= servers[1] and rawlen(servers) < MAX_AFFINITIES then table.insert(servers, server) end
+            end
+            if affinity.private then checks.add_header(request.txn, "res", "cache-control", "private") end
+            local value = table.concat(servers, "-") .. request.suffix
             return affinity.name .. "=" .. value .. affinity.attributes .. secure .. "; HttpOnly"
           end
           return (cookie:gsub("(;%s*(%a+)=)([^;]*)", function(start, name, value)
@@ -385,14 +399,14 @@ spec:
         local TYPES = {
           policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
             .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent",
-          basic = "secret realm",
-          auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any exempt",
+            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables",
+          basic = "secret realm forward",
+          auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt",
           certificate = "ca required error_page subject",
           limits = "status rates connections exempt",
           replace = "location path domain variables",
           canary = "backend weight total header value pattern cookie sticky",
-          affinity = "name attributes secure",
+          affinity = "name attributes secure private",
           destination = "backend host path name port address body",
           errors = "statuses service port destination:destination",
           block = "rules:rules access request response auth_set content_type proxy locations:locations",
@@ -466,6 +480,8 @@ spec:
           local policy = request:filter("policy")
           request.policy = policy and Request.parse_policy(policy) or {}
           request.target, request.query = txn.sf:pathq(), txn.sf:query()
+          request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
+          for _, item in ipairs(request.policy.variables or {}) do request.variables[item[1]] = item[2] end
           request.path = Request.normalize(Request.decode(txn.sf:path()))
           request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")
           request.budget = checks.budget(checks.tenant(txn:get_var("txn.route")))
@@ -524,8 +540,19 @@ spec:
         function VARIABLES.remote_user(request) return request.user end
         function VARIABLES.namespace(request) return request.txn:get_var("txn.route"):match("^[^/]*") end
         function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
+        function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
+        -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
+        for _, name in ipairs({
+          "forwarded_for", "forwarded_proto", "forwarded_host", "forwarded_port", "forwarded_method", "forwarded_uri", "forwarded_prefix",
+          "real_ip",
+        }) do
+          VARIABLES["http_x_" .. name] = function(request)
+            if request.txn:get_var("txn.nginx") then return request.txn:get_var("txn.original_x_" .. name) end
+            return request:header("x-" .. name:gsub("_", "-"))
+          end
+        end
         for alias, name in pairs({
-          best_http_host = "http_host", server_name = "host", pass_access_scheme = "scheme", document_uri = "uri",
+          server_name = "host", pass_access_scheme = "scheme", document_uri = "uri",
           query_string = "args", binary_remote_addr = "remote_addr", proxy_add_x_forwarded_for = "remote_addr", req_id = "request_id",
         }) do
           VARIABLES[alias] = VARIABLES[name]
@@ -650,7 +677,8 @@ spec:
         end
 
         function Request:redirect(status, location)
-          if location:sub(1, 1) == "/" then location = self:expand("$scheme://$host") .. location end
+          local is_relative = (self.txn:get_var("txn.nginx") or ""):find("relative") and not location:find("^/[/\\]")
+          if location:sub(1, 1) == "/" and not is_relative then location = self:expand("$scheme://$host") .. location end
           self:reply(status, { location = { Request.encode(location, "[\0- \127-\255]") } })
         end
 
@@ -679,7 +707,8 @@ spec:
 
         local max_subrequests
 
-        -- Sends a request without a body. Returns the status, the headers and, if `page` is set, the body; or nil after a failure.
+        -- Sends a request without a body. Returns the status, the headers and, if `page` is set, a body that fits into a buffer;
+        -- or nil after a failure.
         function Request:subrequest(destination, method, headers, page)
           local host, path, remote, unresolved = self:locate(destination)
           local token = self.txn:get_var("proc.mirror_token")
@@ -697,13 +726,12 @@ spec:
           if not result then return nil end
           local status, address, complete = result[0]:match("^(%d+) (%S*) ?(%d)$")
           if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
-          if page and complete ~= "1" then return nil end
           local fields, text = {}, Request.decode(response.body)
           for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
             fields[name] = fields[name] or {}
             table.insert(fields[name], value)
           end
-          return tonumber(status), fields, page and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
+          return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
         end
   templateSnippets:
     filters/60-client-ca:
@@ -830,6 +858,8 @@ spec:
           http-response return status 413 default-errorfiles if { var(txn.too_large) -m found }
           http-after-response set-status 413 if { var(txn.too_large) -m found }
           http-request lua.describe_metered
+          {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
+          http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
           {% include "routing-backend" %}
           http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found }
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
@@ -894,8 +924,9 @@ spec:
       template: |
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. Requests
            whose bytes must be counted therefore take a second hop inside HAProxy. #}
-        use_backend haptic-metered if { var(txn.body_limit) -m found } || { var(txn.bandwidth) -m found }
+        use_backend haptic-metered if { var(txn.body_limit) -m found } || { var(txn.bandwidth) -m found } || { var(txn.buffered) -m found }
     routing-path/50-decode-slashes:
       template: |
-        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`. #}
-        http-request lua.decode_slashes if { var(txn.path) -m sub %2F %2f }
+        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
+           Raw bytes above 127 get the route of their escapes. #}
+        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }

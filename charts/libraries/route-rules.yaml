@@ -49,6 +49,10 @@ spec:
           return target:find("^haptic%-closed") or target:find("[|&]guard=1")
         end
 
+        local function is_nginx(target)
+          return target:find("[|&]nginx=")
+        end
+
         local function namespace_of(target)
           return target:match("^[^|]*|([^/|]*)/") or target:match("^[^_]*")
         end
@@ -101,7 +105,7 @@ spec:
               local parsed = candidate.parsed
               local target = targets:lookup(host .. "~" .. parsed.key)
               -- Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
-              local by_text = target and namespace == owner and not parsed.claims_prefix
+              local by_text = target and namespace == owner and (not parsed.claims_prefix or is_nginx(target) and is_nginx(plain))
                 and (candidate.stem >= taken or is_guarded(target) or not is_guarded(plain))
               local wins = target == plain or (by_text and parsed.length or candidate.stem) > taken
               if target and wins and Request.match(parsed.pattern, subject, budget) then return target end
@@ -165,7 +169,7 @@ spec:
         core.register_action("decode_slashes", { "http-req" }, function(txn)
           local host = txn:get_var("txn.host") or ""
           if decoded_hosts:lookup("*") or decoded_hosts:lookup(host) or decoded_hosts:lookup((host:gsub("^[^.]*", "*"))) then
-            txn:set_var("txn.path", Request.normalize((txn:get_var("txn.path"):gsub("%%2[Ff]", "/"))))
+            txn:set_var("txn.path", Request.normalize((readings.escape(txn:get_var("txn.path")):gsub("%%2[Ff]", "/"))))
           end
         end)
     route-rules.lua:
@@ -200,7 +204,10 @@ spec:
         commands["break"] = function() return "break" end
 
         commands["return"] = function(request, _, status, text)
+          local target = request.target
+          request.target = request.sent_target or target
           request.result = { status = status, text = request:expand(text, REDIRECTS[status] and UNSAFE_IN_URL) }
+          request.target = target
           return "return"
         end
 
@@ -286,6 +293,7 @@ spec:
           local outer = { policy, policy.server }
           request.blocks = outer
           if policy.server and rules.run(request, outer, policy.server.rules) == "return" then return end
+          request.server_path = request.moved and request.path
           for round = 1, MAX_REWRITE_ROUNDS do
             local blocks, own = select_blocks(request)
             local handler = blocks[rawlen(blocks)]

@@ -218,9 +218,9 @@ spec:
           if preflight then txn:set_var("txn.cors_preflight", 1) end
         end))
 
-        -- The route's policy replaces that of the backend.
+        -- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.
         core.register_action("cors_response", { "http-after-res" }, checks.editing(function(txn)
-          for _, name in ipairs({ "allow-origin", "allow-credentials", "expose-headers" }) do
+          for _, name in ipairs({ "allow-origin", "allow-credentials", not txn:get_var("txn.nginx") and "expose-headers" or nil }) do
             txn.http:res_del_header("access-control-" .. name)
           end
           for name, value in txn:get_var("txn.cors_headers"):gmatch("([^:\n]+):([^\n]*)") do
@@ -294,6 +294,11 @@ spec:
           end))
         end
 
+        -- The maps have bytes above 127 as escapes.
+        function readings.escape(path)
+          return (path:gsub("[\128-\255]", function(byte) return ("%%%02X"):format(byte:byte()) end))
+        end
+
         local function strip_parameters(path)
           return (path:gsub(";[^/]*", ""))
         end
@@ -314,8 +319,11 @@ spec:
 
         -- Returns the distinct readings of a path, except the one that has selected the route.
         local function other_readings(path, routed)
+          path = readings.escape(path)
           local found, seen, decoded = {}, { [routed] = true }, decode(path)
-          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)) }) do
+          -- A URL parser takes `//a/b` and `/\a/b` for the host `a`.
+          local without_host = path:gsub("\\", "/"):match("^//+[^/]*(/.*)")
+          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)), without_host }) do
             for _, reading in ipairs({ base, strip_parameters(base) }) do
               for _, form in ipairs({ reading, (reading:gsub("//+", "/")), resolve_dots(reading) }) do
                 if not seen[form] then table.insert(found, form) end
@@ -326,9 +334,11 @@ spec:
           return found
         end
 
-        -- Returns a text that is equal for targets with the same access control, or nil for a target without any.
+        -- Returns a text that is equal for targets with the same access control, or nil for a target without any. The route
+        -- for a host's remaining paths protects no backend, but a redirect may replace a protected path.
         local function guard_of(target)
           if target:find("^haptic%-closed") then return "closed" end
+          if target:find("^haptic%-default|") and not target:find('"return"', 1, true) then return nil end
           return target:find("[|&]guard=1") and (target:match("[|&]policy=([^&]*)") or target) or nil
         end
 
@@ -343,7 +353,7 @@ spec:
         core.register_action("check_readings", { "http-req" }, function(txn)
           local find = readings[txn:get_var("txn.listener") and "listener" or "ingress"]
           local target = txn:get_var("txn.target") or txn:get_var("txn.backend")
-          if not find or not target then return end
+          if not find or not target or target:find("^haptic%-default|") then return end
           local guard, routed = guard_of(target), txn:get_var("txn.listener") and txn.sf:path() or txn:get_var("txn.path")
           select_target(txn, "haptic-invalid")
           for _, path in ipairs(other_readings(txn.sf:path(), routed)) do
@@ -356,6 +366,26 @@ spec:
             end
           end
           select_target(txn, target)
+        end)
+
+        -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
+        -- control than the route, or leaves the root. Snippets and authentication services get the normalised path, so they
+        -- allow no dot segments.
+        core.register_action("check_sent_target", { "http-req" }, function(txn)
+          local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
+          if sent == normal then return end
+          local path, guard = sent:match("^[^?]*"), guard_of(txn:get_var("txn.backend") .. "||" .. txn:get_var("txn.filters"))
+          local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
+          local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":'))
+          -- Backends disagree on whether `..` removes an empty segment.
+          if segments:find("//.") and segments:find("/%.%./") then return end
+          if reads_path and segments:find("/%.%.?/") or not resolve_dots("/\0" .. segments):find("^/\0") then return end
+          for _, reading in ipairs(other_readings(path, txn:get_var("txn.path"))) do
+            local other = guard_of(readings.ingress(txn, reading) or "")
+            if other and other ~= guard then return end
+          end
+          txn:set_var("txn.normal_target", normal)
+          txn:set_var("txn.needs_filters", 1)
         end)
     route-spellings.lua:
       template: |
@@ -661,14 +691,15 @@ spec:
         {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
         acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
         {% endfor %}
-        http-request lua.check_readings if { path -m sub % ; \\ // /. } haptic_guarded_host
+        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host
     routed/60-filters:
       template: |
-        {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP. #}
+        {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
+           An earlier rule can set `txn.needs_filters` for a request that needs them anyway. #}
         acl haptic_filters var(txn.filters) -m found
         acl haptic_plain var(txn.filters),param(plain) -m str any
         acl haptic_plain var(txn.filters),param(plain),strcmp(txn.scheme) eq 0
-        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 }
+        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found }
         http-request set-var(txn.filtered) int(1)
         #shortcut:http-response allow unless { var(txn.filtered) -m found }
         #shortcut:http-after-response allow unless { var(txn.filtered) -m found }

@@ -59,7 +59,7 @@ cases:
       - host: late.<host>
         path: /unknown
         differs: The default backend of a newer Ingress also serves the host's other paths.
-        general: default-backend-of-newer-ingress
+        concerns: ingress-4
         expect: {backend: other}
       - {host: unknown.<host>, expect: 404}
 

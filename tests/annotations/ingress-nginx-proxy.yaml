@@ -44,10 +44,16 @@ cases:
       - path: &spellings [//admin, /%61dmin, /%2Fadmin, /a/..%2Fadmin, /admin/é, /admin?é, /%40me, /v1//users%3Aexport, /café, /caf%C3%A9,
           /caf%c3%a9/a, //café]
         expect: 403
-      - {path: &dots [/./admin, /a/../admin, /a/%2E%2e/admin, /a//../admin, /é/../admin], expect: 403}
+      - {path: &dots [/./admin, /a/../admin, /a/%2E%2e/admin, /é/../admin], expect: 403}
+      - {path: /a//../admin, expect: 403}
       - {path: [/café, /é/../admin], http2: true, expect: 403}
       - {path: *spellings, source: 7, expect: 200}
       - {path: *dots, source: 7, expect: 200}
+      - path: /a//../admin
+        source: 7
+        differs: Backends disagree on whether `..` removes an empty segment, so they get the resolved path.
+        general: dot-segments
+        expect: {saw: {path: /admin}}
 
   # nginx forwards these, but a backend that resolves no dot segments would serve the guarded path.
   - name: unresolved-reading-of-a-guarded-path

@@ -268,3 +268,68 @@ cases:
       - {path: [/private, /public], scheme: https, certificate: alice, expect: 200}
       - {path: /private, scheme: https, expect: {status: 400, backend: none}}
       - {path: /public, scheme: https, differs: Each Ingress requires its own client certificate., concerns: ingress-2, expect: {backend: other}}
+
+  - name: regex-mode-keeps-literal-guards
+    annotations: {use-regex: true}
+    paths: ["/((?!static/).*)"]
+    path_type: ImplementationSpecific
+    ingresses:
+      - {paths: [/admin.php, {path: /.env, path_type: ImplementationSpecific}], annotations: *listed}
+    requests:
+      - {path: [/admin.php, /admin.php/a, /.env], expect: 403}
+      - {path: /open, expect: {backend: app}}
+
+  - name: regex-mode-keeps-the-older-claims
+    annotations: {use-regex: true}
+    paths: [/api]
+    ingresses:
+      - {paths: [/app, {path: /login, path_type: Exact}]}
+      - {namespace: <other_namespace>, paths: [/app, {path: /login, path_type: Exact}], service: other}
+    findings: [RouteConflict]
+    requests:
+      - {path: [/app, /app/a, /login], expect: {backend: app}}
+
+  - name: server-rewrite-keeps-the-guard
+    annotations: {<<: *listed, server-snippet: "rewrite ^/old/(.*)$ /admin/$1 last; rewrite ^/was/(.*)$ /is/$1 last;"}
+    paths: [/admin]
+    ingresses: [{}]
+    requests:
+      - {path: [/admin/a, /old/a], expect: 403}
+      - {path: /was/a, expect: {saw: {path: /is/a}}}
+
+  - name: newer-server-snippet-still-restricts
+    annotations: {server-snippet: "set $no 0; if ($arg_a) { set $no 1; } if ($no) { return 403; } deny <net>.9; allow all;"}
+    ingresses:
+      - {paths: [/same], annotations: {server-snippet: "set $no 0; if ($arg_b) { set $no 1; } if ($no) { return 403; }"}}
+      - {paths: [/listed], annotations: {server-snippet: "allow <net>.7; deny all;"}}
+      - {host: stop.<host>, annotations: {server-snippet: "break;"}}
+      - {host: stop.<host>, paths: [/denied], annotations: {server-snippet: "return 403;"}}
+    findings: [RouteConflict, RouteClosed]
+    requests:
+      - {path: ["/same?a=1", "/same?b=1", /listed], expect: 403}
+      - {path: [/same, "/?b=1"], expect: {backend: app}}
+      - {host: stop.<host>, path: /denied, expect: 403}
+
+  - name: url-parsers-reach-no-guarded-path
+    annotations: *listed
+    paths: [/admin]
+    ingresses: [{}]
+    requests:
+      - {path: /x/../admin//../secret, expect: {saw: {path: /secret}}}
+      - {path: //x/admin/secret, expect: {saw: {path: /x/admin/secret}}}
+      - {path: /\x/admin/secret, expect: 403}
+
+  - name: auth-url-of-another-namespace-opens-no-headers
+    ingresses:
+      - {}
+      - {namespace: <other_namespace>, host: other.<host>, annotations: {auth-url: "http://<host>/"}}
+    requests:
+      - headers: {X-Haptic-Depth: 1, X-Forwarded-Uri: /a, X-Forwarded-Prefix: //a}
+        expect: {saw: {headers: {x-forwarded-uri: null, x-forwarded-prefix: null}}}
+
+  - name: own-rules-see-the-normalised-path
+    config:
+      templateSnippets:
+        frontend/45-own: {template: "use_backend haptic-closed if { path_beg /metrics }\n"}
+    requests:
+      - {path: [/metrics, /%6detrics], expect: 403}

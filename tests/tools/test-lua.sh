@@ -10,7 +10,7 @@ mkdir "$work/maps"
 touch "$work/maps/credentials.map"
 {
   printf 'global\n.if version_atleast(3.1)\ntune.lua.bool-sample-conversion pre-3.1-bug\n.endif\n'
-  printf 'lua-load "%s"\n' "$HAPTIC_LIBRARY_SOURCES"/*/files/route-{checks,request,rules,passwords,access}.lua \
+  printf 'lua-load "%s"\n' "$HAPTIC_LIBRARY_SOURCES"/*/files/route-{checks,readings,request,rules,passwords,access}.lua \
     "$PWD/tests/tools/testing.lua" "$HAPTIC_LIBRARY_SOURCES"/*/tests/*.lua
   printf 'frontend unused\nbind abns@unused\ntimeout client 1s\n'
 } >"$work/haproxy.cfg"

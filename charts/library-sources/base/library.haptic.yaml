@@ -35,6 +35,7 @@ spec:
     public_https_port: 443
     hsts: ""
     server_header: ""
+    header_case: []
     compression:
       enabled: false
       types: [text/html, text/plain, text/css, text/xml, text/javascript, application/javascript, application/json,
@@ -153,6 +154,10 @@ spec:
       description: The `Server` header of every response. Empty leaves the backend's header unchanged.
       type: string
       pattern: "^(?:[A-Za-z0-9][ -~]{0,199})?$"
+    header_case:
+      description: Header names that keep this spelling in HTTP/1 requests and responses, such as `SOAPAction`. All others are in lower case.
+      type: array
+      items: {type: string, pattern: "^[A-Za-z0-9_.-]{1,128}$"}
     compression:
       description: Response compression.
       type: object

@@ -58,6 +58,7 @@ spec:
           app-root: {pattern: "/[!-#%-~]{1,1023}", expected: a path other than /, text: Redirects the path `/` to this path with 302.}
           ssl-redirect: {option: nginx-ssl-redirect, form: boolean, text: Redirects HTTP to HTTPS with 308 if an Ingress of the host in this namespace has a TLS entry. It is on by default.}
           force-ssl-redirect: {option: nginx-force-ssl-redirect, form: boolean, text: Redirects HTTP to HTTPS even without a TLS entry.}
+          use-port-in-redirects: {class: unsupported, harmless: ["false"], text: Adds the pod's own port to redirects. Use the setting `public_https_port`.}
           preserve-trailing-slash: {class: no-effect, text: The HTTPS redirect always keeps a trailing slash.}
           permanent-redirect: {option: nginx-permanent, form: location, text: Redirects every request with 301.}
           permanent-redirect-code: {option: nginx-permanent-code, values: &codes {"301": 301, "302": 302, "303": 303, "307": 307, "308": 308}, text: The status of `permanent-redirect`.}

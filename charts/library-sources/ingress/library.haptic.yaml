@@ -67,7 +67,7 @@ spec:
           items: {type: string, format: network}
   validationTests:
     ingress-prefix-matches-by-element:
-      description: The prefix /foo matches /foo and /foo/x. A trailing slash in the rule is ignored.
+      description: The prefix /foo matches /foo and /foo/x.
       # Pinned, so that the operator's settings cannot fail the library's own tests.
       extraContext: {ingress_controller: haptic.rs/ingress, default_annotations: false}
       fixtures: &shop
@@ -88,7 +88,7 @@ spec:
                 - host: test.example
                   http:
                     paths:
-                      - {path: /foo/, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}
+                      - {path: /foo, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}
                       - {path: /bar, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}
       assertions:
         # The defaults of an annotation library follow the backend as filters.

@@ -78,6 +78,10 @@ fn is_guarded(target: &str) -> bool {
     target.starts_with(CLOSED_BACKEND) || target.contains("|guard=1") || target.contains("&guard=1")
 }
 
+fn is_nginx(target: &str) -> bool {
+    target.contains("|nginx=") || target.contains("&nginx=")
+}
+
 impl Contest<'_> {
     fn winner(&self, render: &mut Render<'_>, unevaluated: &mut Vec<String>) -> Option<PatternMatch> {
         let owners = self.owners(render);
@@ -90,7 +94,7 @@ impl Contest<'_> {
                 let Some(entry) = render.entry(TARGETS, &format!("{}~{}", self.host, candidate.key)) else { continue };
                 // Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
                 let by_text = plain_namespace == Some(&namespace)
-                    && !candidate.claims_prefix
+                    && (!candidate.claims_prefix || is_nginx(&entry.value) && self.plain.is_some_and(is_nginx))
                     && (Some(candidate.stem) >= self.taken
                         || is_guarded(&entry.value)
                         || !self.plain.is_some_and(is_guarded));

@@ -36,6 +36,8 @@ pub(crate) struct Trace {
 pub(crate) fn trace(translation: &mut Translation, mut request: Request) -> translation::Result<Trace> {
     let render = &mut Render(translation);
     let normalizes = render.config_contains("normalize-uri path-strip-dotdot");
+    // The maps have bytes above 127 as escapes.
+    request.path = text::encode_path(&request.path);
     let has_maps = paths::MAPS.map(|map| render.has_map(map)).contains(&true);
     render.0.wait()?;
     if normalizes {

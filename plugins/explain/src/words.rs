@@ -36,6 +36,7 @@ pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
         mirror,
         errors,
         silent,
+        variables: _,
     } = policy;
     let mut all = Sentences::default();
     all.add(addresses, |(access, list)| {
@@ -100,6 +101,10 @@ fn of_filters(filters: &Filters) -> Vec<String> {
     }
     all.add_names("allows CORS requests from", filters.cors.iter().flatten().chain(&filters.cors_pattern));
     all.add_names("copies requests to", filters.mirror.iter().flatten());
+    all.add(&filters.nginx, |exceptions| match exceptions.join(", ") {
+        list if list.is_empty() => "applies the defaults of nginx".to_owned(),
+        list => format!("applies the defaults of nginx, except for {list}"),
+    });
     let timeouts = [
         ("connect", filters.connect),
         ("queue", filters.queue),

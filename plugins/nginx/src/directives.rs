@@ -17,12 +17,18 @@ const NO_EFFECT: &str = "access_log aio aio_write client_body_buffer_size client
     proxy_pass_header proxy_request_buffering proxy_socket_keepalive proxy_ssl_session_reuse \
     proxy_temp_file_write_size proxy_temp_path request_pool_size reset_timedout_connection rewrite_log sendfile \
     sendfile_max_chunk server_tokens ssl_buffer_size ssl_session_cache ssl_session_timeout tcp_nodelay tcp_nopush \
-    chunked_transfer_encoding uninitialized_variable_warn";
+    chunked_transfer_encoding uninitialized_variable_warn directio_alignment read_ahead send_lowat proxy_send_lowat \
+    msie_padding msie_refresh keepalive_min_timeout http2_idle_timeout http2_recv_buffer_size http2_recv_timeout \
+    http2_max_concurrent_pushes ssl_session_tickets ssl_prefer_server_ciphers ssl_stapling ssl_stapling_verify \
+    subrequest_output_buffer_size types_hash_bucket_size types_hash_max_size limit_conn_log_level limit_req_log_level";
+const NO_EFFECT_FAMILIES: &str = "open_file_cache_";
 
 /// Features for which `off` is HAProxy's behaviour.
 const OFF_BY_DEFAULT: &str = "autoindex brotli charset expires grpc_ssl_verify gzip modsecurity opentelemetry \
     opentracing proxy_cache proxy_cookie_domain proxy_cookie_flags proxy_cookie_path proxy_intercept_errors \
-    proxy_redirect proxy_ssl_verify";
+    proxy_redirect proxy_ssl_verify proxy_store ssl_early_data ssl_verify_client ssi";
+/// Directives for which `off` keeps something from the backend or the client. For all others, it cannot restrict.
+const RESTRICTING_IF_OFF: &str = "proxy_pass_request_body proxy_pass_request_headers";
 
 /// Directives that have an effect, but cannot restrict access. Any directive that is not listed can.
 const UNRESTRICTING: &str = "absolute_redirect add_after_body add_before_body add_header add_trailer addition_types \
@@ -33,7 +39,8 @@ const UNRESTRICTING: &str = "absolute_redirect add_after_body add_before_body ad
     proxy_force_ranges proxy_hide_header proxy_ignore_client_abort proxy_ignore_headers proxy_intercept_errors \
     proxy_next_upstream proxy_no_cache proxy_read_timeout proxy_redirect proxy_send_timeout proxy_ssl_name \
     proxy_ssl_server_name recursive_error_pages resolver resolver_timeout root send_timeout server_name_in_redirect \
-    source_charset sub_filter try_files types";
+    source_charset sub_filter try_files types limit_rate limit_rate_after limit_conn_status limit_req_status max_ranges \
+    proxy_limit_rate ssi subs_filter subs_filter_types";
 const UNRESTRICTING_FAMILIES: &str = "autoindex_ brotli_ grpc_next_ gzip_ opentelemetry_ opentracing_ proxy_cache_ \
     proxy_cookie_ proxy_next_upstream_ sub_filter_";
 
@@ -47,7 +54,7 @@ pub(crate) fn has_no_effect(directive: &Directive) -> bool {
             ("underscores_in_headers" | "proxy_pass_request_headers", ["on"]) => true,
             // Clients never connect through a Unix socket.
             ("allow" | "deny", ["unix:"]) => true,
-            _ => is_listed(NO_EFFECT, name),
+            _ => is_listed(NO_EFFECT, name) || in_family(NO_EFFECT_FAMILIES, name),
         }
 }
 
@@ -64,6 +71,7 @@ pub(crate) fn can_restrict(directive: &Directive) -> bool {
         }
         ("types", _) => false,
         (_, Some(_)) => true,
+        (name, None) if directive.words() == ["off"] => is_listed(RESTRICTING_IF_OFF, name),
         (name, None) => {
             !(has_no_effect(directive) || is_listed(UNRESTRICTING, name) || in_family(UNRESTRICTING_FAMILIES, name))
         }

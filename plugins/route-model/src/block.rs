@@ -54,6 +54,64 @@ pub enum Rule {
     If { condition: [String; 3], block: Box<Block> },
 }
 
+// === impl Block ===
+
+impl Block {
+    /// Adds the directives of a snippet that follows in the same context.
+    pub fn append(&mut self, later: Self) {
+        fn extend<T: PartialEq>(items: &mut Vec<T>, mut later: Vec<T>) {
+            later.retain(|item| !items.contains(item));
+            items.append(&mut later);
+        }
+        // A rule depends on those around it, so only a repetition of all of them is skipped.
+        fn extend_in_order<T: PartialEq>(items: &mut Vec<T>, later: Vec<T>) {
+            if !items.ends_with(&later) {
+                items.extend(later);
+            }
+        }
+        let Self { rules, access, request, response, auth_set, content_type, proxy, locations } = later;
+        extend_in_order(&mut self.rules, rules);
+        extend_in_order(&mut self.access, access);
+        extend(&mut self.request, request);
+        extend(&mut self.response, response);
+        extend(&mut self.auth_set, auth_set);
+        extend(&mut self.locations, locations);
+        self.content_type = content_type.or(self.content_type.take());
+        self.proxy |= proxy;
+    }
+
+    /// Returns whether a restriction of `later` might not hold after [`Self::append`].
+    pub fn would_shadow(&self, later: &Self) -> bool {
+        let has_new_locations = later.locations.iter().any(|location| !self.locations.contains(location));
+        let proxies = |block: &Self| block.locations.iter().any(|location| location.block.proxy);
+        (!self.access.is_empty() && !self.access.ends_with(&later.access))
+            || (self.diverts() && !self.rules.ends_with(&later.rules))
+            || (has_new_locations && proxies(self))
+    }
+
+    /// Returns whether the rules may skip later ones, or change the path that they see.
+    fn diverts(&self) -> bool {
+        self.rules.iter().any(|rule| match rule {
+            Rule::If { block, .. } => block.diverts(),
+            Rule::Rewrite { flag, .. } => flag != "permanent" && flag != "redirect",
+            Rule::Break => true,
+            Rule::Return { .. } | Rule::Set { .. } => false,
+        })
+    }
+
+    /// Returns whether the block may keep a request from the backend.
+    pub fn may_deny(&self) -> bool {
+        let denies = |rule: &Rule| match rule {
+            Rule::If { block, .. } => block.may_deny(),
+            Rule::Return { .. } | Rule::Rewrite { .. } => true,
+            Rule::Set { .. } | Rule::Break => false,
+        };
+        !self.access.is_empty() || !self.locations.is_empty() || self.rules.iter().any(denies)
+    }
+}
+
+// === impl Rule ===
+
 impl Serialize for Rule {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

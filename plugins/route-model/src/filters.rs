@@ -68,16 +68,20 @@ filters! {
     cors_credentials: String,
     cors_max_age: u64,
     mirror: Vec<String>,
+    nginx: Vec<String>,
 }
 
 // === impl Filters ===
 
 impl Filters {
     pub const REDIRECT_STATUSES: [u64; 5] = [301, 302, 303, 307, 308];
+    /// The defaults of nginx from which the filter `nginx` can exempt a route.
+    pub const NGINX_EXCEPTIONS: [&str; 6] = ["hsts", "path", "relative", "server", "stream", "underscores"];
 
     /// Returns the value that the filter `plain` may have, or `None` if a request without a body needs these filters.
     pub fn shortcut(&self) -> Option<&'static str> {
-        let skippable = ["plain", "body", "hsts", "https", "https_port", "timeout", "tunnel", "connect", "queue"];
+        let skippable =
+            ["plain", "body", "hsts", "https", "https_port", "timeout", "tunnel", "connect", "queue", "nginx"];
         let parameters = self.parameters();
         let is_plain = !parameters.is_empty() && parameters.iter().all(|(name, _)| skippable.contains(name));
         is_plain.then_some(if self.https.unwrap_or(0) == 0 { "any" } else { "https" })
@@ -85,7 +89,9 @@ impl Filters {
 
     /// Returns whether a filter belongs to the library `route-policies`.
     pub(crate) fn needs_policy_rules(&self) -> bool {
-        self.hsts.is_some() || [self.body, self.https, self.tunnel, self.connect, self.queue] != [None; 5]
+        self.hsts.is_some()
+            || self.nginx.is_some()
+            || [self.body, self.https, self.tunnel, self.connect, self.queue] != [None; 5]
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
@@ -110,6 +116,10 @@ impl Filters {
             (
                 lists.into_iter().flatten().flatten().chain(&self.hsts).all(|it| text::is_line(it, usize::MAX)),
                 "for CORS or HSTS must have no control characters",
+            ),
+            (
+                self.nginx.iter().flatten().all(|word| Self::NGINX_EXCEPTIONS.contains(&word.as_str())),
+                "`nginx` can list only hsts, path, relative, server, stream and underscores",
             ),
             (self.plain.is_none() || self.plain.as_deref() == self.shortcut(), "`plain` would skip other filters"),
         ];

@@ -47,8 +47,9 @@ sparse! {
         mirror: Option<Destination>,
         errors: Option<ErrorPages>,
         silent: bool,
+        variables: Vec<[String; 2]>,
     }
-    BasicAuth { secret: String, realm: String; }
+    BasicAuth { secret: String, realm: String; forward: bool }
     ExternalAuth {
         destination: Destination;
         method: Option<String>,
@@ -59,6 +60,7 @@ sparse! {
         always_set_cookie: bool,
         redirects: bool,
         fail_any: bool,
+        relay: bool,
         exempt: Option<String>,
     }
     ClientCertificate { ca: String, required: bool; error_page: Option<String>, subject: Option<String> }
@@ -73,7 +75,7 @@ sparse! {
         cookie: Option<String>,
         sticky: bool,
     }
-    Affinity { name: String, attributes: String; secure: bool }
+    Affinity { name: String, attributes: String; secure: bool, private: bool }
     /// The receiver of a subrequest or a copy.
     Destination {
         backend: String, host: String, path: String;

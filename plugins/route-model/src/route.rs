@@ -23,6 +23,9 @@ pub struct Route {
     /// The [`Lookup::claims`] that earlier routes of the same object have.
     #[serde(default)]
     pub claimed: Vec<String>,
+    /// Whether any other route with the same host and path wins, without a finding.
+    #[serde(default)]
+    pub yields: bool,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -112,6 +115,7 @@ impl Route {
             _ if self.name.is_empty() && self.is_plain() => return Ok(()),
             _ if self.name.is_empty() => "a route with filters, a policy, tests or a pattern needs a name",
             Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
+            Some(_) if self.yields => "a route on a listener cannot yield",
             None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
             // The check of a path's other readings does not evaluate tests and weights in these maps.
             None if is_conditional && self.targets.iter().any(Target::restricts_access) => {

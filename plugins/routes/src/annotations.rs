@@ -14,8 +14,9 @@ mod reader;
 mod table;
 pub(crate) mod unhandled;
 
+use route_model::Block;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use translation::{Finding, Reason, Translation, distinct, parse};
 
 pub(crate) use self::table::Table;
@@ -64,7 +65,12 @@ pub(crate) struct Settings {
     max_header_bytes: u64,
     https_redirect: bool,
     hsts: String,
+    #[serde(default)]
+    server_timeout: Value,
     pub(crate) tls_passthrough: bool,
+    /// Whether the snippet `ingress-passthrough` enforces address lists, which an older override does not.
+    #[serde(default)]
+    pub(crate) passthrough_lists: bool,
 }
 
 #[derive(Default)]
@@ -154,6 +160,19 @@ fn extend_list(name: &str, earlier: &OptionMap, options: &mut OptionMap) -> Resu
     Ok(())
 }
 
+/// Returns the snippets that both the Ingress and the defaults have. As in ingress-nginx, the Ingress's comes first.
+fn append_blocks(own: &OptionMap, defaults: &OptionMap) -> Result<OptionMap, String> {
+    let mut blocks = OptionMap::new();
+    for name in ["server-block", "location-block"] {
+        if let (Some(first), Some(second)) = (own.get(name), defaults.get(name)) {
+            let mut block: Block = parse(first)?;
+            block.append(parse(second)?);
+            blocks.insert(name.to_owned(), json!(block));
+        }
+    }
+    Ok(blocks)
+}
+
 // === impl Input ===
 
 impl Input {
@@ -211,8 +230,13 @@ impl Summary {
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
         extend_list("auth-response-headers", &defaults, &mut self.own)?;
-        options.extend(defaults);
-        options.extend(self.own.clone());
+        let has_hsts =
+            !input.settings.hsts.is_empty() || defaults.contains_key("hsts") || self.own.contains_key("hsts");
+        let blocks = append_blocks(&self.own, &defaults)?;
+        options.extend(defaults.into_iter().chain(self.own.clone()).chain(blocks));
+        if has_hsts && options.contains_key("like-nginx") {
+            options.insert("hsts-behind-proxy".to_owned(), true.into());
+        }
         self.protected = options.keys().any(|name| restricts_access(name))
             || options.get("default-auth") == Some(&json!(true))
             || options.get("client-certificate").is_some_and(|mode| mode != "off");

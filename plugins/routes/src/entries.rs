@@ -34,7 +34,7 @@ pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
         Err(problem) => problem,
     };
     let Declaration::<Map<String, Value>>(mut closed, normalizes, support) = decode(declaration)?;
-    closed.retain(|field, _| ["name", "hosts", "listener", "match"].contains(&field.as_str()));
+    closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
     if let Some(hosts) = closed.get_mut("hosts").and_then(Value::as_array_mut) {
         hosts.retain(|host| host.as_str().is_some_and(|host| host.is_empty() || text::is_host(host)));

@@ -7,6 +7,7 @@ pub(crate) mod certificates;
 mod facts;
 pub(crate) mod guards;
 mod headers;
+mod marks;
 pub(crate) mod owners;
 mod passwords;
 mod paths;
@@ -104,6 +105,10 @@ impl Spec {
         self.default_backend.as_object().is_some_and(|fields| !fields.is_empty())
     }
 
+    fn has_tls(&self) -> bool {
+        self.tls.as_ref().is_some_and(|entries| !entries.is_empty())
+    }
+
     /// Returns each path with the host of its rule.
     fn host_paths(&self) -> impl Iterator<Item = (&str, &Path)> {
         self.rules().flat_map(|rule| rule.paths().map(|path| (rule.host(), path)))
@@ -138,6 +143,11 @@ impl Rule {
 impl Path {
     pub(crate) fn written(&self) -> Option<String> {
         (!self.path.is_null()).then(|| text_of(&self.path))
+    }
+
+    /// Returns whether ingress-nginx makes two locations of the path: one as it is, and one with a slash appended.
+    pub(crate) fn is_split_by_nginx(&self) -> bool {
+        self.path_type == "Prefix" && !self.text().ends_with('/')
     }
 
     /// Returns the path as it is written, or its default.

@@ -124,6 +124,22 @@ fn only_a_challenge_path_skips_the_login_and_it_keeps_the_address_list() {
 }
 
 #[test]
+fn the_redirect_to_a_trailing_slash_keeps_the_guard_and_takes_no_path_below() {
+    let planned = plan(json!({ "like-nginx": true, "deny-list": ["::1"] }), "/admin/", json!({})).value;
+    assert_eq!(planned["paths"][0]["route"]["match"], json!({ "type": "begin", "path": "/admin/" }));
+    let redirect = &planned["annotated"]["routes"][0];
+    assert_eq!([&redirect["yields"], &redirect["targets"][0]["guard"]], [true, true]);
+    assert_eq!([&redirect["match"]["path"], &redirect["claimed"][0]], ["/admin", "path-prefix.map/admin/"]);
+}
+
+#[test]
+fn a_backend_with_rules_for_paths_never_gets_the_original_path() {
+    assert_eq!(target(json!({ "like-nginx": true }), "/")["filters"]["nginx"], json!([]));
+    let options = json!({ "like-nginx": true, "backend-snippet": "http-request deny if { path_beg /a }" });
+    assert_eq!(target(options, "/")["filters"]["nginx"], json!(["path"]));
+}
+
+#[test]
 fn fixed_headers_need_no_policy() {
     let filters = json!({ "request_remove": ["x-a", "x_a"], "request_add": [["x-a", "b"]] });
     assert_eq!(target(json!({ "request-headers": [["X-A", "b"]] }), "/"), json!({ "backend": "", "filters": filters }));

@@ -5,6 +5,8 @@ local checks = require("haptic.checks")
 local rules = require("haptic.rules")
 
 local AFFINITY_COOKIE = "haptic-affinity"
+-- The number of Services for which one cookie names a server.
+local MAX_AFFINITIES = 8
 local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
 local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
 local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
@@ -13,8 +15,8 @@ local function redirect_to_https(request)
   local status = tonumber(request:filter("https")) or 0
   local is_challenge = request.target:find("^/%.well%-known/acme%-challenge/")
   if request.replied or status == 0 or is_challenge or request:variable("scheme") == "https" then return end
-  local host = request:variable("http_host"):gsub(":%d*$", "")
-  request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. request.target)
+  local host = request:variable("best_http_host"):gsub(":%d*$", "")
+  request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. (request.sent_target or request.target))
 end
 
 local function take_client_address(request, header)
@@ -53,6 +55,7 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
   rules.apply(request)
   if request.result then rules.respond(request) end
+  if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
   if policy.limits then start_limits(request, policy.limits) end
   request.started = true
 end)
@@ -76,15 +79,21 @@ local function selects_canary(request, canary)
   return math.random(canary.total) <= canary.weight
 end
 
--- Backends share one cookie name, so that the route's own needs no reload. A canary's cookie has a suffix.
+-- Backends share one cookie name, so that the route's own needs no reload. The cookie lists the servers of all Services
+-- that share it, the latest first, and a canary's has a suffix.
 local function select_backend(request)
   local txn, policy = request.txn, request.policy
-  local server, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^(%x+)(%.?c?)$")
+  local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?c?)$")
   local canary = policy.canary
   request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
   if request.to_canary then txn:set_var("txn.backend", canary.backend) end
-  if server then
-    request:set_header("cookie", AFFINITY_COOKIE .. "=" .. server .. "; " .. request:header("cookie"))
+  request.servers, request.suffix = {}, request.to_canary and ".c" or not canary and suffix or ""
+  for server in (servers or ""):gmatch("%x+") do
+    if rawlen(request.servers) < MAX_AFFINITIES and server:len() <= 16 then table.insert(request.servers, server) end
+  end
+  if request.servers[1] then
+    local cookies = AFFINITY_COOKIE .. "=" .. table.concat(request.servers, "; " .. AFFINITY_COOKIE .. "=")
+    request:set_header("cookie", cookies .. "; " .. request:header("cookie"))
   end
   local hash = policy.hash and request:expand(policy.hash) or ""
   if hash ~= "" then txn:set_var("txn.hash", txn.c:hex(txn.c:sha1(hash))) end
@@ -99,7 +108,7 @@ local function edit_request(request)
     local host, path, remote = request:locate(policy.mirror)
     txn:set_var("txn.mirror_to", table.concat({ Request.header_value(host), path, remote or "", policy.mirror.body }, "\n"))
   end
-  if policy.basic then request:set_header("authorization") end
+  if policy.basic and not policy.basic.forward then request:set_header("authorization") end
   for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
   local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
   for _, replacement in ipairs(policy.replace_path or {}) do
@@ -163,7 +172,7 @@ core.register_action("replace_error", { "http-res" }, function(txn)
   if not request.policy.errors.statuses:find(original, 1, true) then return end
   request.error_headers["x-code"] = { original }
   local status, headers, body = request:subrequest(request.policy.errors.destination, "GET", request.error_headers, true)
-  if not status then return end
+  if not body then return end
   for name in pairs(Request.HOP_HEADERS) do headers[name] = nil end
   request:reply(status, headers, body)
 end)
@@ -182,7 +191,12 @@ local function edit_cookie(request, cookie)
   local affinity, replacements = request.policy.affinity, request.policy.replace or {}
   if affinity and cookie:sub(1, AFFINITY_COOKIE:len() + 1) == AFFINITY_COOKIE .. "=" then
     local secure = (affinity.secure or request.txn:get_var("txn.scheme") == "https") and "; Secure" or ""
-    local value = cookie:match("=(%x*)") .. (request.to_canary and ".c" or "")
+    local servers = { cookie:match("=(%x*)") }
+    for _, server in ipairs(request.servers) do
+      if server ~= servers[1] and rawlen(servers) < MAX_AFFINITIES then table.insert(servers, server) end
+    end
+    if affinity.private then checks.add_header(request.txn, "res", "cache-control", "private") end
+    local value = table.concat(servers, "-") .. request.suffix
     return affinity.name .. "=" .. value .. affinity.attributes .. secure .. "; HttpOnly"
   end
   return (cookie:gsub("(;%s*(%a+)=)([^;]*)", function(start, name, value)

@@ -74,14 +74,14 @@ end
 local TYPES = {
   policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
     .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent",
-  basic = "secret realm",
-  auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any exempt",
+    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables",
+  basic = "secret realm forward",
+  auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt",
   certificate = "ca required error_page subject",
   limits = "status rates connections exempt",
   replace = "location path domain variables",
   canary = "backend weight total header value pattern cookie sticky",
-  affinity = "name attributes secure",
+  affinity = "name attributes secure private",
   destination = "backend host path name port address body",
   errors = "statuses service port destination:destination",
   block = "rules:rules access request response auth_set content_type proxy locations:locations",
@@ -155,6 +155,8 @@ function Request.new(txn)
   local policy = request:filter("policy")
   request.policy = policy and Request.parse_policy(policy) or {}
   request.target, request.query = txn.sf:pathq(), txn.sf:query()
+  request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
+  for _, item in ipairs(request.policy.variables or {}) do request.variables[item[1]] = item[2] end
   request.path = Request.normalize(Request.decode(txn.sf:path()))
   request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")
   request.budget = checks.budget(checks.tenant(txn:get_var("txn.route")))
@@ -213,8 +215,19 @@ function VARIABLES.remote_addr(request) return request.client end
 function VARIABLES.remote_user(request) return request.user end
 function VARIABLES.namespace(request) return request.txn:get_var("txn.route"):match("^[^/]*") end
 function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
+function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
+-- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
+for _, name in ipairs({
+  "forwarded_for", "forwarded_proto", "forwarded_host", "forwarded_port", "forwarded_method", "forwarded_uri", "forwarded_prefix",
+  "real_ip",
+}) do
+  VARIABLES["http_x_" .. name] = function(request)
+    if request.txn:get_var("txn.nginx") then return request.txn:get_var("txn.original_x_" .. name) end
+    return request:header("x-" .. name:gsub("_", "-"))
+  end
+end
 for alias, name in pairs({
-  best_http_host = "http_host", server_name = "host", pass_access_scheme = "scheme", document_uri = "uri",
+  server_name = "host", pass_access_scheme = "scheme", document_uri = "uri",
   query_string = "args", binary_remote_addr = "remote_addr", proxy_add_x_forwarded_for = "remote_addr", req_id = "request_id",
 }) do
   VARIABLES[alias] = VARIABLES[name]
@@ -339,7 +352,8 @@ function Request:reply(status, headers, body)
 end
 
 function Request:redirect(status, location)
-  if location:sub(1, 1) == "/" then location = self:expand("$scheme://$host") .. location end
+  local is_relative = (self.txn:get_var("txn.nginx") or ""):find("relative") and not location:find("^/[/\\]")
+  if location:sub(1, 1) == "/" and not is_relative then location = self:expand("$scheme://$host") .. location end
   self:reply(status, { location = { Request.encode(location, "[\0- \127-\255]") } })
 end
 
@@ -368,7 +382,8 @@ end
 
 local max_subrequests
 
--- Sends a request without a body. Returns the status, the headers and, if `page` is set, the body; or nil after a failure.
+-- Sends a request without a body. Returns the status, the headers and, if `page` is set, a body that fits into a buffer;
+-- or nil after a failure.
 function Request:subrequest(destination, method, headers, page)
   local host, path, remote, unresolved = self:locate(destination)
   local token = self.txn:get_var("proc.mirror_token")
@@ -386,11 +401,10 @@ function Request:subrequest(destination, method, headers, page)
   if not result then return nil end
   local status, address, complete = result[0]:match("^(%d+) (%S*) ?(%d)$")
   if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
-  if page and complete ~= "1" then return nil end
   local fields, text = {}, Request.decode(response.body)
   for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
     fields[name] = fields[name] or {}
     table.insert(fields[name], value)
   end
-  return tonumber(status), fields, page and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
+  return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
 end

@@ -39,6 +39,10 @@ local function is_guarded(target)
   return target:find("^haptic%-closed") or target:find("[|&]guard=1")
 end
 
+local function is_nginx(target)
+  return target:find("[|&]nginx=")
+end
+
 local function namespace_of(target)
   return target:match("^[^|]*|([^/|]*)/") or target:match("^[^_]*")
 end
@@ -91,7 +95,7 @@ local function match_host(host, path, subject, plain, taken)
       local parsed = candidate.parsed
       local target = targets:lookup(host .. "~" .. parsed.key)
       -- Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
-      local by_text = target and namespace == owner and not parsed.claims_prefix
+      local by_text = target and namespace == owner and (not parsed.claims_prefix or is_nginx(target) and is_nginx(plain))
         and (candidate.stem >= taken or is_guarded(target) or not is_guarded(plain))
       local wins = target == plain or (by_text and parsed.length or candidate.stem) > taken
       if target and wins and Request.match(parsed.pattern, subject, budget) then return target end
@@ -155,6 +159,6 @@ end)
 core.register_action("decode_slashes", { "http-req" }, function(txn)
   local host = txn:get_var("txn.host") or ""
   if decoded_hosts:lookup("*") or decoded_hosts:lookup(host) or decoded_hosts:lookup((host:gsub("^[^.]*", "*"))) then
-    txn:set_var("txn.path", Request.normalize((txn:get_var("txn.path"):gsub("%%2[Ff]", "/"))))
+    txn:set_var("txn.path", Request.normalize((readings.escape(txn:get_var("txn.path")):gsub("%%2[Ff]", "/"))))
   end
 end)

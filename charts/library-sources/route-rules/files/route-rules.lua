@@ -28,7 +28,10 @@ local commands = {}
 commands["break"] = function() return "break" end
 
 commands["return"] = function(request, _, status, text)
+  local target = request.target
+  request.target = request.sent_target or target
   request.result = { status = status, text = request:expand(text, REDIRECTS[status] and UNSAFE_IN_URL) }
+  request.target = target
   return "return"
 end
 
@@ -114,6 +117,7 @@ function rules.apply(request)
   local outer = { policy, policy.server }
   request.blocks = outer
   if policy.server and rules.run(request, outer, policy.server.rules) == "return" then return end
+  request.server_path = request.moved and request.path
   for round = 1, MAX_REWRITE_ROUNDS do
     local blocks, own = select_blocks(request)
     local handler = blocks[rawlen(blocks)]

@@ -99,9 +99,9 @@ core.register_action("cors_request", { "http-req" }, checks.editing(function(txn
   if preflight then txn:set_var("txn.cors_preflight", 1) end
 end))
 
--- The route's policy replaces that of the backend.
+-- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.
 core.register_action("cors_response", { "http-after-res" }, checks.editing(function(txn)
-  for _, name in ipairs({ "allow-origin", "allow-credentials", "expose-headers" }) do
+  for _, name in ipairs({ "allow-origin", "allow-credentials", not txn:get_var("txn.nginx") and "expose-headers" or nil }) do
     txn.http:res_del_header("access-control-" .. name)
   end
   for name, value in txn:get_var("txn.cors_headers"):gmatch("([^:\n]+):([^\n]*)") do

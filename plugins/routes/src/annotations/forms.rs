@@ -16,13 +16,14 @@ const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response respon
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
     https args query_string is_args uri request_uri escaped_request_uri document_uri request_method remote_addr \
     binary_remote_addr remote_user proxy_add_x_forwarded_for req_id request_id content_type content_length namespace \
-    ingress_name ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn ssl_client_s_dn_cn \
-    ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
+    ingress_name service_name service_port ssl_protocol ssl_cipher ssl_client_verify ssl_client_s_dn ssl_client_i_dn \
+    ssl_client_s_dn_cn ssl_client_serial ssl_client_fingerprint ssl_client_escaped_cert ssl_client_der";
 
 /// Returns the value, or null if the text is invalid.
 pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value, String> {
     let text = untrimmed.trim();
     let text_if = |is_valid: bool| Value::from(is_valid.then_some(text));
+    let known = || without_variables(text, &input.resolved.variables);
     Ok(match form {
         "boolean" => json!(boolean(text)),
         "integer" => json!(quantity(text, 15, &[("", 1)])),
@@ -38,9 +39,9 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "origins" => json!(origins(text)),
         "text" => text_if(is_line(text, 1024)),
         "lines" => text.into(),
-        "template" => text_if(is_template(text)),
-        "url" => text_if(is_url(text)),
-        "location" => text_if(is_location(text)),
+        "template" => text_if(is_template(&known())),
+        "url" => text_if(is_url(&known())),
+        "location" => text_if(is_location(&known())),
         "regex" => text_if(pattern::is_pcre(text)),
         "replacements" => json!(replacements(text)),
         "headers" => json!(headers(text)),
@@ -51,10 +52,11 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "nginx-replacement" => json!(ingress_nginx::replacement(text)),
         // Findings count the lines of a snippet.
         "nginx-snippet" => untrimmed.into(),
-        "haproxy-time" => json!(quantity(text, 10, &TIME_UNITS).or(quantity(text, 10, &[("", 1)]))),
+        "haproxy-time" => json!(milliseconds(text)),
         "haproxy-balance" => json!(haproxy::balance(text)),
         "haproxy-format" => json!(haproxy::log_format(text)),
         "haproxy-headers" => json!(haproxy::headers(text)),
+        "haproxytech-boolean" => json!(boolean(text).or(switch(text))),
         "haproxytech-rewrite" => json!(haproxy::rewrites(text)),
         "haproxytech-origin" if text == "*" => json!({ "cors-origins": ["*"] }),
         "haproxytech-origin" => json!(pattern::is_pcre(text).then(|| json!({ "cors-origin-pattern": text }))),
@@ -69,6 +71,11 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "haproxy-ingress-oauth-headers" => json!(haproxy::oauth_headers(text)),
         _ => return Err(format!("a table in the setting annotation_vocabularies has the unknown form `{form}`")),
     })
+}
+
+/// Parses a time as HAProxy writes it.
+pub(super) fn milliseconds(text: &str) -> Option<u64> {
+    quantity(text, 10, &TIME_UNITS).or(quantity(text, 10, &[("", 1)]))
 }
 
 pub(super) fn names(text: &str) -> Option<Vec<String>> {
@@ -141,6 +148,19 @@ fn checked(items: Vec<String>, limit: usize, is_valid: fn(&str) -> bool) -> Opti
     ((1..=limit).contains(&items.len()) && items.iter().all(|item| is_valid(item))).then_some(items)
 }
 
+/// Replaces the variables that snippets define by one that is always known.
+fn without_variables(text: &str, defined: &[String]) -> String {
+    let mut parts = text.split('$');
+    let mut known = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let name = word_prefix(part.trim_start_matches('{'), "_");
+        known.push('$');
+        known +=
+            &if defined.contains(&name.to_ascii_lowercase()) { part.replacen(name, "args", 1) } else { part.into() };
+    }
+    known
+}
+
 fn skip_variable(text: &str) -> Option<&str> {
     let name = word_prefix(text, "_");
     let has_family =
@@ -155,6 +175,11 @@ fn boolean(text: &str) -> Option<bool> {
         "0" | "f" | "false" => Some(false),
         _ => None,
     }
+}
+
+fn switch(text: &str) -> Option<bool> {
+    let text = text.to_ascii_lowercase();
+    is_in("on enabled off disabled", &text).then(|| is_in("on enabled", &text))
 }
 
 fn quantity(text: &str, max_digits: usize, units: &[(&str, u64)]) -> Option<u64> {
@@ -181,7 +206,7 @@ fn hosts(text: &str) -> Option<Vec<String>> {
     checked(distinct(items(text).map(str::to_ascii_lowercase).collect()), 100, is_host)
 }
 
-fn origins(text: &str) -> Option<Vec<String>> {
+pub(super) fn origins(text: &str) -> Option<Vec<String>> {
     let is_origin =
         |it: &str| regex!(r"^(?:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)$").is_match(it);
     let origins = checked(words(&text.to_ascii_lowercase()), usize::MAX, is_origin)?;

@@ -72,11 +72,9 @@ impl Keys {
         let Self { given, own, derived, .. } = self;
         if given.path_type == Some(PathType::Regex) {
             derived.regex_case = Some(true);
-            derived.rewrite_target = own.rewrite.take().map(|target| target.replace('\\', "$"));
-        } else {
-            derived.replace_prefix =
-                own.rewrite.take().map(|target| regex!(r"\\[1-9]").replace_all(&target, "").into());
         }
+        derived.replace_match = own.rewrite.as_ref().map(|target| target.replace('\\', "$"));
+        derived.replace_prefix = own.rewrite.take().map(|target| regex!(r"\\[1-9]").replace_all(&target, "").into());
         derived.https_redirect = own.ssl_redirect.map(HttpsRedirect::with_tls_if);
     }
 
@@ -127,7 +125,7 @@ impl Keys {
             derived.auth_response_headers = given.auth_response_headers.take().or(Some(vec!["*".to_owned()]));
             derived.auth_signin_parameter = Some(String::new());
             derived.auth_fail_any = given.auth_signin.is_some().then_some(true);
-            derived.auth_redirects = given.auth_signin.is_none().then_some(true);
+            derived.auth_relay = given.auth_signin.is_none().then_some(true);
         } else if own.oauth.is_some() {
             let prefix = effective.oauth_prefix.as_deref().unwrap_or("/oauth2").trim_end_matches('/');
             reader.progress.pending.oauth_path = Some(prefix.to_owned());

@@ -3,13 +3,26 @@
 use std::collections::BTreeSet;
 
 use route_model::{Replacement, pattern, regex};
-use translation::{FIX_ANNOTATION, Finding, Reason, pair};
+use translation::{FIX_ANNOTATION, Finding, Reason, non_empty, pair, text_of};
 
-use super::{forms, nginx_snippets, reader::TableReader};
+use super::{Origin, forms, nginx_snippets, reader::TableReader};
 use crate::{
     ingress::Path,
     options::{HttpsRedirect, Options, Rate, View, is_on, options, positive},
 };
+
+/// The parameters of the defaults that combine with the keys of an Ingress.
+const INHERITED: &str =
+    "nginx-ssl-redirect nginx-force-ssl-redirect nginx-read-timeout nginx-send-timeout nginx-has-auth";
+/// The keys that ingress-nginx reads only beside the Ingress's own `auth-url`, with their options.
+const AUTH_KEYS: [(&str, &str); 6] = [
+    ("auth-response-headers", "auth-response-headers"),
+    ("auth-method", "auth-method"),
+    ("auth-signin", "auth-signin"),
+    ("auth-signin-redirect-param", "auth-signin-parameter"),
+    ("auth-always-set-cookie", "auth-always-set-cookie"),
+    ("auth-request-redirect", "nginx-request-redirect"),
+];
 
 options!(Parameters("nginx-") {
     rewrite: String,
@@ -24,6 +37,7 @@ options!(Parameters("nginx-") {
     redirect_to: String,
     cookie_path: Vec<String>,
     cookie_domain: Vec<String>,
+    origins: String,
     rps: u64,
     rpm: u64,
     burst: u64,
@@ -31,6 +45,7 @@ options!(Parameters("nginx-") {
     limit_whitelist: Vec<String>,
     whitelist: Vec<String>,
     auth_type: String,
+    has_auth: bool,
     request_redirect: String,
     server_snippet: String,
     location_snippet: String,
@@ -50,13 +65,18 @@ options!(Parameters("nginx-") {
 });
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
+    skip_stray_auth_keys(reader)?;
     let (given, nginx) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
+    let effective: Parameters = reader.with_defaults()?;
     check(reader, &given, &nginx);
     let mut derived = nginx_snippets::read(reader, &given, &nginx);
-    let paths: Vec<_> = reader.input.spec.paths().map(Path::written).collect();
-    // ingress-nginx skips a rewrite to the path itself.
-    if nginx.rewrite.is_some() && (paths.is_empty() || paths.iter().any(|path| *path != nginx.rewrite)) {
+    // ingress-nginx skips a rewrite to the path itself, but it has appended a slash to a prefix by then.
+    let splits_prefixes = !is_on(given.use_regex);
+    let is_rewritten = |path: &Path| path.written() != nginx.rewrite || (splits_prefixes && path.is_split_by_nginx());
+    let mut paths = reader.input.spec.paths().peekable();
+    if nginx.rewrite.is_some() && (paths.peek().is_none() || paths.any(is_rewritten)) {
         (derived.use_regex, derived.rewrite_other_paths_only) = (Some(true), Some(true));
+        derived.rewrite_below_prefix = Some(splits_prefixes);
         (derived.rewrite_target, derived.forwarded_prefix) = (nginx.rewrite, nginx.forwarded_prefix);
     }
     let temporal = nginx.temporal.zip(nginx.temporal_code.or(Some(302)));
@@ -65,11 +85,12 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let rate = |count, period| positive(count).map(|it| Rate(it, period, it * positive(nginx.burst).unwrap_or(5)));
     let rates = [rate(nginx.rps, 1000), rate(nginx.rpm, 60_000)].into_iter().flatten();
     let has_timeout = nginx.read_timeout.or(nginx.send_timeout).is_some();
-    let timeout = nginx.read_timeout.or(Some(60_000)).max(nginx.send_timeout).filter(|_| has_timeout);
+    let timeout = timeout(reader, &effective).filter(|_| has_timeout);
     let has_tls = matches!(given.backend_protocol.as_deref(), Some("https" | "grpcs"));
-    let forced = is_on(nginx.force_ssl_redirect).then_some(HttpsRedirect::Always);
+    let has_redirect = nginx.ssl_redirect.or(nginx.force_ssl_redirect).is_some();
     let options = Options {
-        https_redirect: forced.or(nginx.ssl_redirect.map(HttpsRedirect::with_tls_if)),
+        https_redirect: https_redirect(reader, &effective).filter(|_| has_redirect),
+        cors_origins: nginx.origins.map(|text| origins(reader, &text)),
         redirect,
         redirect_code,
         replace_location: replacements(reader, "proxy-redirect-from", Some(location)),
@@ -81,6 +102,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         limit_exempt: given.limit_exempt.or(nginx.limit_whitelist),
         bandwidth_limit: nginx.kibibytes.map(|kibibytes| kibibytes * 1024),
         backend_ca_secret: nginx.ssl_secret.clone().filter(|_| is_on(nginx.ssl_verify)),
+        backend_client_optional: nginx.ssl_secret.is_some().then_some(true),
         backend_client_secret: nginx.ssl_secret,
         backend_server_name: nginx.ssl_name.filter(|_| has_tls).map(|name| name.to_ascii_lowercase()),
         response_timeout: timeout,
@@ -93,7 +115,66 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         ..derived
     };
     options.write(&mut reader.options);
-    reader.options.retain(|name, _| !name.starts_with(Parameters::PREFIX));
+    Parameters { has_auth: given.auth_url.map(|_| true), ..Parameters::default() }.write(&mut reader.options);
+    let is_inherited = |name: &str| reader.input.origin == Origin::Defaults && forms::is_in(INHERITED, name);
+    reader.options.retain(|name, _| !name.starts_with(Parameters::PREFIX) || is_inherited(name));
+    Ok(())
+}
+
+fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<HttpsRedirect> {
+    if is_on(effective.force_ssl_redirect) {
+        return Some(HttpsRedirect::Always);
+    }
+    let lifts_default = reader.input.defaults.contains_key("nginx-force-ssl-redirect");
+    effective.ssl_redirect.or(lifts_default.then_some(true)).map(HttpsRedirect::with_tls_if)
+}
+
+/// Returns the one timeout that HAProxy has for reading and sending, unless it is the setting `server_timeout`.
+fn timeout(reader: &TableReader<'_>, effective: &Parameters) -> Option<u64> {
+    let global = forms::milliseconds(&text_of(&reader.input.settings.server_timeout)).or(Some(60_000));
+    match effective.read_timeout {
+        None => effective.send_timeout.filter(|send| Some(*send) > global),
+        read => read.max(effective.send_timeout),
+    }
+}
+
+/// Returns the valid origins. Skipping another one can only allow less.
+fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
+    let (valid, invalid): (Vec<_>, Vec<_>) = forms::items(text).partition(|item| forms::origins(item).is_some());
+    if let Some(first) = invalid.first() {
+        let (key, first) = (format!("{}cors-allow-origin", reader.table.prefix()), super::reader::excerpt(first));
+        let message = format!("annotation {key}: entries that are no origin are skipped, such as `{first}`");
+        reader.report(Finding::warning(
+            Reason::IgnoredAnnotation,
+            message,
+            "write SCHEME://HOST[:PORT], or remove them",
+        ));
+    }
+    valid.into_iter().filter_map(forms::origins).flatten().collect()
+}
+
+/// Removes the keys that would change the default authentication.
+fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
+    let has_own_url = reader.input.annotations.keys().any(|key| key.ends_with("/auth-url"));
+    if has_own_url || !is_on(Parameters::read(&reader.input.defaults)?.has_auth) {
+        return Ok(());
+    }
+    // The backend trusts these headers, so a client's own must not pass.
+    let defaults = Options::read(&reader.input.defaults)?;
+    let copied = defaults.auth_response_headers.unwrap_or_default();
+    let mut removed = Options::read(&reader.options)?.auth_response_headers.unwrap_or_default();
+    let is_exempt = reader.options.get("default-auth").is_some_and(|value| value == false);
+    removed.retain(|name| is_exempt || !copied.iter().any(|it| it.eq_ignore_ascii_case(name)));
+    let of_defaults = defaults.remove_request_headers.unwrap_or_default();
+    let remove_request_headers = non_empty(removed).map(|removed| [of_defaults, removed].concat());
+    Options { remove_request_headers, ..Options::default() }.write(&mut reader.options);
+    for (key, option) in AUTH_KEYS {
+        if reader.options.remove(option).is_some() {
+            let message = format!("annotation {}{key} has no effect without auth-url", reader.table.prefix());
+            let hint = "add auth-url to replace the default authentication, or remove the annotation";
+            reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        }
+    }
     Ok(())
 }
 

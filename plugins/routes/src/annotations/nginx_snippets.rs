@@ -1,6 +1,6 @@
 //! Turns the results of the plugin `nginx` into options and findings.
 
-use route_model::{Block, Rule, text::word_prefix};
+use route_model::{Block, Rule, regex, text::word_prefix};
 use serde::Deserialize;
 use serde_json::Value;
 use translation::{Finding, Reason, distinct};
@@ -40,7 +40,16 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
         let problems = vec![Directive { line: 1, message, restricts: true, ..Directive::default() }];
         let untranslated = Snippet { problems, ..Snippet::default() };
         let translation = reader.input.resolved.snippets.get(context).unwrap_or(&untranslated);
-        report(reader, &format!("annotation {}{name}", reader.table.prefix()), translation);
+        let mut ignored = distinct(translation.ignored.iter().map(|it| it.directive.clone()).collect());
+        let mut applies = |name: &str| ignored.extract_if(.., |it| it == name).next().map(|_| true);
+        options.underscores_in_headers = applies("underscores_in_headers").or(options.underscores_in_headers);
+        if regex!(r#"(?i)\bproxy_pass_header\s+["']?server\b"#).is_match(text) {
+            options.backend_server_header = applies("proxy_pass_header");
+        }
+        report(reader, &format!("annotation {}{name}", reader.table.prefix()), translation, &ignored);
+        if context == "server" && reader.closes_unenforced() && translation.problems.iter().any(|it| it.restricts) {
+            options.server_block_closes = Some(true);
+        }
         // The snippet expects the global authentication, so the route must not be open without it.
         if reads_auth_response(&translation.block) && given.auth_url.is_none() && given.default_auth.is_none() {
             options.default_auth = Some(true);
@@ -50,7 +59,7 @@ pub(super) fn read(reader: &mut TableReader<'_>, given: &Options, nginx: &Parame
     options
 }
 
-fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet) {
+fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, ignored: &[String]) {
     let (restricting, others): (Vec<_>, Vec<_>) = translation.problems.iter().partition(|problem| problem.restricts);
     for Directive { line, directive, message, restricts } in restricting.into_iter().chain(others).take(MAX_FINDINGS) {
         let closes = *restricts && reader.closes_unenforced();
@@ -71,9 +80,8 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet) {
             reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));
         }
     }
-    if !translation.ignored.is_empty() {
-        let names = distinct(translation.ignored.iter().map(|ignored| ignored.directive.clone()).collect());
-        let message = format!("{label} has directives without effect: {}", names.join(", "));
+    if !ignored.is_empty() {
+        let message = format!("{label} has directives without effect: {}", ignored.join(", "));
         reader.report(Finding::warning(Reason::IgnoredAnnotation, message, "remove them"));
     }
 }

@@ -24,6 +24,8 @@ pub(super) struct Pending {
 #[derive(Default)]
 pub(super) struct Resolved {
     pub(super) snippets: BTreeMap<&'static str, Snippet>,
+    /// The variables that the snippets define.
+    pub(super) variables: Vec<String>,
     pub(super) oauth_service: Option<ServiceRef>,
     pub(super) forms: Value,
     /// The patterns and texts that match.
@@ -60,7 +62,7 @@ impl Pending {
             resolved.snippets.extend(parse::<Option<Snippet>>(&snippet)?.map(|snippet| (context, snippet)));
         }
         translation.wait()?;
-        Ok(resolved)
+        Ok(Resolved { variables, ..resolved })
     }
 }
 

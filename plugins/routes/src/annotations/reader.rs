@@ -173,7 +173,7 @@ impl<'a> TableReader<'a> {
 }
 
 /// Returns the start of a value, without credentials.
-fn excerpt(text: &str) -> String {
+pub(super) fn excerpt(text: &str) -> String {
     let start: String = text.chars().take(MAX_CHARACTERS).collect();
     regex!("//[^/]*@|(?i:authorization:).*").replace_all(&start, "***").chars().take(200).collect()
 }

@@ -28,6 +28,7 @@ pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result
         basic: options.basic_auth_secret.as_ref().map(|secret| BasicAuth {
             secret: format!("{secret}:{}", options.basic_auth_format.as_deref().unwrap_or("htpasswd")),
             realm: options.basic_auth_realm.clone().unwrap_or_default(),
+            forward: is_on(options.basic_auth_forward),
         }),
         auth: destination.map(|destination| external_auth(options, destination)),
         certificate: certificate(options),
@@ -73,6 +74,7 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
         always_set_cookie: is_on(options.auth_always_set_cookie),
         redirects: is_on(options.auth_redirects),
         fail_any: is_on(options.auth_fail_any),
+        relay: is_on(options.auth_relay),
         exempt: options.auth_exempt_path.clone(),
     }
 }

@@ -70,6 +70,8 @@ struct SecretFile {
     secret: [String; 2],
     key: String,
     name: String,
+    /// Whether the Secret may lack the key.
+    is_optional: bool,
 }
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
@@ -101,6 +103,7 @@ pub(super) fn variant(
         "ca": options.backend_ca_secret,
         "ca_key": options.backend_ca_key,
         "client": options.backend_client_secret,
+        "client_optional": options.backend_client_optional,
         "server_name": options.backend_server_name,
     });
     let timeouts = [options.response_timeout, options.tunnel_timeout, options.connect_timeout, options.queue_timeout];
@@ -158,6 +161,7 @@ pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
             secret,
             key: key.to_owned(),
             name: format!("{namespace}_{name}_{field}{suffix}.pem"),
+            is_optional: input.policy.contains_key(&format!("{field}_optional")),
         })
     };
     let (ca, name) = (

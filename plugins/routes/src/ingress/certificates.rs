@@ -17,6 +17,9 @@ pub(crate) struct Input {
     metadata: Metadata,
     /// The names that the certificate is for.
     names: Vec<String>,
+    /// The names in the certificate, if it also serves the rules' hosts that no entry of `spec.tls` lists.
+    #[serde(default)]
+    subjects: Vec<String>,
     spec: Option<Spec>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     extra_hosts: BTreeMap<String, String>,
@@ -43,13 +46,23 @@ struct CaHost {
 
 pub(crate) fn entries(
     translation: &mut Translation,
-    Input { metadata, mut names, spec, extra_hosts }: Input,
+    Input { metadata, mut names, subjects, spec, extra_hosts }: Input,
 ) -> Result<Vec<CrtListEntry>> {
     let hosts = Hosts::of_namespace(&metadata.namespace);
     let covered: Vec<_> =
         spec.iter().flat_map(Spec::hosts).filter(|it| !it.is_empty() && names.contains(&wildcard_of(it))).collect();
     for host in covered {
         if hosts.facts(translation, host)?.client_ca().is_some() {
+            names.push(host.to_owned());
+        }
+    }
+    let is_subject = |host: &&str| subjects.iter().any(|name| name == host || *name == wildcard_of(host));
+    for (spec, host) in spec.iter().flat_map(|spec| spec.hosts().filter(is_subject).map(move |host| (spec, host))) {
+        // A host with a client CA borrows its certificate.
+        if secret_for(spec, host).is_none()
+            && !hosts.has_tls(translation, host)?
+            && hosts.facts(translation, host)?.client_ca().is_none()
+        {
             names.push(host.to_owned());
         }
     }

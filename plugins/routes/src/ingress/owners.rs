@@ -39,12 +39,13 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     redirected.extend(
         hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| counterpart(host)),
     );
+    let serves_whole_hosts = !spec.default_backend.is_null() || is_on(options.like_nginx);
     let with_tls = spec.tls.iter().flatten().flat_map(Tls::hosts).map(str::to_owned).collect();
     let mut names = [hosts.clone(), redirected.clone(), options.host_aliases.unwrap_or_default(), with_tls].concat();
     names.sort();
     names.dedup();
     for name in &names {
-        let has_default = redirected.contains(name) || (!spec.default_backend.is_null() && hosts.contains(name));
+        let has_default = redirected.contains(name) || (serves_whole_hosts && hosts.contains(name));
         let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": has_default });
         translation.emit("ingress-host-claims", json!([name]), claim);
     }

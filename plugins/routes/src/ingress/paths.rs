@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use route_model::{Match, PathType, text};
+use route_model::{Match, PathType, pattern, text};
 use serde_json::{Value, json};
 use translation::{Finding, Reason};
 
-use super::{Path, Spec};
+use super::{Path, Spec, marks::Marks};
 use crate::options::{Options, is_on};
 
 pub(super) struct IngressPath<'a> {
@@ -19,6 +19,8 @@ pub(super) struct IngressPath<'a> {
     pub(super) backend: &'a Value,
     pub(super) matching: Match,
     pub(super) claimed: Vec<String>,
+    /// Whether any other route for the same requests wins.
+    pub(super) yields: bool,
     /// Whether the path takes the requests for `/`.
     pub(super) is_root: bool,
     /// Why it is unknown which requests the path matches.
@@ -27,7 +29,7 @@ pub(super) struct IngressPath<'a> {
 }
 
 /// Lists the paths, and then the default backend for each host. A plain Ingress has no options.
-pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>) -> Vec<IngressPath<'a>> {
+pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>, marks: &Marks) -> Vec<IngressPath<'a>> {
     let is_valid = |host: &str| host.is_empty() || text::is_host(host);
     let (mut paths, mut claims) = (Vec::new(), BTreeSet::new());
     for (index, rule) in spec.rules().enumerate() {
@@ -39,36 +41,86 @@ pub(super) fn list<'a>(spec: &'a Spec, options: Option<&Options>) -> Vec<Ingress
             continue;
         }
         for (index, path) in rule.paths().enumerate() {
-            let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
-            read.read(path, options);
-            read.claimed.retain(|claim| !claims.insert(format!("{host} {claim}")));
-            paths.push(read);
+            let is_spread = options.is_some_and(|it| !is_on(it.use_regex)) && marks.is_regex(host);
+            for (matching, yields) in if is_spread { in_regex_mode(path) } else { vec![(None, false)] } {
+                let mut read = IngressPath::new(format!("{field}.http.paths[{index}]"), Some(host), &path.backend);
+                read.read(path, matching, options);
+                read.yields = yields;
+                // A path that yields may lose its entries, so it cannot keep them from a later one.
+                let mut is_taken = |claim: String| if yields { claims.contains(&claim) } else { !claims.insert(claim) };
+                read.claimed.retain(|claim| is_taken(format!("{host} {claim}")));
+                paths.push(read);
+            }
         }
     }
     if spec.has_default_backend() {
-        paths.extend(spec.served_hosts().iter().filter(|host| is_valid(host)).map(|host| IngressPath {
-            matching: Match { kind: PathType::Default, ..Match::default() },
-            is_root: true,
-            ..IngressPath::new("spec.defaultBackend".to_owned(), Some(host), &spec.default_backend)
-        }));
+        let hosts = spec.served_hosts();
+        let default = |host: &str| IngressPath::root("spec.defaultBackend", host, &spec.default_backend);
+        paths.extend(hosts.iter().filter(|host| is_valid(host)).map(|host| default(host)));
+        if options.is_some_and(serves_unknown_hosts) && !hosts.contains(&String::new()) {
+            paths.push(IngressPath { yields: true, ..default("") });
+        }
     }
     paths
 }
 
+/// Returns whether the default backend also gets the hosts that no rule has. A client could choose any `$host` there.
+fn serves_unknown_hosts(options: &Options) -> bool {
+    let has_variable_host = [&options.auth_url, &options.mirror_url].into_iter().flatten().any(|it| it.contains("//$"));
+    is_on(options.default_backend_for_all) && options.client_ca().is_none() && !has_variable_host
+}
+
+/// Returns the matches of a path on a host that a neighbour has put into regex mode, and whether each yields. A literal
+/// path keeps its usual match, which is `None`, and with it its claims and its precedence over wider patterns.
+fn in_regex_mode(path: &Path) -> Vec<(Option<Match>, bool)> {
+    let text = path.text();
+    let with = |kind, end: &str| Some(Match { kind, path: text.clone() + end, ignore_case: true, tests: Vec::new() });
+    let is_typed = path.path_type == "Exact" || path.path_type == "Prefix";
+    let looks_like_pattern = text.contains(|c| r"\^$*()[]|?{".contains(c)) && pattern::is_pcre(&text);
+    match path.path_type.as_str() {
+        _ if text == "/" || !text.starts_with('/') => vec![(None, false)],
+        _ if !is_typed && looks_like_pattern => vec![(with(PathType::Regex, ""), false)],
+        _ if !text::is_word(&text, 1..=500, "/._~@:-") => vec![(None, false)],
+        _ if path.is_split_by_nginx() => {
+            vec![(None, false), (with(PathType::Begin, ""), true), (with(PathType::Begin, "/"), true)]
+        }
+        Some("Exact") => vec![(None, false), (with(PathType::Begin, ""), true)],
+        _ => vec![(with(PathType::Begin, ""), false)],
+    }
+}
+
 impl<'a> IngressPath<'a> {
     fn new(field: String, host: Option<&str>, backend: &'a Value) -> Self {
-        let (matching, claimed, is_root, problem, warning) = Default::default();
+        let (matching, claimed, yields, is_root, problem, warning) = Default::default();
         let (host, text) = (host.map(str::to_owned), "/".to_owned());
-        Self { field, host, text, path_type: &Value::Null, backend, matching, claimed, is_root, problem, warning }
+        Self {
+            field,
+            host,
+            text,
+            path_type: &Value::Null,
+            backend,
+            matching,
+            claimed,
+            yields,
+            is_root,
+            problem,
+            warning,
+        }
     }
 
-    fn read(&mut self, path: &'a Path, options: Option<&Options>) {
+    /// Creates the path for the requests that no other path of the host takes.
+    pub(super) fn root(field: &str, host: &str, backend: &'a Value) -> Self {
+        let matching = Match { kind: PathType::Default, ..Match::default() };
+        Self { matching, is_root: true, ..Self::new(field.to_owned(), Some(host), backend) }
+    }
+
+    fn read(&mut self, path: &'a Path, given: Option<Match>, options: Option<&Options>) {
         (self.text, self.path_type) = (path.text(), &path.path_type);
         let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };
-        self.matching = match options {
+        self.matching = given.unwrap_or_else(|| match options {
             Some(options) => matching(&self.text, path.path_type.as_str(), options),
             None => Match { kind, path: self.text.clone(), ..Match::default() },
-        };
+        });
         let encoded = text::encode_path(&self.matching.path);
         if self.matching.kind == PathType::Regex {
             self.problem =

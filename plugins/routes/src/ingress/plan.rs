@@ -1,6 +1,7 @@
 //! The second stage: the routes of an Ingress. The templates add the backends, and declare the routes.
 
 mod annotated;
+mod implicit;
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use super::{
     canary,
     certificates::Borrowed,
     facts::{HostFacts, Hosts},
+    marks::Marks,
     paths::{self, IngressPath},
     sharing,
     summary::Summary,
@@ -44,6 +46,8 @@ struct Context {
     balance: String,
     policy: OptionMap,
     settings: Settings,
+    #[serde(default)]
+    marks: Marks,
 }
 
 #[derive(Default, Serialize)]
@@ -59,7 +63,7 @@ struct Annotated {
     targets: Vec<Target>,
     variants: Vec<Variant>,
     /// The complete arguments of `declare_route`.
-    redirects: Vec<Value>,
+    routes: Vec<Value>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     extra_hosts: BTreeMap<String, String>,
     borrowed_certificates: Vec<Borrowed>,
@@ -92,6 +96,8 @@ struct PartialRoute {
     matching: Match,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     claimed: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    yields: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -117,9 +123,10 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<P
             canary::report(translation, &metadata, &spec, &hosts)?;
             return Ok(Plan { paths: Vec::new(), annotated: Some(Annotated::default()) });
         }
-        Some(context) => annotated::translate(translation, &metadata, &spec, &hosts, context)?,
+        Some(context) => annotated::translate(translation, &metadata, &spec, &hosts, context, shares_hosts)?,
         None => {
-            let paths = paths::list(&spec, None).into_iter().map(|path| PlannedPath::new(translation, path));
+            let paths = paths::list(&spec, None, &Marks::default());
+            let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));
             Plan { paths: paths.collect(), annotated: None }
         }
     };
@@ -140,11 +147,13 @@ impl Context {
 impl PlannedPath {
     /// Plans a path as a plain Ingress has it.
     fn new(translation: &mut Translation, path: IngressPath<'_>) -> Self {
-        let IngressPath { field, host, text, path_type, backend, matching, claimed, problem, warning, .. } = path;
+        let IngressPath { field, host, text, path_type, backend, matching, claimed, yields, problem, warning, .. } =
+            path;
         if let Some(finding) = &warning {
             translation.warn(finding);
         }
-        let route = PartialRoute { name: String::new(), hosts: host.iter().cloned().collect(), matching, claimed };
+        let route =
+            PartialRoute { name: String::new(), hosts: host.iter().cloned().collect(), matching, claimed, yields };
         Self {
             field,
             host,

@@ -38,6 +38,11 @@ impl References<'_> {
         hosts: &[String],
     ) -> Result<Resolved> {
         let mut resolved = self.resolve_access(translation, options, hosts)?;
+        if let Some(auth) = resolved.auth.as_ref().filter(|_| is_on(options.like_nginx)) {
+            let default = translation.value(Query::first("annotation-defaults", json!([])).field(&["auth-url"]));
+            let is_operators = default.as_str() == options.auth_url.as_deref();
+            url::mark_auth_endpoint(translation, if is_operators { "" } else { self.namespace }, auth, hosts);
+        }
         if let Some(service) = &options.fallback_service {
             resolved.fallback = self.share_service(translation, Source("fallback-service", service), "http")?;
         } else if options.error_statuses.as_ref().is_some_and(|statuses| !statuses.is_empty()) {

@@ -7,11 +7,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, text_of};
 
-use super::{Spec, facts, guards};
+use super::{Spec, facts, guards, marks};
 use crate::{
     annotations::{self, Origin, Settings, Table, basic},
-    options::OptionMap,
+    options::{OptionMap, restricts_access},
 };
+
+/// The options that take part in access control without restricting it themselves, and need to read the request.
+const HTTP_CONTROLS: [&str; 5] =
+    ["client-address-header", "client-certificate", "default-auth", "backend-snippet", "backend-directives"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -55,6 +59,9 @@ pub(crate) struct Summary {
     pub(super) services: BTreeMap<String, ServiceSummary>,
     /// The keywords of the servers, if an option selects TLS passthrough.
     passthrough: Option<OptionMap>,
+    /// The address lists that the connections of TLS passthrough must pass.
+    #[serde(skip_serializing_if = "OptionMap::is_empty")]
+    passthrough_lists: OptionMap,
     /// What the library `ingress` reads itself, unless an override replaces its snippets. `None` without such keys.
     pub(super) basic: Option<BasicSummary>,
 }
@@ -87,6 +94,7 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summar
     let mut summary = Summary { options, own, protected, closed, handled, protection, ..Summary::default() };
     if let Some(options) = summary.options.as_ref().filter(|_| input.publishes && !summary.is_canary()) {
         facts::publish(translation, &metadata, &reader.spec, options)?;
+        marks::publish(translation, &metadata, &reader.spec, options, &summary.own, &all);
     }
     summary.read_services(translation, &mut reader, services)?;
     let snippet = all.get("haptic.rs/backend-snippet").map(text_of);
@@ -169,9 +177,16 @@ impl Summary {
         if self.closed || !self.is_on("tls-passthrough") {
             return;
         }
-        if self.protected || !settings.tls_passthrough {
+        let mut restrictions = self.options.clone().unwrap_or_default();
+        restrictions.retain(|name, _| restricts_access(name) || HTTP_CONTROLS.contains(&name.as_str()));
+        let has_only_lists = self.is_on("passthrough-address-lists")
+            && settings.passthrough_lists
+            && self.services.values().all(|service| !service.restricts)
+            && restrictions.keys().all(|name| name.ends_with("-list"));
+        let is_unenforced = self.protected && !has_only_lists;
+        if is_unenforced || !settings.tls_passthrough {
             self.closed = true;
-            return translation.warn(&if self.protected {
+            return translation.warn(&if is_unenforced {
                 Finding::invalid("TLS passthrough cannot enforce access control", "remove one of the two")
             } else {
                 Finding::invalid(
@@ -186,7 +201,11 @@ impl Summary {
             Some(_) => Some("send_proxy_v2"),
         };
         self.passthrough = Some(keyword.into_iter().map(|keyword| (keyword.to_owned(), true.into())).collect());
-        let is_ignored = |name: &&str| !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(name);
+        self.passthrough_lists = if has_only_lists { restrictions } else { OptionMap::new() };
+        let is_ignored = |name: &&str| {
+            !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(name)
+                && !self.passthrough_lists.contains_key(*name)
+        };
         let ignored: Vec<_> = self.own.keys().map(String::as_str).filter(is_ignored).collect();
         if !ignored.is_empty() {
             let message = format!("these options have no effect with TLS passthrough: {}", ignored.join(", "));

@@ -1,32 +1,46 @@
 //! The filters and the policy of one path. A route without a policy calls no Lua, so filters are preferred.
 
+mod rewrites;
+
 use route_model::{
-    Affinity, Block, Canary, Destination, ErrorPages, Filters, Header, Limits, Lookup, Match, Policy, Replacements,
-    Rule, Target, pattern, text,
+    Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Policy, Replacements, Target, text,
 };
 use serde::Deserialize;
 use translation::{Finding, non_empty, pair};
 
-use super::{ServiceRef, access, headers, redirects, references::Resolved};
+use super::{ServiceRef, access, headers, paths::IngressPath, references::Resolved};
 use crate::options::{HttpsRedirect, Options, Rate, is_on, positive};
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge";
+/// The headers with which ingress-nginx's `default-backend` selects its page for a Service without endpoints.
+const FALLBACK_HEADERS: [(&str, &str); 6] = [
+    ("X-Code", "503"),
+    ("X-Format", "$http_accept"),
+    ("X-Namespace", "$namespace"),
+    ("X-Ingress-Name", "$ingress_name"),
+    ("X-Service-Name", "$service_name"),
+    ("X-Service-Port", "$service_port"),
+];
 
 pub(super) struct Input<'a> {
     pub(super) options: &'a Options,
     pub(super) references: &'a Resolved,
-    /// The path as it is written.
-    pub(super) text: &'a str,
-    pub(super) matching: &'a Match,
+    pub(super) path: &'a IngressPath<'a>,
     /// The Service that error pages are requested for.
     pub(super) service: Option<&'a ServiceRef>,
     /// The options of the path's canary.
     pub(super) canary: Option<&'a Options>,
     /// Whether anything restricts access to the Ingress.
     pub(super) is_protected: bool,
-    pub(super) host_has_tls: bool,
-    pub(super) host_has_client_ca: bool,
+    /// Whether the Service has no ready endpoint, and another one gets its requests.
+    pub(super) uses_fallback: bool,
+    pub(super) host: Host,
     pub(super) settings: &'a Settings,
+}
+
+pub(super) struct Host {
+    pub(super) has_tls: bool,
+    pub(super) has_client_ca: bool,
 }
 
 #[derive(Deserialize)]
@@ -39,12 +53,12 @@ pub(super) struct Settings {
 
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
 pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), String> {
-    let (options, lookup) = (input.options, input.matching.lookup());
+    let (options, lookup) = (input.options, input.path.matching.lookup());
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
     let copied = options.auth_response_headers.iter().flatten().map(|name| pair(name, ""));
     let policy = &mut target.policy;
-    if input.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
+    if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
         // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         (policy.basic, policy.auth, policy.certificate, policy.satisfy_any) = (None, None, None, false);
         policy.replace_path.clear();
@@ -52,10 +66,13 @@ pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     } else {
         request.extend(input.rewrite(&lookup, policy));
     }
-    if input.host_has_client_ca && policy.certificate.is_none() {
+    if input.host.has_client_ca && policy.certificate.is_none() {
         request.splice(..0, access::CERTIFICATE_HEADERS.map(|(name, _)| pair(name, "")));
     }
     request.extend(copied.filter(|[name, _]| options.auth_url.is_none() && !name.ends_with('*')));
+    if input.uses_fallback && is_on(options.like_nginx) {
+        request.extend(FALLBACK_HEADERS.map(|(name, value)| pair(name, value)));
+    }
     let findings = headers::add_edits(&mut target, options, request);
     let policy = &mut target.policy;
     if policy.is_empty() {
@@ -63,7 +80,9 @@ pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     } else {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
-        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.text, |it| &it.prefix).to_owned());
+        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(&input.path.text, |it| &it.prefix).clone());
+        let text = serde_json::json!(policy).to_string().to_ascii_lowercase();
+        policy.variables = input.service_variables().into_iter().filter(|[name, _]| text.contains(name)).collect();
     }
     target.guard = input.is_protected && !lookup.normalized().path.starts_with(CHALLENGE_PATH);
     Ok((target, findings))
@@ -74,7 +93,7 @@ impl Input<'_> {
         let Self { options, settings, .. } = *self;
         let https = match options.https_redirect {
             None => None,
-            Some(HttpsRedirect::WithTls) if !self.host_has_tls => None,
+            Some(HttpsRedirect::WithTls) if !self.host.has_tls => None,
             Some(HttpsRedirect::Never) => settings.https_redirect.then_some(0),
             Some(_) => options.https_redirect_code.or(Some(308)),
         };
@@ -89,15 +108,17 @@ impl Input<'_> {
             connect: options.connect_timeout,
             queue: options.queue_timeout,
             mirror: self.references.mirror.as_ref().map(|mirror| vec![format!("1000000:{}", mirror.backend)]),
+            nginx: is_on(options.like_nginx).then(|| nginx_exceptions(options)),
             ..if is_on(options.cors) { cors(options) } else { Filters::default() }
         }
     }
 
     fn policy(&self, lookup: &Lookup) -> Result<Policy, String> {
-        let options = self.options;
+        let (options, text) = (self.options, self.path.text.as_str());
         let canary_hash = self.canary.and_then(|options| options.hash_by.clone());
-        let is_cookie_path = lookup.pattern.is_none() && text::is_word(self.text, 1..=usize::MAX, "/._~-");
-        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path { self.text } else { "/" };
+        let is_cookie_path = (lookup.pattern.is_none() || is_on(options.like_nginx) && !is_on(options.use_regex))
+            && text::is_word(text, 1..=usize::MAX, "/._~-");
+        let cookie_path = if is_on(options.affinity_cookie_rule_path) && is_cookie_path { text } else { "/" };
         Ok(Policy {
             silent: options.access_log == Some(false),
             bandwidth: options.bandwidth_limit.unwrap_or(0),
@@ -113,6 +134,11 @@ impl Input<'_> {
         })
     }
 
+    fn service_variables(&self) -> Vec<[String; 2]> {
+        let of_service = |it: &ServiceRef| [pair("service_name", &it.name), pair("service_port", &it.port())];
+        self.service.into_iter().flat_map(of_service).collect()
+    }
+
     fn error_pages(&self) -> Option<ErrorPages> {
         let statuses = non_empty(self.options.error_statuses.iter().flatten().map(u64::to_string).collect())?;
         let (backend, service) = (self.references.fallback.clone()?, self.service?);
@@ -124,35 +150,25 @@ impl Input<'_> {
             destination,
         })
     }
+}
 
-    /// Adds the redirect or the rewrite to the policy, and returns the header that goes with it.
-    fn rewrite(&self, lookup: &Lookup, policy: &mut Policy) -> Option<Header> {
-        let Self { options, text, .. } = *self;
-        let regex = lookup.pattern.as_ref().map(|pattern| pattern.regex.as_str());
-        let rule = |regex, replacement| Rule::Rewrite { regex, replacement, flag: "break".to_owned() };
-        let may_match_root = text.strip_prefix('/').is_some_and(|it| it.is_empty() || it.starts_with(['(', '.', '?']));
-        policy.rules.extend(options.app_root.as_deref().filter(|_| may_match_root).map(redirects::from_root));
-        let whole =
-            options.rewrite_target.as_ref().filter(|it| !is_on(options.rewrite_other_paths_only) || *it != text);
-        if let Some(location) = &options.redirect {
-            policy.rules.push(Rule::Return { status: options.redirect_code.unwrap_or(302), text: location.clone() });
-        } else if let Some(whole) = whole {
-            policy.rules.push(rule(regex.unwrap_or("^").to_owned(), whole.clone()));
-            return options.forwarded_prefix.as_ref().map(|prefix| pair("X-Forwarded-Prefix", prefix));
-        } else if let Some(prefix) = &options.replace_prefix {
-            let new_stem = prefix.strip_suffix('/').unwrap_or(prefix);
-            if let Some(regex) = regex {
-                let group = (pattern::count_groups(regex) + 1).min(9);
-                policy.rules.push(rule(format!("{regex}/?(.*)"), format!("{new_stem}/${group}")));
-            } else {
-                let stem = text::encode_path(text.trim_end_matches('/'));
-                let below = [format!("^(?i:{})/?(.*)$", pattern::escape(&stem, "")), format!("{new_stem}/$1")];
-                policy.replace_path = vec![[format!("^.{{{}}}$", stem.len()), prefix.clone()], below];
-                policy.replace_once = true;
-            }
-        }
-        None
-    }
+/// Returns the defaults of nginx that do not apply.
+fn nginx_exceptions(options: &Options) -> Vec<String> {
+    // Rules that read or edit the path expect it to be normalized.
+    let reads_path = options.backend_snippet.is_some()
+        || options.backend_directives.is_some()
+        || options.replace_path.is_some()
+        || options.replace_prefix.is_some();
+    let is_grpc = options.backend_protocol.as_deref().is_some_and(|protocol| protocol.starts_with("grpc"));
+    let exceptions = [
+        ("hsts", is_on(options.hsts_behind_proxy)),
+        ("path", reads_path),
+        ("relative", is_on(options.relative_redirects)),
+        ("server", is_on(options.backend_server_header)),
+        ("stream", is_grpc || options.request_buffering == Some(false)),
+        ("underscores", is_on(options.underscores_in_headers)),
+    ];
+    exceptions.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_owned()).collect()
 }
 
 fn cors(options: &Options) -> Filters {
@@ -223,5 +239,10 @@ fn affinity(options: &Options, default_path: &str) -> Option<Affinity> {
         ("SameSite", options.affinity_cookie_same_site.as_deref()),
     ];
     let attributes = attributes.into_iter().filter_map(|(name, value)| Some(format!("; {name}={}", value?))).collect();
-    Some(Affinity { name, attributes, secure: is_on(options.affinity_cookie_secure) })
+    Some(Affinity {
+        name,
+        attributes,
+        secure: is_on(options.affinity_cookie_secure),
+        private: is_on(options.affinity_private),
+    })
 }

@@ -1,7 +1,7 @@
 //! The URLs of authentication services and mirrors. They may have variables, so a URL library cannot parse them.
 
-use route_model::{Destination, regex};
-use translation::Finding;
+use route_model::{Destination, regex, text};
+use translation::{Finding, Translation};
 
 #[derive(Default)]
 pub(super) struct Url {
@@ -52,6 +52,25 @@ pub(super) fn read(
         remote.name = Some(name + &domain);
     }
     Ok(Url { remote, ..url })
+}
+
+/// Records the name and path of an authentication URL. If HAProxy serves it too, it must pass on the headers that
+/// describe the original request, but only to a route of `namespace`. The empty one stands for all.
+pub(super) fn mark_auth_endpoint(
+    translation: &mut Translation,
+    namespace: &str,
+    destination: &Destination,
+    hosts: &[String],
+) {
+    let path = text::word_prefix(&destination.path, "/._~-");
+    let names = if destination.name.as_deref() == Some("$host") { hosts } else { destination.name.as_slice() };
+    for name in names.iter().filter(|name| text::is_host(name) && path.len() <= 256) {
+        translation.guard_entry(
+            "auth-endpoints.map",
+            &format!("{namespace}|{name}/{}", path.trim_start_matches('/')),
+            "true",
+        );
+    }
 }
 
 fn parse(url: &str) -> Option<(String, Destination)> {

@@ -1,28 +1,27 @@
 //! The routes of an Ingress that has options.
 
+mod hosts;
+
 use std::collections::BTreeMap;
 
-use route_model::{Target, text};
 use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation, non_empty};
 
-use super::{Annotated, Context, PathTarget, Plan, PlannedPath};
+use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
 use crate::{
     annotations::basic,
     ingress::{
         ServiceRef, Spec,
         backend::{self, Balance},
-        certificates,
         facts::Hosts,
         guards,
+        marks::Marks,
         paths::{self, IngressPath},
-        redirects,
         references::{References, Resolved},
         summary::Summary,
         target::{self, Settings},
-        wildcard_of,
     },
-    options::{HttpsRedirect, OptionMap, Options, View, is_on},
+    options::{OptionMap, Options, View, is_on},
 };
 
 /// The options of an Ingress or of one of its Services, with their references.
@@ -37,6 +36,7 @@ struct Planner<'a> {
     metadata: &'a Metadata,
     spec: &'a Spec,
     hosts: &'a Hosts<'a>,
+    marks: &'a Marks,
     settings: &'a Settings,
     balance: Balance<'a>,
     /// The hosts of the rules, and the aliases of the first.
@@ -53,11 +53,13 @@ pub(super) fn translate(
     spec: &Spec,
     hosts: &Hosts<'_>,
     context: Context,
+    shares_hosts: bool,
 ) -> Result<Plan> {
     let mut summary = context.summary.unwrap_or_default();
     let overrides = overridden_options(&context.policy, &summary);
     let is_fixed = context.balance != summary.basic.as_ref().map_or(basic::DEFAULT_BALANCE, |basic| &basic.balance);
     let mut main = Scope::new(summary.options.take().unwrap_or(summary.own), &overrides)?;
+    main.options.default_backend_for_all.take_if(|_| !shares_hosts);
     let own_hosts = non_empty(spec.served_hosts()).unwrap_or(vec![String::new()]);
     let wanted = main.options.host_aliases.iter().flatten().filter(|alias| !own_hosts.contains(alias)).cloned();
     let aliases =
@@ -80,6 +82,7 @@ pub(super) fn translate(
         metadata,
         spec,
         hosts,
+        marks: &context.marks,
         settings: &context.settings,
         balance: if is_fixed { Balance::Fixed(&context.balance) } else { Balance::Default(&context.balance) },
         own_hosts,
@@ -87,7 +90,8 @@ pub(super) fn translate(
         is_guarded: summary.protected || main.resolved.is_none(),
         annotated: Annotated::default(),
     };
-    let listed = paths::list(spec, Some(&main.options));
+    let listed = paths::list(spec, Some(&main.options), &context.marks);
+    planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
     let plan_path = |path: IngressPath<'_>| {
         let scope = ServiceRef::of(path.backend).and_then(|service| services.get(&service.name));
@@ -142,25 +146,22 @@ impl Scope {
 // === impl Planner ===
 
 impl Planner<'_> {
-    fn plan(&mut self, translation: &mut Translation, path: IngressPath<'_>, scope: &Scope) -> Result<PlannedPath> {
-        let mut target = PathTarget::default();
-        let mut names: Vec<String> = path.host.iter().cloned().collect();
-        if let Some(host) = &path.host {
-            if self.first_host() == Some(host) {
-                names.extend(self.aliases.iter().cloned());
-            }
-            if self.is_guarded {
-                // Another Ingress's alias for this host would otherwise serve the protected paths by its own routes.
-                let others =
-                    self.hosts.facts(translation, host)?.aliases().into_iter().filter(|it| !names.contains(it));
-                let others = self.hosts.free(translation, others)?;
-                names.extend(others);
-            }
+    fn plan(&mut self, translation: &mut Translation, mut path: IngressPath<'_>, scope: &Scope) -> Result<PlannedPath> {
+        let (mut target, mut names) = (PathTarget::default(), Vec::new());
+        if let Some(host) = path.host.clone() {
+            names = self.names_of(translation, &host, scope)?;
             if let Some(resolved) = scope.resolved.as_ref().filter(|_| path.problem.is_none()) {
-                target = self.target(translation, host, &path, scope, resolved)?;
+                target = self.target(translation, &host, &path, scope, resolved)?;
             }
         }
-        target.is_guarded = self.is_guarded || scope.resolved.is_none();
+        let is_regex = path.host.as_ref().is_some_and(|host| self.marks.is_regex(host));
+        if let Some(index) = target.index.filter(|_| is_on(scope.options.like_nginx) && !is_regex)
+            && let Some(stem) = implicit::take_stem(&mut path)
+        {
+            let route = implicit::slash_redirect(&self.metadata.id(), &names, &stem, &self.annotated.targets[index]);
+            self.annotated.routes.push(route);
+        }
+        target.is_guarded = self.is_guarded || scope.resolved.is_none() || self.marks.has_snippet(path.host.as_deref());
         let mut planned = PlannedPath { target: Some(target), ..PlannedPath::new(translation, path) };
         (planned.route.name, planned.route.hosts) = (self.metadata.id(), names);
         Ok(planned)
@@ -176,29 +177,42 @@ impl Planner<'_> {
     ) -> Result<PathTarget> {
         let (namespace, service, facts) =
             (self.hosts.namespace, ServiceRef::of(path.backend), self.hosts.facts(translation, host)?);
-        let offer = facts.canary(&path.text).filter(|offer| offer.is_admitted(translation, namespace, &scope.given));
-        let canary = offer.map(|offer| Options::read(&offer.options)).transpose()?;
-        let needs_tls = scope.options.https_redirect == Some(HttpsRedirect::WithTls) && !host.is_empty();
-        let has_own_tls =
-            || self.spec.certificates().any(|(_, hosts)| hosts.contains(&host) || hosts.contains(&&*wildcard_of(host)));
+        let of_host = self.marks.apply(translation, host, &scope.given)?;
+        let options = of_host.as_ref().unwrap_or(&scope.options);
+        if is_on(options.server_block_closes) {
+            return Ok(PathTarget::default());
+        }
+        let offer = facts.canary(&path.text).filter(|_| service.is_some());
+        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.given));
+        let mut canary = offer.map(|offer| Options::read(&offer.options)).transpose()?;
+        let mut is_down = |service: &ServiceRef| {
+            !is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)
+        };
+        if is_on(options.like_nginx) && offer.is_some_and(|offer| is_down(&offer.service)) {
+            // The canary keeps its backend, so that its first pod needs no reload.
+            canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
+        }
+        let fallback = resolved.fallback.clone().filter(|_| service.as_ref().is_some_and(is_down));
         let (target, findings) = target::of_path(&target::Input {
-            options: &scope.options,
+            options,
             references: resolved,
-            text: &path.text,
-            matching: &path.matching,
+            path,
             service: service.as_ref(),
             canary: canary.as_ref(),
             is_protected: self.is_guarded,
-            host_has_tls: needs_tls && (has_own_tls() || self.hosts.has_tls(translation, host)?),
-            host_has_client_ca: facts.client_ca().is_some(),
+            uses_fallback: fallback.is_some(),
+            host: target::Host {
+                has_tls: self.has_tls(translation, host, options)?,
+                has_client_ca: facts.client_ca().is_some(),
+            },
             settings: self.settings,
         })?;
         for finding in &findings {
             translation.warn(finding);
         }
-        let mut planned =
-            PathTarget { variant: self.variant(&scope.options, &scope.given, resolved), ..PathTarget::default() };
-        planned.index = Some(intern(&mut self.annotated.targets, target));
+        let variant = service.and_then(|_| self.variant(options, &scope.given, resolved));
+        let index = Some(intern(&mut self.annotated.targets, target));
+        let mut planned = PathTarget { index, variant, fallback, ..PathTarget::default() };
         if let Some(offer) = offer {
             let mut given = scope.given.clone();
             given.extend(
@@ -206,51 +220,11 @@ impl Planner<'_> {
             );
             planned.canary = Some((offer.service.clone(), self.variant(&Options::read(&given)?, &given, resolved)));
         }
-        let is_down = |_: &String| {
-            !is_on(scope.options.service_upstream)
-                && service.is_some_and(|it| !has_endpoints(translation, namespace, &it.name))
-        };
-        planned.fallback = resolved.fallback.clone().filter(is_down);
         Ok(planned)
     }
 
     fn variant(&mut self, options: &Options, given: &OptionMap, resolved: &Resolved) -> Option<usize> {
         let variant = backend::variant(options, given, resolved.directives.as_deref(), self.balance)?;
         Some(intern(&mut self.annotated.variants, variant))
-    }
-
-    /// Adds the redirects for requests that no path takes.
-    fn add_redirects(&mut self, translation: &mut Translation, main: &Scope, paths: &[IngressPath<'_>]) -> Result<()> {
-        let (redirects, name) = (redirects::list(&self.own_hosts, &main.options), self.metadata.id());
-        let route = |host: &str, kind: &str, target: &Target| json!({ "name": name, "shared": true, "hosts": [host], "match": { "type": kind }, "targets": [target] });
-        for (source, host, target) in redirects.hosts {
-            if self.hosts.is_free(translation, &source)? {
-                self.annotated.redirects.push(route(&source, "default", &target));
-                self.annotated.extra_hosts.insert(source, host);
-            }
-        }
-        let Some(target) = redirects.root.filter(|_| main.resolved.is_some()) else { return Ok(()) };
-        let has_root = |host: &String| paths.iter().any(|path| path.is_root && path.host.as_ref() == Some(host));
-        let hosts = self.own_hosts.iter().filter(|host| text::is_host(host) && !has_root(host));
-        self.annotated.redirects.extend(hosts.map(|host| route(host, "root", &target)));
-        Ok(())
-    }
-
-    /// Adds what the hosts need apart from their paths.
-    fn finish(&mut self, translation: &mut Translation, main: &Scope) -> Result<()> {
-        if let Some(first) = self.first_host().cloned() {
-            self.annotated.extra_hosts.extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
-        }
-        if main.resolved.is_some() && main.options.client_ca().is_some() {
-            self.annotated.borrowed_certificates =
-                certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
-        }
-        let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
-        hosts.filter(|_| self.is_guarded).for_each(|host| guards::check_readings(translation, host));
-        Ok(())
-    }
-
-    fn first_host(&self) -> Option<&String> {
-        self.own_hosts.iter().find(|host| !host.is_empty())
     }
 }

@@ -1,0 +1,130 @@
+//! What one Ingress of ingress-nginx sets for all Ingresses that its namespace has for a host.
+//!
+//! Each mark is a key of the collection `ingress-host-marks`. An Ingress reads only the keys and the oldest value, so
+//! that its cost does not grow with its neighbours.
+
+use route_model::Block;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+
+use super::{Spec, wildcard_of};
+use crate::options::{OptionMap, Options, View, is_on};
+
+const COLLECTION: &str = "ingress-host-marks";
+const SERVER_OPTIONS: [&str; 4] =
+    ["server-block", "server-block-closes", "underscores-in-headers", "backend-server-header"];
+
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Mark {
+    Regex,
+    Tls,
+    Server,
+    AppRoot,
+}
+
+/// The namespace, the host and the mark of each key for the hosts of an Ingress and their wildcards.
+#[derive(Default, Deserialize)]
+pub(super) struct Marks(Vec<Vec<(String, String, Mark)>>);
+
+/// Emits the marks of an Ingress. `own` has its options without the defaults.
+pub(super) fn publish(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    options: &OptionMap,
+    own: &OptionMap,
+    annotations: &OptionMap,
+) {
+    let is_set = |name: &str| options.get(name).is_some_and(|value| value == true);
+    let select = |names: &[&str]| -> OptionMap {
+        names.iter().filter_map(|name| Some(((*name).to_owned(), options.get(*name)?.clone()))).collect()
+    };
+    let is_native_regex = annotations.contains_key("haptic.rs/use-regex");
+    let marks = [
+        (Mark::Tls, spec.has_tls(), &[][..]),
+        (Mark::Regex, is_set("like-nginx") && is_set("use-regex") && !is_native_regex, &[]),
+        (Mark::Server, own.contains_key("server-block"), &SERVER_OPTIONS),
+        (Mark::AppRoot, is_set("like-nginx") && own.contains_key("app-root"), &["app-root"]),
+    ];
+    for (mark, _, names) in marks.into_iter().filter(|(_, applies, _)| *applies) {
+        for host in spec.served_hosts() {
+            translation.emit(COLLECTION, json!([metadata.namespace, host, mark]), select(names).into());
+        }
+    }
+}
+
+impl Marks {
+    pub(super) fn is_regex(&self, host: &str) -> bool {
+        self.find(host, Mark::Regex).is_some()
+    }
+
+    pub(super) fn has_snippet(&self, host: Option<&str>) -> bool {
+        host.is_some_and(|host| self.find(host, Mark::Server).is_some())
+    }
+
+    /// Returns whether an Ingress with a rule for the host or its wildcard has `spec.tls`.
+    pub(super) fn has_tls(&self, host: &str) -> bool {
+        self.find(host, Mark::Tls).or_else(|| self.find(&wildcard_of(host), Mark::Tls)).is_some()
+    }
+
+    /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.
+    pub(super) fn apply(
+        &self,
+        translation: &mut Translation,
+        host: &str,
+        given: &OptionMap,
+    ) -> Result<Option<Options>> {
+        let mut shared = OptionMap::new();
+        for key in [Mark::Server, Mark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
+            shared.extend(translation.get::<OptionMap>(Query::first(COLLECTION, json!(key)))?);
+        }
+        if shared.is_empty() {
+            return Ok(None);
+        }
+        let own = Options::read(given)?;
+        let mut options = Options::read(&given.clone().into_iter().chain(shared).collect())?;
+        if is_on(options.server_block_closes) {
+            let message = format!("the server snippet for host {host} may restrict access, and is not translated");
+            let hint = "fix the findings of the oldest Ingress with a server snippet for this host";
+            translation.warn(&Finding::warning(Reason::UntranslatedSnippet, message, hint));
+        }
+        if let Some(block) = options.server_block.take() {
+            options.server_block = combine(translation, host, block, own.server_block.unwrap_or_default());
+            options.server_block_closes =
+                options.server_block_closes.or(options.server_block.is_none().then_some(true));
+        }
+        Ok(Some(options))
+    }
+
+    fn find(&self, host: &str, mark: Mark) -> Option<&(String, String, Mark)> {
+        self.0.iter().flatten().find(|key| key.1 == host && key.2 == mark)
+    }
+}
+
+/// Returns the server snippet for an Ingress's paths, or `None` if they must be closed. ingress-nginx uses only the
+/// `oldest` of a host, but a restriction in the Ingress's `own` must hold too.
+fn combine(translation: &mut Translation, host: &str, oldest: Block, own: Block) -> Option<Block> {
+    let joined = |mut first: Block, second: &Block| {
+        first.append(second.clone());
+        first
+    };
+    let (both, hint) = (joined(oldest.clone(), &own), "merge the two snippets");
+    if both == oldest {
+        Some(oldest)
+    } else if !own.may_deny() {
+        let message = format!("the server snippet is skipped, because an older Ingress has one for host {host}");
+        translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
+        Some(oldest)
+    } else if !oldest.would_shadow(&own) {
+        Some(both)
+    } else if !own.would_shadow(&oldest) {
+        Some(joined(own, &oldest))
+    } else {
+        let message =
+            format!("the server snippet and that of an older Ingress for host {host} cannot both be enforced");
+        translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
+        None
+    }
+}

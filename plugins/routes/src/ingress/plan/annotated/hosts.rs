@@ -1,0 +1,111 @@
+//! What the hosts of an Ingress with options need apart from their paths.
+
+use route_model::{PathType, Target, text};
+use serde_json::{Value, json};
+use translation::{Query, Result, Translation};
+
+use super::{Planner, Scope};
+use crate::{
+    ingress::{certificates, guards, paths::IngressPath, plan::implicit, redirects, wildcard_of},
+    options::{HttpsRedirect, Options, is_on},
+};
+
+impl Planner<'_> {
+    /// Returns a host with its aliases.
+    pub(super) fn names_of(&self, translation: &mut Translation, host: &String, scope: &Scope) -> Result<Vec<String>> {
+        let mut names = vec![host.clone()];
+        if self.first_host() == Some(host) {
+            names.extend(self.aliases.iter().cloned());
+        }
+        // Another Ingress's alias for this host would otherwise serve the protected paths by its own routes.
+        if self.is_guarded || is_on(scope.options.like_nginx) {
+            let others = self.hosts.facts(translation, host)?.aliases().into_iter().filter(|it| !names.contains(it));
+            let others = self.hosts.free(translation, others)?;
+            names.extend(others);
+        }
+        Ok(names)
+    }
+
+    /// Returns whether a host counts as having a certificate for the HTTPS redirect.
+    pub(super) fn has_tls(&self, translation: &mut Translation, host: &str, options: &Options) -> Result<bool> {
+        let covers = |(_, hosts): (_, Vec<&str>)| hosts.contains(&host) || hosts.contains(&&*wildcard_of(host));
+        Ok(match options {
+            _ if options.https_redirect != Some(HttpsRedirect::WithTls) => false,
+            _ if is_on(options.redirect_by_own_tls) => self.spec.has_tls(),
+            _ if host.is_empty() => false,
+            _ if is_on(options.like_nginx) => self.spec.has_tls() || self.marks.has_tls(host),
+            _ => self.spec.certificates().any(covers) || self.hosts.has_tls(translation, host)?,
+        })
+    }
+
+    /// Adds the route that ingress-nginx gives each host for the requests that no path takes.
+    pub(super) fn add_roots(
+        &mut self,
+        translation: &mut Translation,
+        main: &Scope,
+        paths: &[IngressPath<'_>],
+    ) -> Result<()> {
+        let is_covered = |host: &String| {
+            let takes_all = |path: &&IngressPath<'_>| path.is_root && path.matching.kind != PathType::Exact;
+            paths.iter().filter(takes_all).any(|path| path.host.as_ref() == Some(host))
+        };
+        let mut hosts = self.own_hosts.clone();
+        hosts.retain(|host| is_on(main.options.like_nginx) && text::is_host(host) && !is_covered(host));
+        for host in hosts {
+            let mut target = Target::new(implicit::NO_BACKEND);
+            if let Some(resolved) = &main.resolved
+                && let Some(index) =
+                    self.target(translation, &host, &IngressPath::root("", &host, &Value::Null), main, resolved)?.index
+            {
+                let default = Query::first("annotation-defaults", json!([])).field(&["fallback-service"]);
+                let is_default =
+                    |_: &String| translation.value(default).as_str() == main.options.fallback_service.as_deref();
+                let backend = resolved.fallback.clone().filter(is_default).unwrap_or(target.backend);
+                target = Target { backend, ..self.annotated.targets[index].clone() };
+            }
+            let names = self.names_of(translation, &host, main)?;
+            self.annotated.routes.push(implicit::root(&self.metadata.id(), &names, &target));
+        }
+        Ok(())
+    }
+
+    /// Adds the redirects for requests that no path takes.
+    pub(super) fn add_redirects(
+        &mut self,
+        translation: &mut Translation,
+        main: &Scope,
+        paths: &[IngressPath<'_>],
+    ) -> Result<()> {
+        let (redirects, name) = (redirects::list(&self.own_hosts, &main.options), self.metadata.id());
+        let route = |host: &str, kind: &str, target: &Target| json!({ "name": name, "shared": true, "hosts": [host], "match": { "type": kind }, "targets": [target] });
+        for (source, host, target) in redirects.hosts {
+            if self.hosts.is_free(translation, &source)? {
+                self.annotated.routes.push(route(&source, "default", &target));
+                self.annotated.extra_hosts.insert(source, host);
+            }
+        }
+        let Some(target) = redirects.root.filter(|_| main.resolved.is_some()) else { return Ok(()) };
+        let has_root = |host: &String| paths.iter().any(|path| path.is_root && path.host.as_ref() == Some(host));
+        let hosts = self.own_hosts.iter().filter(|host| text::is_host(host) && !has_root(host));
+        self.annotated.routes.extend(hosts.map(|host| route(host, "root", &target)));
+        Ok(())
+    }
+
+    /// Adds what the hosts need apart from their paths.
+    pub(super) fn finish(&mut self, translation: &mut Translation, main: &Scope) -> Result<()> {
+        if let Some(first) = self.first_host().cloned() {
+            self.annotated.extra_hosts.extend(self.aliases.iter().map(|alias| (alias.clone(), first.clone())));
+        }
+        if main.resolved.is_some() && main.options.client_ca().is_some() {
+            self.annotated.borrowed_certificates =
+                certificates::borrow(translation, self.hosts.namespace, self.spec, &self.own_hosts)?;
+        }
+        let hosts = self.own_hosts.iter().chain(&self.aliases).filter(|host| host.is_empty() || text::is_host(host));
+        hosts.filter(|_| self.is_guarded).for_each(|host| guards::check_readings(translation, host));
+        Ok(())
+    }
+
+    fn first_host(&self) -> Option<&String> {
+        self.own_hosts.iter().find(|host| !host.is_empty())
+    }
+}

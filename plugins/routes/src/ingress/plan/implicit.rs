@@ -1,0 +1,38 @@
+//! The routes that ingress-nginx has without a path for them. Each yields to any path.
+
+use route_model::{PathType, Policy, Rule, Target, text};
+use serde_json::{Value, json};
+
+use crate::ingress::paths::IngressPath;
+
+/// The backend that responds with 404.
+pub(super) const NO_BACKEND: &str = "haptic-default";
+
+/// Returns the route for the requests of some hosts that no path takes, so that they reach no wildcard.
+pub(super) fn root(name: &str, hosts: &[String], target: &Target) -> Value {
+    json!({ "name": name, "hosts": hosts, "match": { "type": "default" }, "targets": [target], "yields": true })
+}
+
+/// Makes a prefix that ends with a slash match only with it. Returns the path without it, which nginx redirects.
+pub(super) fn take_stem(path: &mut IngressPath<'_>) -> Option<String> {
+    let matching = &mut path.matching;
+    let is_plain =
+        matches!(matching.kind, PathType::Prefix | PathType::Begin | PathType::Exact) && !matching.ignore_case;
+    let stem = matching.path.strip_suffix('/').filter(|stem| is_plain && !stem.is_empty() && !stem.ends_with('/'));
+    let stem = text::encode_path(stem.filter(|_| path.problem.is_none())?);
+    if matching.kind == PathType::Prefix {
+        matching.kind = PathType::Begin;
+    }
+    Some(stem)
+}
+
+/// Returns the route that appends a slash to `stem`. `of_path` is the target of the path with the slash.
+pub(super) fn slash_redirect(name: &str, hosts: &[String], stem: &str, of_path: &Target) -> Value {
+    let text = format!("{}/$is_args$args", stem.replace('$', "$$"));
+    let policy = Policy { rules: vec![Rule::Return { status: 301, text }], ..Policy::default() };
+    let mut target = Target { policy, guard: of_path.restricts_access(), ..Target::new(NO_BACKEND) };
+    (target.filters.hsts, target.filters.nginx) = (of_path.filters.hsts.clone(), of_path.filters.nginx.clone());
+    // An exact path would win over the prefixes of other Ingresses. This is a prefix without the paths below it.
+    let below = [text::normalize_path(stem), stem.to_owned()].map(|stem| format!("path-prefix.map{stem}/"));
+    json!({ "name": name, "hosts": hosts, "match": { "path": stem }, "claimed": below, "targets": [target], "yields": true })
+}
