@@ -70,6 +70,7 @@ impl<'a> Host<'a> {
         }
         if library == Some(NGINX) {
             found.extend([self.server_snippet(), self.regex_mode(), self.backend_tls(), self.canaries()].concat());
+            found.extend(self.default_backend());
         }
         found.extend(self.contested_paths());
         found
@@ -119,6 +120,16 @@ impl<'a> Host<'a> {
         let target = owner.target_of(self.name, &Value::Null);
         let concerned = losing.flat_map(|root| [root, owner]);
         concerned.map(|it| self.report("app-root-of-host", it, &target, owner, "app-root")).collect()
+    }
+
+    /// Reports a `spec.defaultBackend` that ingress-nginx ignores, because it reads only that of the oldest Ingress.
+    fn default_backend(&self) -> Option<Found<'a>> {
+        let oldest = self.members.first().filter(|it| !it.ingress.has_default_backend())?;
+        let newer = self.members.iter().find(|it| it.ingress.has_default_backend())?;
+        let mut paths = self.members.iter().flat_map(|it| self.paths(it));
+        let is_reached = !paths.any(|path| path_text(path) == "/" && path["pathType"] != "Exact");
+        let target = newer.target_of(self.name, &Value::Null);
+        is_reached.then(|| self.report("default-backend-of-host", newer, &target, oldest, ""))
     }
 
     fn aliases(&self, is_host: impl Fn(&str) -> bool) -> Vec<Found<'a>> {

@@ -155,6 +155,10 @@ impl Ingress {
         items(&self.spec["rules"]).map(|rule| rule["host"].as_str().unwrap_or_default()).collect()
     }
 
+    pub(super) fn has_default_backend(&self) -> bool {
+        !self.spec["defaultBackend"].is_null()
+    }
+
     /// Returns the namespace and name of every backend's Service.
     pub(super) fn services(&self) -> impl Iterator<Item = (&str, &str)> {
         let backends = self.routes().map(|(_, path)| &path["backend"]).chain([&self.spec["defaultBackend"]]);

@@ -82,9 +82,9 @@
   libraries: *nginx
   when: {}
   harm: detail
-  request: GET http://<host>/a/../b, if /a/ and /b belong to different routes
+  request: GET http://<host>/a/../b, if /a/ has other access control than /b, /b has auth-url or a snippet, or the path has //
   old: the backend of /b gets the path as it was sent
-  new: it gets /b
+  new: it gets /b, and an authentication service always gets the normalised path
 - id: retry-after-timeout
   libraries: *nginx
   when: {global:proxy-next-upstream: ^$}
@@ -294,7 +294,7 @@
   harm: failure
   request: GET <url>, if the server snippet rewrites the path to that of another rule
   old: the other rule applies, or 404
-  new: the request stays on its route
+  new: the request stays on its route, or gets 403 if the other rule has other access control
 - id: password-without-type
   libraries: [ingress-nginx, haproxytech]
   when: {own:auth-secret: ., auth-type: ^$}
@@ -760,6 +760,12 @@
   new: the Ingress that has the path / responds
   hint: copy <key> to that Ingress
   reason: SharedHost
+- id: default-backend-of-host
+  harm: change
+  request: GET <url>, unless a rule has that path
+  old: 404, because the older Ingress <other> has the host and no spec.defaultBackend
+  new: this Ingress's spec.defaultBackend responds
+  hint: remove spec.defaultBackend if it should stay unused
 - id: alias-of-host
   harm: failure
   request: GET <url>
