@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	v1 "k8s.io/api/core/v1"
 	"k8s.io/kubernetes/third_party/forked/golang/expansion"
@@ -62,6 +63,9 @@ func (c *podContainer) mounts(img image.Image, variables map[string]string) ([]c
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", mount.MountPath, err)
 		}
+		if err := createCacheParents(img.Caches, mount.MountPath, source); err != nil {
+			return nil, fmt.Errorf("mount at %s: %w", mount.MountPath, err)
+		}
 		mounted[filepath.Clean(mount.MountPath)] = true
 		mounts = append(mounts, container.Mount{
 			Source: source, Target: mount.MountPath, ReadOnly: mount.ReadOnly || c.worker.volumes.ReadOnly(mount.Name),
@@ -84,6 +88,30 @@ func (c *podContainer) mounts(img image.Image, variables map[string]string) ([]c
 		target = v1.TerminationMessagePathDefault
 	}
 	return append(mounts, container.Mount{Source: path, Target: target}), nil
+}
+
+// createCacheParents creates the directories between a volume and the caches inside it. They belong to the owner of
+// the cache, because the container may keep other files in them.
+func createCacheParents(caches map[string]string, mountPath, volume string) error {
+	for target, source := range caches {
+		relative, isInside := strings.CutPrefix(target, filepath.Clean(mountPath)+"/")
+		if !isInside {
+			continue
+		}
+		var owner syscall.Stat_t
+		if err := syscall.Stat(source, &owner); err != nil {
+			return fmt.Errorf("stat the cache %s: %w", source, err)
+		}
+		if err := os.MkdirAll(filepath.Join(volume, relative), 0o700); err != nil {
+			return err
+		}
+		for parent := filepath.Dir(relative); parent != "."; parent = filepath.Dir(parent) {
+			if err := os.Chown(filepath.Join(volume, parent), int(owner.Uid), int(owner.Gid)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (c *podContainer) volumeSource(mount v1.VolumeMount, variables map[string]string) (string, error) {

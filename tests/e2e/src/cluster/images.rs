@@ -28,7 +28,7 @@ pub(super) fn write(path: &Path, further: Map<String, Value>) -> Result<()> {
     fs::create_dir_all(&cache)
         .and_then(|()| chown(&cache, Some(USER), Some(USER)))
         .context("create the plugin cache")?;
-    images["haptic"]["caches"] = json!({ "/state/plugin-cache": cache });
+    images["haptic"]["caches"] = json!({ "/state/controller/plugin-cache": cache });
     images.extend(further);
     let previous = previous_release().join("haptic");
     if previous.exists() {
