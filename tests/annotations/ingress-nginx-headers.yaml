@@ -173,6 +173,7 @@ cases:
       stream-snippet: "server { listen 8000; }"
       upstream-hash-by-subset: true
       upstream-hash-by-subset-size: 3
+      use-port-in-redirects: true
     findings: [UnsupportedAnnotation]
     forbidden_findings: [RouteClosed]
     requests: [{scheme: both, expect: {backend: app}}]

@@ -79,7 +79,8 @@ impl Stage {
         self.changes += 1;
         let name = format!("change-{:05}", self.changes);
         let host = format!("{name}.marker.test");
-        let mut marker = ingress("marker", "marker", &host, &["/"], "open", json!({}));
+        let mut marker =
+            ingress("marker", "marker", &host, &["/"], "open", json!({ "haptic.rs/https-redirect": "false" }));
         marker["spec"]["tls"] = json!([{ "hosts": ["tls.marker.test"], "secretName": name }]);
         objects.push(marker);
         if matches!(apply, Apply::WithReload) {

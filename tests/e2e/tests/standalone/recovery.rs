@@ -141,6 +141,10 @@ async fn paused_worker(haproxy: HaproxyBuild) -> Result<()> {
     signal(before.worker, Signal::STOP)?;
     haptic.wait_for_message(0, &["the pod's worker changed"]).await;
     add_host(&shop, "meanwhile")?;
+    // If the worker responded before the controller has read the agent's state, that state would be known again.
+    let agent = agent(&shop);
+    let is_busy = async || tokio::time::timeout(Duration::from_millis(500), agent.state(false)).await.err();
+    eventually("the reload to wait for the worker", is_busy).await;
     signal(before.worker, Signal::CONT)?;
     haptic.wait_until_deployed(Some(&plan)).await;
     wait_for_status(&shop, "meanwhile", 200).await;
