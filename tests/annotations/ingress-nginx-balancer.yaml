@@ -140,3 +140,11 @@ cases:
       - host: plain.<host>
         headers: {<<: *original, Cookie: session=alice}
         expect: {auth: {headers: {x-forwarded-method: "!~PUT", x-forwarded-uri: "!~original"}}}
+
+  - name: global-hsts-needs-tls
+    settings: {trusted_proxies: [<net>.8], default_annotations: {haptic.rs/hsts: max-age=60}}
+    ingresses: [{}, {paths: [/own], annotations: {haptic.rs/hsts: max-age=90}}]
+    requests:
+      - {source: 8, scheme: http, headers: *forwarded, expect: {headers: {strict-transport-security: null}}}
+      - {source: 8, scheme: https, headers: *forwarded, expect: {headers: {strict-transport-security: max-age=60}}}
+      - {source: 8, scheme: http, path: /own, headers: *forwarded, expect: {headers: {strict-transport-security: max-age=90}}}

@@ -230,8 +230,7 @@ impl Summary {
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
         extend_list("auth-response-headers", &defaults, &mut self.own)?;
-        let has_hsts =
-            !input.settings.hsts.is_empty() || defaults.contains_key("hsts") || self.own.contains_key("hsts");
+        let has_hsts = !input.settings.hsts.is_empty() || self.own.contains_key("hsts");
         let blocks = append_blocks(&self.own, &defaults)?;
         options.extend(defaults.into_iter().chain(self.own.clone()).chain(blocks));
         if has_hsts && options.contains_key("like-nginx") {

@@ -120,7 +120,7 @@ fn summary(report: &Report) -> Vec<String> {
     let unsupported = report.settings.iter().filter(|setting| setting.class == Class::Unsupported);
     lines.extend(section("Unsupported settings", unsupported.map(|setting| format!("  {}", setting.key))));
     lines.push(format!(
-        "{} further differences apply to every Ingress. They follow the Ingresses.",
+        "Differences that apply to every Ingress: {}, listed after the Ingresses.",
         report.differences.len()
     ));
     lines.push(String::new());
