@@ -14,6 +14,7 @@ mod paths;
 pub(crate) mod plan;
 mod redirects;
 pub(crate) mod references;
+mod rewrites;
 mod sharing;
 pub(crate) mod summary;
 mod target;

@@ -1,7 +1,5 @@
 //! The filters and the policy of one path. A route without a policy calls no Lua, so filters are preferred.
 
-mod rewrites;
-
 use route_model::{
     Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Policy, Replacements, Target, text,
 };
