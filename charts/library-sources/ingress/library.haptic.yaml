@@ -26,6 +26,16 @@ spec:
       resources: endpointslices
       indexBy: ["metadata.namespace", "metadata.labels['kubernetes.io/service-name']"]
       debounceInterval: "0"
+    haptic_routepolicies:
+      apiVersion: haptic.rs/v1alpha1
+      resources: routepolicies
+      kind: RoutePolicy
+      optional: true
+      enableValidationWebhook: true
+      ignoreFields: [status]
+      status:
+        ownEntries: [{list: ancestors, field: controllerName, setting: ingress_controller}]
+        ownConditions: [Accepted, ResolvedRefs]
   extraContext:
     ingress_controller: haptic.rs/ingress
     server_weight: 100

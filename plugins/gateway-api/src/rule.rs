@@ -144,8 +144,8 @@ impl Translator<'_> {
             RouteKind::Grpc => "haptic-unavailable",
             RouteKind::Stream => "none",
         };
-        let timeout = self.settings().timeout;
-        let shared = self.filters(&rule.filters, Filters { timeout, ..Filters::default() });
+        let timing = self.settings().filters;
+        let shared = self.filters(&rule.filters, timing);
         let mut targets = Vec::new();
         for reference in &rule.backend_refs {
             let filters = self.filters(filters_of(reference), shared.clone());

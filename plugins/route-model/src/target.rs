@@ -33,6 +33,14 @@ impl Target {
         Self { backend: backend.to_owned(), ..Self::default() }
     }
 
+    /// Returns an error unless the maps can hold the targets of the route `name`.
+    pub fn check_sizes(targets: &[Self], name: &str) -> Result<(), String> {
+        if targets.iter().map(|it| it.encode(name).len()).sum::<usize>() > Self::MAX_SHARED_BYTES {
+            return Err("its backends and filters exceed 12,000 bytes; shorten the filters".to_owned());
+        }
+        Ok(())
+    }
+
     pub fn restricts_access(&self) -> bool {
         self.guard || self.policy.restricts_access()
     }

@@ -48,6 +48,7 @@ pub enum Reason {
     InvalidKind,
     InvalidParameters,
     InvalidRouteKinds,
+    ListenerNotUsable,
     ListenersNotResolved,
     ListenersNotValid,
     NoMatchingListenerHostname,
@@ -65,6 +66,7 @@ pub enum Reason {
     UnsupportedAddress,
     UnsupportedProtocol,
     UnsupportedValue,
+    UnsupportedVersion,
 }
 
 impl Finding {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use route_model::regex;
+use route_model::{Filters, regex};
 use serde::Deserialize;
 use serde_json::Value;
 use translation::text_of;
@@ -28,18 +28,18 @@ pub(super) struct Retry {
 
 #[derive(Default)]
 pub(super) struct RuleSettings {
-    pub(super) timeout: Option<u64>,
+    pub(super) filters: Filters,
     /// The number of retries and their conditions, separated by spaces.
     pub(super) retry: String,
-    /// Why the rule is served without its retries.
+    /// The setting without which the rule is served, and the reason.
     pub(super) limitation: Option<String>,
 }
 
 pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSettings, String> {
     let (request, backend) = (milliseconds(&timeouts.request)?, milliseconds(&timeouts.backend_request)?);
     let limit = |timeout: u64| if timeout == 0 { MAX_MILLISECONDS } else { timeout.min(MAX_MILLISECONDS) };
-    let mut settings =
-        RuleSettings { timeout: request.into_iter().chain(backend).map(limit).min(), ..RuleSettings::default() };
+    let filters = Filters { timeout: request.into_iter().chain(backend).map(limit).min(), ..Filters::default() };
+    let mut settings = RuleSettings { filters, ..RuleSettings::default() };
     let Some(retry) = retry else { return Ok(settings) };
     let attempts = if retry.attempts.is_null() || retry.attempts == 0 { Some(2) } else { retry.attempts.as_u64() };
     let codes: BTreeSet<String> = retry.codes.iter().map(text_of).collect();
@@ -59,7 +59,7 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
 }
 
 /// Parses a duration of GEP-2257.
-fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
+pub(super) fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
     if duration.is_null() {
         return Ok(None);
     }

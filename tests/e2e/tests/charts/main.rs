@@ -20,6 +20,7 @@ mod previous_release;
 mod published;
 mod reference;
 mod release;
+mod route_policies;
 mod traffic;
 mod webhook;
 

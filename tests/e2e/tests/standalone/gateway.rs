@@ -1,13 +1,20 @@
 //! The library `gateway` in standalone mode, with real requests. The official suite runs in `make conformance`.
 
 mod access;
+mod addresses;
+mod backends;
 mod churn;
 mod clients;
 mod filters;
 mod guide;
 mod invalid;
+mod policies;
+mod policy_churn;
 mod precedence;
 mod services;
+mod statuses;
+mod tables;
+mod timing;
 mod tls;
 
 use std::net::SocketAddr;
