@@ -15,7 +15,7 @@ spec:
       optional: true
       indexBy: [metadata.name]
       ignoreFields: [status]
-      status: {ownConditions: [Accepted]}
+      status: {ownConditions: [Accepted, SupportedVersion]}
     gateways:
       apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
       resources: gateways
@@ -39,7 +39,7 @@ spec:
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
-        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid, Programmed, BackendsAvailable]
     grpcroutes:
       apiVersion: gateway.networking.k8s.io/v1
       resources: grpcroutes
@@ -48,7 +48,7 @@ spec:
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
-        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid, Programmed, BackendsAvailable]
     tlsroutes:
       apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1alpha3, gateway.networking.k8s.io/v1alpha2]
       resources: tlsroutes
@@ -57,7 +57,7 @@ spec:
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
-        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid, Programmed, BackendsAvailable]
     tcproutes:
       apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1alpha2]
       resources: tcproutes
@@ -66,7 +66,7 @@ spec:
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
-        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid]
+        ownConditions: [Accepted, ResolvedRefs, PartiallyInvalid, Programmed, BackendsAvailable]
     referencegrants:
       apiVersions: [gateway.networking.k8s.io/v1, gateway.networking.k8s.io/v1beta1]
       resources: referencegrants
@@ -101,9 +101,14 @@ spec:
       labels: {}
       annotations: {}
       external_traffic_policy: ""
+      ip_family_policy: ""
+      ip_families: []
+      load_balancer_class: ""
+      source_ranges: []
       aliases: false
     gateway_ports: {first: 20000, count: 1000}
     gateway_addresses: []
+    shared_gateways: []
   extraContextSchema:
     gateway_controller: {description: The `spec.controllerName` of the GatewayClasses to serve., type: string, minLength: 1}
     gateway_services:
@@ -119,6 +124,16 @@ spec:
           type: object
           additionalProperties: {type: string}
         external_traffic_policy: {description: The `externalTrafficPolicy` of the Services., type: string, enum: ["", Cluster, Local]}
+        ip_family_policy:
+          description: The `ipFamilyPolicy` of the Services.
+          type: string
+          enum: ["", SingleStack, PreferDualStack, RequireDualStack]
+        ip_families: {description: The `ipFamilies` of the Services., type: array, maxItems: 2, items: {type: string, enum: [IPv4, IPv6]}}
+        load_balancer_class: {description: The `loadBalancerClass` of new Services of the type LoadBalancer., type: string}
+        source_ranges:
+          description: The `loadBalancerSourceRanges` of Services of the type LoadBalancer.
+          type: array
+          items: {type: string, minLength: 1}
         aliases:
           description: Also creates an ExternalName Service in the Gateway's namespace. Needs `ownedResources.services` with the scope `Cluster`.
           type: boolean
@@ -133,6 +148,11 @@ spec:
       type: array
       maxItems: 16
       items: {type: string, minLength: 1}
+    shared_gateways:
+      description: >-
+        Gateways, as `NAMESPACE/NAME`, that get no Service. Their HTTP and HTTPS listeners share the addresses and ports of the Ingresses.
+      type: array
+      items: {type: string, pattern: "^[a-z0-9-]+/[a-z0-9.-]+$"}
   validationTests:
     gateway-routes-need-a-grant-for-other-namespaces:
       # Pinned, so that the operator's settings cannot fail the library's own tests.
