@@ -23,7 +23,8 @@ pub struct Route {
     /// The [`Lookup::claims`] that earlier routes of the same object have.
     #[serde(default)]
     pub claimed: Vec<String>,
-    /// Whether any other route with the same host and path wins, without a finding.
+    /// Whether any other route with the same host and path wins, without a finding. On a listener, the route
+    /// gets the requests that the others do not match.
     #[serde(default)]
     pub yields: bool,
 }
@@ -86,7 +87,9 @@ impl Route {
             PathType::Exact => format!("{}/?", lookup.path),
             _ => format!("{}/", lookup.path.trim_end_matches('/')),
         };
-        (entries.value, entries.order) = (self.value(lookup, key.len())?, self.matching.order());
+        entries.value = self.value(lookup, key.len())?;
+        // The ranks of a match are never positive.
+        entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
         entries.check_readings(format!("{listener}|"));
         self.hosts.iter().for_each(|host| entries.join("routes.map", format!("{listener}|{host}|{key}"), None));
         Ok(entries)
@@ -115,7 +118,6 @@ impl Route {
             _ if self.name.is_empty() && self.is_plain() => return Ok(()),
             _ if self.name.is_empty() => "a route with filters, a policy, tests or a pattern needs a name",
             Some(_) if !is_plain => "a route on a listener needs the type exact or prefix; use a test for a regex",
-            Some(_) if self.yields => "a route on a listener cannot yield",
             None if self.name.matches('/').count() != 1 => "a route's name must be NAMESPACE/NAME",
             // The check of a path's other readings does not evaluate tests and weights in these maps.
             None if is_conditional && self.targets.iter().any(Target::restricts_access) => {
