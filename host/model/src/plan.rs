@@ -157,6 +157,19 @@ pub struct MapEntry {
     pub guard: bool,
 }
 
+impl MapEntry {
+    /// The number of hexadecimal digits in the key of a fragment.
+    pub const FRAGMENT_DIGITS: usize = 32;
+
+    /// Returns whether the key is `@` and a digest. Such an entry holds text to which other entries of its map refer, so
+    /// a worker receives it before all of them and loses it after them.
+    pub fn is_fragment(key: &str) -> bool {
+        let is_digest =
+            |text: &str| text.len() == Self::FRAGMENT_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit());
+        key.strip_prefix('@').is_some_and(is_digest)
+    }
+}
+
 /// A sorted list of backend names.
 pub type BackendNames = Arc<Vec<Arc<str>>>;
 
