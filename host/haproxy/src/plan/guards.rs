@@ -101,7 +101,7 @@ impl<'a> MapGuards<'a> {
                 _ => {}
             }
         }
-        guards.uncovers |= !known.is_empty();
+        guards.uncovers |= known.keys().any(|key| !MapEntry::is_fragment(key));
         guards.lifted.extend(known.into_values().filter(|entry| entry.guard));
         guards
     }

@@ -13,10 +13,13 @@ use haptic_model::{FilePath, MapEntry, Op};
 pub(super) struct MapOps {
     /// Replacements of sensitive maps, which hold the credentials that guards refer to.
     pub(super) sensitive: Vec<Op>,
+    /// New fragments, to which any other entry may refer.
+    pub(super) fragment_upserts: Vec<Op>,
     pub(super) guard_upserts: Vec<Op>,
     pub(super) upserts: Vec<Op>,
     pub(super) deletes: Vec<Op>,
     pub(super) guard_deletes: Vec<Op>,
+    pub(super) fragment_deletes: Vec<Op>,
     /// The maps in `upserts` whose replacement changes a guard.
     pub(super) replaced_guards: Vec<FilePath>,
     /// The guard entries that are new or have a new value.
@@ -43,7 +46,9 @@ impl MapOps {
     /// Returns the operations that delete entries, in order. They follow [`Self::upserts`].
     pub(super) fn deletes(&self) -> impl Iterator<Item = &Op> {
         let follows_others = !(self.upserts.is_empty() && self.deletes.is_empty());
-        self.deletes.iter().chain(barrier(!self.guard_deletes.is_empty() && follows_others)).chain(&self.guard_deletes)
+        let guards = barrier(!self.guard_deletes.is_empty() && follows_others).into_iter().chain(&self.guard_deletes);
+        let fragments = barrier(!self.fragment_deletes.is_empty()).into_iter().chain(&self.fragment_deletes);
+        self.deletes.iter().chain(guards).chain(fragments)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Op> {
@@ -52,7 +57,7 @@ impl MapOps {
 
     /// Returns the first operations, which do not depend on any other.
     pub(super) fn restrictions(&self) -> impl Iterator<Item = &Op> {
-        self.sensitive.iter().chain(&self.guard_upserts)
+        self.sensitive.iter().chain(&self.fragment_upserts).chain(&self.guard_upserts)
     }
 
     pub(super) fn changes_guards(&self) -> bool {

@@ -193,14 +193,15 @@ impl<'a> Steps<'a> {
     }
 
     fn into_guards(mut self) -> Self {
-        self.adds.retain(|entry| entry.guard);
+        self.adds.retain(|entry| entry.guard || MapEntry::is_fragment(&entry.key));
         self.sets.retain(|entry| entry.guard);
         Self { dels: Vec::new(), ..self }
     }
 
-    /// Returns whether the new entries are appended in their order, although guards go first and longer ones earlier.
+    /// Returns whether the new entries are appended in their order, although fragments go first, and then the longer guards.
     fn keep_their_order(&self) -> bool {
-        self.adds.is_sorted_by_key(|entry| Reverse(entry.guard.then(|| entry.key.len())))
+        let rank = |entry: &MapEntry| (MapEntry::is_fragment(&entry.key), entry.guard.then(|| entry.key.len()));
+        self.adds.is_sorted_by_key(|entry| Reverse(rank(entry)))
     }
 
     fn all(&self) -> impl Iterator<Item = &MapEntry> {
@@ -215,7 +216,9 @@ impl<'a> Steps<'a> {
             |entry: &MapEntry| Op::MapAdd { map: map.clone(), key: entry.key.clone(), value: entry.value.clone() };
         let sets = self.sets.into_iter().map(|entry| (entry, set(entry)));
         for (entry, op) in sets.chain(self.adds.into_iter().map(|entry| (entry, add(entry)))) {
-            if entry.guard {
+            if MapEntry::is_fragment(&entry.key) {
+                script.maps.fragment_upserts.push(op);
+            } else if entry.guard {
                 script.maps.set_guards.push(entry.clone());
                 script.maps.guard_upserts.push(op);
             } else if self.guarded.contains(&*entry.key) {
@@ -226,7 +229,11 @@ impl<'a> Steps<'a> {
             }
         }
         for entry in self.dels {
-            let step = if entry.guard { &mut script.maps.guard_deletes } else { &mut script.maps.deletes };
+            let step = match entry.guard {
+                _ if MapEntry::is_fragment(&entry.key) => &mut script.maps.fragment_deletes,
+                true => &mut script.maps.guard_deletes,
+                false => &mut script.maps.deletes,
+            };
             step.push(Op::MapDel { map: map.clone(), key: entry.key.clone() });
         }
     }

@@ -54,6 +54,7 @@ struct Comparison<'a> {
 #[derive(Default)]
 struct Steps<'a> {
     sensitive: Vec<Edit<'a>>,
+    fragment_upserts: Vec<Edit<'a>>,
     guard_upserts: Vec<Edit<'a>>,
     /// Ordered maps with their new guards and no other change.
     guarded_maps: Vec<(&'a FilePath, Vec<MapEntry<'a>>)>,
@@ -61,6 +62,7 @@ struct Steps<'a> {
     deletes: Vec<Edit<'a>>,
     final_maps: Vec<(&'a FilePath, Vec<MapEntry<'a>>)>,
     guard_deletes: Vec<Edit<'a>>,
+    fragment_deletes: Vec<Edit<'a>>,
 }
 
 // === impl OldWorker ===
@@ -131,7 +133,8 @@ impl<'a> Comparison<'a> {
         }
         let mut own = Steps::default();
         self.plan_unordered(&mut own);
-        steps.sensitive.extend([own.deletes, own.guard_deletes, own.guard_upserts, own.upserts].into_iter().flatten());
+        let edits = [own.fragment_upserts, own.deletes, own.guard_deletes, own.guard_upserts, own.upserts];
+        steps.sensitive.extend(edits.into_iter().flatten().chain(own.fragment_deletes));
     }
 
     fn plan_unordered(&self, steps: &mut Steps<'a>) {
@@ -143,11 +146,12 @@ impl<'a> Comparison<'a> {
                 Some(known) if known == value || self.keeps(key) => continue,
                 Some(_) => Edit::Set { map, key, value },
             };
-            if self.set.contains(key) { &mut steps.guard_upserts } else { &mut steps.upserts }.push(edit);
+            let step = if self.set.contains(key) { &mut steps.guard_upserts } else { &mut steps.upserts };
+            if is_fragment(key) { &mut steps.fragment_upserts } else { step }.push(edit);
         }
         for &(key, _) in self.held.iter().filter(|(key, _)| held.contains_key(key) && !self.keeps(key)) {
             let step = if self.lifted.contains(key) { &mut steps.guard_deletes } else { &mut steps.deletes };
-            step.push(Edit::Delete { map, key });
+            if is_fragment(key) { &mut steps.fragment_deletes } else { step }.push(Edit::Delete { map, key });
         }
     }
 
@@ -172,8 +176,13 @@ impl<'a> Comparison<'a> {
     }
 
     fn keeps(&self, key: &str) -> bool {
-        self.keeps_lifted && self.lifted.contains(key)
+        // A guard that stays may refer to any fragment.
+        self.keeps_lifted && (self.lifted.contains(key) || is_fragment(key))
     }
+}
+
+fn is_fragment(key: &str) -> bool {
+    haptic_model::MapEntry::is_fragment(key)
 }
 
 // === impl Steps ===
@@ -183,6 +192,7 @@ impl Steps<'_> {
         self.guard_upserts.sort_by_key(|edit| Reverse(edit.key().len()));
         self.guard_deletes.sort_by_key(|edit| edit.key().len());
         relay.edit(&self.sensitive).await?;
+        relay.edit(&self.fragment_upserts).await?;
         relay.edit(&self.guard_upserts).await?;
         for (map, entries) in &self.guarded_maps {
             relay.replace(map, entries).await?;
@@ -196,6 +206,10 @@ impl Steps<'_> {
         if !self.guard_deletes.is_empty() {
             relay.pause_threads().await?;
         }
-        relay.edit(&self.guard_deletes).await
+        relay.edit(&self.guard_deletes).await?;
+        if !self.fragment_deletes.is_empty() {
+            relay.pause_threads().await?;
+        }
+        relay.edit(&self.fragment_deletes).await
     }
 }

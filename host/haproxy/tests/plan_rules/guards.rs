@@ -64,6 +64,24 @@ fn guards_arrive_first_and_leave_last_across_maps() {
 }
 
 #[test]
+fn fragments_arrive_before_guards_and_leave_after_them() {
+    const OLD: &str = "@00000000000000000000000000000000";
+    const NEW: &str = "@11111111111111111111111111111111";
+    const LONG: &str = "/a/path/that/is/longer/than/a/fragment";
+    let old = maps(&[], &[("/old", "deny"), (OLD, "a")]);
+    let next = maps(&[], &[(LONG, "deny"), (NEW, "b")]);
+    let expected = [
+        &format!("map_add {PREFIX} {NEW} b"),
+        &format!("map_add {PREFIX} {LONG} deny"),
+        "barrier",
+        "map_del maps/path.map /old",
+        "barrier",
+        &format!("map_del {PREFIX} {OLD}"),
+    ];
+    runtime(&on_3_0(&old, &next), &expected);
+}
+
+#[test]
 fn entry_loses_its_guard_only_after_other_entries_are_deleted() {
     let (old, next) = (maps(&[("/a", "deny")], &[("/", "b1")]), maps(&[("/a", "b1")], &[]));
     runtime(&on_3_0(&old, &next), &["map_del maps/path.map /", "barrier", "map_set maps/exact.map /a b1"]);
