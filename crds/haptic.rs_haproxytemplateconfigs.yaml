@@ -806,6 +806,24 @@ spec:
                       maxLength: 4096
                       nullable: true
                       type: string
+                    lenientAdmission:
+                      description: |-
+                        For kinds that may be applied in any order, or belong to other controllers. The webhook then denies a write only
+                        for errors of the object itself, and allows deletions. Writes are also allowed while no controller responds.
+                        Default: every new error denies a write.
+                      nullable: true
+                      properties:
+                        warnReasons:
+                          description: |-
+                            The reasons of errors that depend on other objects, such as `UnresolvedReference`. The webhook allows such a
+                            write with a warning.
+                          items:
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                      type: object
                     namespaces:
                       description: 'Watch only objects in these namespaces. Default: all namespaces.'
                       items:

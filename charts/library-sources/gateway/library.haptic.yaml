@@ -36,6 +36,11 @@ spec:
       resources: httproutes
       kind: HTTPRoute
       optional: true
+      enableValidationWebhook: true
+      # Gateway API allows any order of applying objects, so the errors that depend on other objects must not deny a write.
+      lenientAdmission: &lenient
+        warnReasons: [NoMatchingParent, NotAllowedByListeners, NoMatchingListenerHostname, ListenerNotUsable, HostnameConflict,
+          RouteConflict, UnresolvedReference, ReferenceNotPermitted, RefNotPermitted, BackendNotFound]
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
@@ -45,6 +50,8 @@ spec:
       resources: grpcroutes
       kind: GRPCRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission: *lenient
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
@@ -54,6 +61,8 @@ spec:
       resources: tlsroutes
       kind: TLSRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission: *lenient
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
@@ -63,6 +72,8 @@ spec:
       resources: tcproutes
       kind: TCPRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission: *lenient
       ignoreFields: [status]
       status:
         ownEntries: [{list: parents, field: controllerName, setting: gateway_controller}]
@@ -77,6 +88,8 @@ spec:
       resources: backendtlspolicies
       kind: BackendTLSPolicy
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission: {warnReasons: [Conflicted, TargetNotFound, NoValidCACertificate, UnresolvedReference]}
       ignoreFields: [status]
       status:
         ownEntries: [{list: ancestors, field: controllerName, setting: gateway_controller}]
@@ -105,6 +118,7 @@ spec:
       ip_families: []
       load_balancer_class: ""
       source_ranges: []
+      inherited: {type: "", load_balancer_class: "", source_ranges: [], annotations: {}}
       aliases: false
     gateway_ports: {first: 20000, count: 1000}
     gateway_addresses: []
@@ -134,6 +148,16 @@ spec:
           description: The `loadBalancerSourceRanges` of Services of the type LoadBalancer.
           type: array
           items: {type: string, minLength: 1}
+        inherited:
+          description: >-
+            Settings for Services that have no load balancer yet. A load balancer keeps those that it was created with. The chart
+            derives them from the Service of the Ingresses.
+          type: object
+          properties:
+            type: {description: Replaces `type`., type: string, enum: ["", NodePort, ClusterIP]}
+            load_balancer_class: {description: The default of `load_balancer_class`., type: string}
+            source_ranges: {description: The default of `source_ranges`., type: array, items: {type: string, minLength: 1}}
+            annotations: {description: Defaults for `annotations`., type: object, additionalProperties: {type: string}}
         aliases:
           description: Also creates an ExternalName Service in the Gateway's namespace. Needs `ownedResources.services` with the scope `Cluster`.
           type: boolean

@@ -36,8 +36,8 @@ pub use config::{
     IngressStatus, LeaderElection, LibraryRef, PluginRef, PodSelector, RawText, RenderGate, SecretRef, ServiceRef,
     Templating, UnitFailure, Validator,
 };
-pub use crds::{crds, manifests};
-pub use decode::{FieldError, Kind, ManifestSource, decode, nearest};
+pub use crds::{crds, manifest, manifests};
+pub use decode::{FieldError, Kind, ManifestSource, decode, nearest, validate};
 pub use http_source::HttpSource;
 pub use library::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, HAProxyTemplateLibraryStatus, Requirements};
 pub use ownership::{OwnEntries, OwnedResource, OwnedScope, StatusOwnership};
@@ -52,7 +52,7 @@ pub use published::{
 };
 pub use request_test::{BackendResponse, ExpectedBackendRequest, ExpectedOutcome, TestRequest};
 pub use status::{Condition, ConditionStatus, condition};
-pub use templates::{FileTemplate, MapTemplate, StorePolicy, TemplateText, WatchedResource};
+pub use templates::{FileTemplate, LenientAdmission, MapTemplate, StorePolicy, TemplateText, WatchedResource};
 pub use units::{Bytes, Duration, InvalidBytes, InvalidDuration};
 pub use validation_test::{Assertion, AssertionType, HttpResource, ValidationTest};
 

@@ -103,6 +103,11 @@ pub struct WatchedResource {
     /// Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub enable_validation_webhook: bool,
+    /// For kinds that may be applied in any order, or belong to other controllers. The webhook then denies a write only
+    /// for errors of the object itself, and allows deletions. Writes are also allowed while no controller responds.
+    /// Default: every new error denies a write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lenient_admission: Option<LenientAdmission>,
     /// Allow templates to write the status of these objects with `status()`. An empty value is enough if no other
     /// controller writes to the same lists. Default: not allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -113,6 +118,17 @@ pub struct WatchedResource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = r"^[A-Za-z0-9]+(\.[A-Za-z0-9]+)*$"))]
     pub address_list: Option<String>,
+}
+
+/// The settings of admission for a kind whose writes are denied only for errors of the object itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LenientAdmission {
+    /// The reasons of errors that depend on other objects, such as `UnresolvedReference`. The webhook allows such a
+    /// write with a warning.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 128)))]
+    pub warn_reasons: Vec<String>,
 }
 
 /// How the objects of a watched resource are cached.

@@ -22,6 +22,7 @@ mod verdict;
 use std::{sync::Arc, time::Duration};
 
 use compare::ReviewContext;
+use haptic_api::LenientAdmission;
 use haptic_model::{Finding, MinorVersion, ObjectRef};
 use haptic_render::Memo;
 use haptic_store::{RawChange, Read};
@@ -49,6 +50,8 @@ pub struct Proposal {
     pub object: ObjectRef,
     /// The change to each watched resource that the object may belong to.
     pub changes: Vec<(Arc<str>, RawChange)>,
+    /// Set if only errors of the object itself deny the write.
+    pub lenient: Option<LenientAdmission>,
 }
 
 /// The result of reviewing one proposal.
@@ -85,6 +88,13 @@ pub struct Admission {
 impl Proposal {
     fn is_deletion(&self) -> bool {
         self.changes.iter().all(|(_, change)| matches!(change, RawChange::Delete(_)))
+    }
+
+    /// Returns whether a new error of a unit is only a warning for this write.
+    fn tolerates(&self, error: &Finding) -> bool {
+        self.lenient.as_ref().is_some_and(|lenient| {
+            error.object.as_ref() != Some(&self.object) || lenient.warn_reasons.iter().any(|it| it == error.reason())
+        })
     }
 }
 

@@ -31,6 +31,7 @@ pub struct WatchedResource {
     pub optional: bool,
     /// Whether the admission webhook validates writes to these objects.
     pub admission: bool,
+    pub lenient_admission: Option<api::LenientAdmission>,
     pub store: api::StorePolicy,
 }
 
@@ -63,6 +64,7 @@ impl WatchedResource {
             debounce: spec.debounce_interval.get(),
             optional: spec.optional,
             admission: spec.enable_validation_webhook,
+            lenient_admission: spec.lenient_admission.clone(),
             store: spec.store,
         };
         if resource.store == api::StorePolicy::OnDemand {

@@ -143,7 +143,7 @@ impl Admission {
             let Some(again) = self.states(review) else { return Ok(None) };
             states = again;
         }
-        let errors = states.new_errors();
+        let errors = states.new_errors(review.proposals);
         let failed_read = states.failed_read().cloned();
         if !errors.is_empty() {
             // A batch is split first, so that the unaffected proposals still get a decision.

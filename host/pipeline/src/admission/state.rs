@@ -102,15 +102,19 @@ impl States {
         all.find(|finding| finding.code == FindingCode::ReadFailed)
     }
 
-    /// Returns the errors that appear only in the proposed state.
-    pub(super) fn new_errors(&self) -> Vec<Finding> {
-        self.new_findings(is_error)
+    /// Returns the errors that appear only in the proposed state and deny one of the writes.
+    pub(super) fn new_errors(&self, proposals: &[&Proposal]) -> Vec<Finding> {
+        self.new_findings(|finding| self.denies(finding, proposals))
+    }
+
+    fn denies(&self, finding: &Finding, proposals: &[&Proposal]) -> bool {
+        is_error(finding) && (self.after.is_err() || !proposals.iter().all(|proposal| proposal.tolerates(finding)))
     }
 
     /// Returns the warnings for the client: new warnings, and all findings about the proposed objects that do not deny
     /// the write.
     pub(super) fn warnings(&self, proposals: &[&Proposal]) -> Vec<Finding> {
-        let mut warnings = self.new_findings(|finding| !is_error(finding));
+        let mut warnings = self.new_findings(|finding| !self.denies(finding, proposals));
         warnings.extend(self.skipped.iter().cloned());
         let own =
             |finding: &&Finding| proposals.iter().any(|proposal| finding.object.as_ref() == Some(&proposal.object));

@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod lenient;
 mod scoped;
 mod split;
 mod undetermined;
@@ -189,13 +190,14 @@ fn with(mut object: Value, field: &str, value: &str) -> Value {
 fn write(object: &Value) -> Proposal {
     let object = raw(object);
     let resource = if &*object.kind == "Secret" { "secrets" } else { "services" };
-    Proposal { object: object.reference(), changes: vec![(resource.into(), RawChange::Upsert(object))] }
+    Proposal { object: object.reference(), changes: vec![(resource.into(), RawChange::Upsert(object))], lenient: None }
 }
 
 fn delete(object: &Value) -> Proposal {
     let object = raw(object);
     let resource = if &*object.kind == "Secret" { "secrets" } else { "services" };
-    Proposal { object: object.reference(), changes: vec![(resource.into(), RawChange::Delete(object.key()))] }
+    let changes = vec![(resource.into(), RawChange::Delete(object.key()))];
+    Proposal { object: object.reference(), changes, lenient: None }
 }
 
 fn allowed(decision: &AdmissionDecision) -> &[Finding] {

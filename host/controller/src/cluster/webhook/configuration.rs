@@ -41,8 +41,16 @@ pub struct WebhookNames {
 pub struct WebhookConfiguration {
     names: WebhookNames,
     namespace: String,
-    /// Rules by the namespaces they apply to. An empty set means all namespaces.
-    rules: BTreeMap<BTreeSet<String>, BTreeSet<Rule>>,
+    rules: BTreeMap<WebhookScope, BTreeSet<Rule>>,
+}
+
+/// The settings that the rules of one webhook share.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct WebhookScope {
+    /// Whether the kinds have `lenientAdmission`.
+    is_lenient: bool,
+    /// An empty set means all namespaces.
+    namespaces: BTreeSet<String>,
 }
 
 /// Group, plural name, and versions.
@@ -74,10 +82,10 @@ impl WebhookConfiguration {
             .rules
             .iter()
             .enumerate()
-            .map(|(index, (namespaces, rules))| {
+            .map(|(index, (scope, rules))| {
                 let label =
                     if several { format!("admission-{index}.haptic.rs") } else { "admission.haptic.rs".to_owned() };
-                self.webhook(&label, namespaces, rules)
+                self.webhook(&label, scope, rules)
             })
             .collect();
         let metadata = ObjectMeta { name: Some(name), ..ObjectMeta::default() };
@@ -90,7 +98,7 @@ impl WebhookConfiguration {
         format!("---\n{yaml}")
     }
 
-    fn webhook(&self, name: &str, namespaces: &BTreeSet<String>, rules: &BTreeSet<Rule>) -> ValidatingWebhook {
+    fn webhook(&self, name: &str, scope: &WebhookScope, rules: &BTreeSet<Rule>) -> ValidatingWebhook {
         let service = ServiceReference {
             name: self.names.service.clone(),
             namespace: self.namespace.clone(),
@@ -98,20 +106,25 @@ impl WebhookConfiguration {
             port: Some(443),
         };
         let ca_bundle = self.names.ca_bundle.clone().map(ByteString);
+        let (operations, failure_policy): (&[&str], _) = if scope.is_lenient {
+            (&["CREATE", "UPDATE"], FailurePolicy::Ignore)
+        } else {
+            (&["CREATE", "UPDATE", "DELETE"], self.names.failure_policy)
+        };
         let rules = rules.iter().cloned().map(|(group, resources, versions)| RuleWithOperations {
             api_groups: Some(vec![group]),
             api_versions: Some(versions),
             resources: Some(vec![resources]),
-            operations: Some(["CREATE", "UPDATE", "DELETE"].map(str::to_owned).into()),
+            operations: Some(operations.iter().copied().map(str::to_owned).collect()),
             scope: Some("*".to_owned()),
         });
         ValidatingWebhook {
             name: name.to_owned(),
             admission_review_versions: vec!["v1".to_owned()],
             client_config: WebhookClientConfig { service: Some(service), ca_bundle, url: None },
-            failure_policy: Some(self.names.failure_policy.name().to_owned()),
+            failure_policy: Some(failure_policy.name().to_owned()),
             match_policy: Some("Equivalent".to_owned()),
-            namespace_selector: Some(self.namespace_selector(namespaces)),
+            namespace_selector: Some(self.namespace_selector(&scope.namespaces)),
             rules: Some(rules.collect()),
             side_effects: "None".to_owned(),
             timeout_seconds: Some(10),
@@ -150,7 +163,7 @@ impl FailurePolicy {
 type Coverage = (Vec<String>, Option<BTreeSet<String>>);
 
 /// Builds one rule per kind. If several resources watch a kind, the rule covers all their namespaces and versions.
-fn rules(watched: &[WatchedResource]) -> BTreeMap<BTreeSet<String>, BTreeSet<Rule>> {
+fn rules(watched: &[WatchedResource]) -> BTreeMap<WebhookScope, BTreeSet<Rule>> {
     // Keyed by group and plural name.
     let mut kinds: BTreeMap<(String, String), Coverage> = BTreeMap::new();
     for resource in watched.iter().filter(|resource| resource.admission) {
@@ -169,9 +182,12 @@ fn rules(watched: &[WatchedResource]) -> BTreeMap<BTreeSet<String>, BTreeSet<Rul
             }
         }
     }
-    let mut rules: BTreeMap<BTreeSet<String>, BTreeSet<Rule>> = BTreeMap::new();
+    let mut rules: BTreeMap<WebhookScope, BTreeSet<Rule>> = BTreeMap::new();
     for ((group, resources), (versions, namespaces)) in kinds {
-        rules.entry(namespaces.unwrap_or_default()).or_default().insert((group, resources, versions));
+        let mut enabled = watched.iter().filter(|resource| resource.admission && resource.is_of(&group, &resources));
+        let is_lenient = enabled.all(|resource| resource.lenient_admission.is_some());
+        let scope = WebhookScope { is_lenient, namespaces: namespaces.unwrap_or_default() };
+        rules.entry(scope).or_default().insert((group, resources, versions));
     }
     rules
 }

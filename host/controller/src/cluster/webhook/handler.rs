@@ -147,6 +147,9 @@ impl Handler {
         }
         let proposed = reviewer.registered.propose(&request)?;
         drop(permit);
+        if request.operation == Operation::Delete && proposed.proposal.lenient.is_some() {
+            return Ok((request.uid, AdmissionDecision::Allowed { warnings: Vec::new() }));
+        }
         let waiting = self.queue.enqueue(proposed.proposal.clone()).map_err(|_| ReviewError::QueueFull)?;
         let remaining = budget.saturating_sub(started.elapsed());
         let decision = match waiting.decision(remaining).await {

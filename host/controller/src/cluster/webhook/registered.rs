@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use haptic_api::LenientAdmission;
 use haptic_model::{ObjectRef, SourceLocation};
 use haptic_pipeline::admission::Proposal;
 use haptic_store::{RawChange, RawKey, RawObject};
@@ -62,7 +63,8 @@ impl RegisteredResources {
                 name: object.name.clone(),
             };
             let changes = self.of(request).map(|pinned| (pinned.resource.name.clone(), RawChange::Delete(key.clone())));
-            return Ok(Proposed { proposal: Proposal { object, changes: changes.collect() }, other_version: false });
+            let proposal = Proposal { object, changes: changes.collect(), lenient: self.lenient(request) };
+            return Ok(Proposed { proposal, other_version: false });
         }
         let mut value = request.object.clone().ok_or(ProposalError::NoObject)?;
         if !value.is_object() {
@@ -79,7 +81,16 @@ impl RegisteredResources {
             changes.push((pinned.resource.name.clone(), RawChange::Upsert(object)));
         }
         let object = raw(&value, namespace)?.reference();
-        Ok(Proposed { proposal: Proposal { object, changes }, other_version })
+        Ok(Proposed { proposal: Proposal { object, changes, lenient: self.lenient(request) }, other_version })
+    }
+
+    /// Returns the `lenientAdmission` of the request's kind, if every resource that enables admission has one.
+    fn lenient(&self, request: &Request) -> Option<LenientAdmission> {
+        let mut warn_reasons = Vec::new();
+        for pinned in self.of(request).filter(|pinned| pinned.resource.admission) {
+            warn_reasons.extend_from_slice(&pinned.resource.lenient_admission.as_ref()?.warn_reasons);
+        }
+        Some(LenientAdmission { warn_reasons })
     }
 
     fn of<'a>(&'a self, request: &'a Request) -> impl Iterator<Item = &'a ResolvedResource> {

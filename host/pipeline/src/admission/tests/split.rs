@@ -8,7 +8,7 @@ use super::*;
 use crate::admission::verdict::{ReviewOutcome, decide};
 
 fn proposals(count: usize) -> Vec<Proposal> {
-    (0..count).map(|number| Proposal { object: object(number), changes: Vec::new() }).collect()
+    (0..count).map(|number| Proposal { object: object(number), changes: Vec::new(), lenient: None }).collect()
 }
 
 fn object(number: usize) -> ObjectRef {

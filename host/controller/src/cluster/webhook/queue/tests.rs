@@ -6,7 +6,7 @@ use prometheus_client::{encoding::text::encode, registry::Registry};
 use super::*;
 
 fn proposal(name: &str) -> Proposal {
-    Proposal { object: ObjectRef::new("Service", "shop", name), changes: Vec::new() }
+    Proposal { object: ObjectRef::new("Service", "shop", name), changes: Vec::new(), lenient: None }
 }
 
 fn queue() -> (Arc<AdmissionQueue>, Registry) {
