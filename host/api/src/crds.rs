@@ -1,4 +1,4 @@
-//! The CustomResourceDefinitions of all kinds, from which `crds/` is generated.
+//! The CustomResourceDefinitions of the core's kinds, from which `crds/` is generated.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt as _;
@@ -9,7 +9,7 @@ use crate::{
     HAProxyTemplateLibrary,
 };
 
-/// Returns the CRDs of all kinds, with the user-written kinds first.
+/// Returns the CRDs of this crate's kinds, with the user-written kinds first.
 pub fn crds() -> Vec<CustomResourceDefinition> {
     [
         HAProxyTemplateConfig::crd(),
@@ -31,15 +31,16 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
 
 /// Returns the file name and YAML manifest of each CRD. The output is deterministic.
 pub fn manifests() -> Vec<(String, String)> {
-    crds()
-        .into_iter()
-        .map(|crd| {
-            let file = format!("{}_{}.yaml", crd.spec.group, crd.spec.names.plural);
-            let value = serde_json::to_value(&crd).expect("a CRD is always serializable");
-            let yaml = crate::yaml::write(&sorted(value)).expect("a CRD is always serializable");
-            (file, format!("# Generated from host/api. Do not edit: run `make generate`.\n---\n{yaml}"))
-        })
-        .collect()
+    let definitions = crds().into_iter().map(|crd| serde_json::to_value(crd).expect("a CRD is always serializable"));
+    definitions.map(|definition| manifest(definition, "host/api")).collect()
+}
+
+/// Returns the file name and YAML manifest of a CRD. `origin` names what it is generated from.
+pub fn manifest(definition: Value, origin: &str) -> (String, String) {
+    let text = |pointer| definition.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    let file = format!("{}_{}.yaml", text("/spec/group"), text("/spec/names/plural"));
+    let yaml = crate::yaml::write(&sorted(definition)).expect("a CRD is always serializable");
+    (file, format!("# Generated from {origin}. Do not edit: run `make generate`.\n---\n{yaml}"))
 }
 
 /// Replaces the unsigned integer formats, which the API server does not know and warns about. `minimum` excludes

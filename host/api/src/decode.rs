@@ -59,7 +59,7 @@ pub fn decode<T: Kind>(value: &Value, source: &ManifestSource) -> Result<T, Vec<
 }
 
 /// Validates the value at `path` against a structural schema.
-pub(crate) fn validate(schema: &Value, value: &Value, path: Vec<Step>) -> Vec<FieldError> {
+pub fn validate(schema: &Value, value: &Value, path: Vec<Step>) -> Vec<FieldError> {
     let mut validator = SchemaValidator { kind: "", errors: Vec::new(), path };
     validator.value(schema, value);
     validator.errors

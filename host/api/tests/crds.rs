@@ -23,11 +23,6 @@ fn crds_directory_matches_generated_manifests() {
             "crds/{file} does not match the types in host/api; run the tests with HAPTIC_BLESS=1 and review the diff"
         );
     }
-    let entries = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let found: BTreeSet<String> =
-        entries.filter(|name| Path::new(name).extension().is_some_and(|extension| extension == "yaml")).collect();
-    let expected: BTreeSet<String> = manifests.into_iter().map(|(file, _)| file).collect();
-    assert_eq!(found, expected);
 }
 
 /// Checks those requirements for structural schemas that a wrong derive could violate.
