@@ -104,10 +104,11 @@ pub fn decode_errors<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) 
             "HAProxyTemplateConfig" => object.decode::<HAProxyTemplateConfig>().map(|_| ()),
             "HAProxyTemplateLibrary" => object.decode::<HAProxyTemplateLibrary>().map(|_| ()),
             "HAProxyPlugin" => object.decode::<HAProxyPlugin>().map(|_| ()),
+            kind if library_kinds().any(|known| known == kind) => Ok(()),
             kind => {
                 let message = format!("`{kind}` is not a kind of {}", haptic_api::GROUP);
-                let finding = invalid_config(object, message);
-                Err(vec![finding.hint(format!("use one of {}", USER_KINDS.join(", ")))])
+                let known: Vec<_> = USER_KINDS.into_iter().chain(library_kinds()).collect();
+                Err(vec![invalid_config(object, message).hint(format!("use one of {}", known.join(", ")))])
             }
         };
         findings.extend(decoded.err().into_iter().flatten());
@@ -116,7 +117,14 @@ pub fn decode_errors<'a>(objects: impl IntoIterator<Item = &'a Arc<RawObject>>) 
     findings
 }
 
-/// The kinds that users write. haptic writes the published kinds itself.
+/// Returns the kinds of haptic's API group that the bundled libraries watch. Their templates validate the objects.
+fn library_kinds() -> impl Iterator<Item = &'static str> {
+    let is_own = |version: &str| version.split('/').next() == Some(haptic_api::GROUP);
+    let watched = BUNDLED_LIBRARIES.iter().flat_map(|library| library.spec().watched_resources.values());
+    watched.filter(move |resource| resource.versions().any(is_own)).filter_map(|resource| resource.kind.as_deref())
+}
+
+/// The kinds of a configuration. haptic writes the published kinds itself.
 const USER_KINDS: [&str; 3] = ["HAProxyTemplateConfig", "HAProxyTemplateLibrary", "HAProxyPlugin"];
 
 // === impl ConfigObjects ===
@@ -158,7 +166,7 @@ impl ConfigObjects {
             RawChange::Upsert(object) => object.key(),
             RawChange::Delete(key) => key.clone(),
         };
-        *key.group == *haptic_api::GROUP || self.references.contains(&key)
+        (*key.group == *haptic_api::GROUP && USER_KINDS.contains(&&*key.kind)) || self.references.contains(&key)
     }
 
     /// Returns the display name.
