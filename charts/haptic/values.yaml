@@ -38,10 +38,16 @@ gateway:
   createClass: true
   className: haptic
   controller: haptic.rs/gateway
+  shared: []
   service:
     enabled: true
-    type: LoadBalancer
+    type: ""
+    inherit: true
     externalTrafficPolicy: ""
+    ipFamilyPolicy: ""
+    ipFamilies: []
+    loadBalancerClass: ""
+    loadBalancerSourceRanges: []
     aliases: false
     labels: {}
     annotations: {}
@@ -138,6 +144,10 @@ haproxy:
     https: 8443
   http3:
     enabled: false
+  tracing:
+    otlpEndpoint: ""
+    samplePercent: 100
+    trustedSources: []
   tcpServices: {}
   extraPorts: {}
   hostPorts: {}

@@ -48,12 +48,22 @@ libraries:
 {{- range $name, $resource := .Values.config.watchedResources -}}
 {{- $_ := set $watched $name $resource -}}
 {{- end -}}
+{{- /* RoutePolicies are watched only where their targets are, so that a release that is limited to namespaces stays so. */ -}}
+{{- if and $watched.haptic_routepolicies (not (.Values.config.watchedResources).haptic_routepolicies) -}}
+{{- $namespaces := list -}}
+{{- range pick $watched "ingresses" "gateways" "listenersets" "httproutes" "grpcroutes" "tlsroutes" "tcproutes" -}}
+{{- $namespaces = concat $namespaces (.namespaces | default (list "")) -}}
+{{- end -}}
+{{- if not (has "" $namespaces) -}}
+{{- $_ := set $watched.haptic_routepolicies "namespaces" (uniq $namespaces | sortAlpha) -}}
+{{- end -}}
+{{- end -}}
 {{- toYaml $watched -}}
 {{- end -}}
 
 {{- /*
 The resources that the webhook validates, keyed by RESOURCE.GROUP. Each entry lists all versions and namespaces of the
-resource. No namespaces means all namespaces.
+resource. No namespaces means all namespaces. It is `strict` unless all its watches have `lenientAdmission`.
 */ -}}
 {{- define "haptic.checkedKinds" -}}
 {{- $kinds := dict -}}
@@ -65,6 +75,7 @@ resource. No namespaces means all namespaces.
 {{- $name := printf "%s.%s" $resource.resources ($group | default "core") -}}
 {{- $kind := get $kinds $name | default (dict "group" $group "resource" $resource.resources "versions" list "namespaces" dict) -}}
 {{- $_ := set $kind "versions" (append $kind.versions (splitList "/" . | last) | uniq) -}}
+{{- if not (kindIs "map" $resource.lenientAdmission) -}}{{- $_ := set $kind "strict" true -}}{{- end -}}
 {{- if not $resource.namespaces -}}{{- $_ := set $kind "everywhere" true -}}{{- end -}}
 {{- range $resource.namespaces -}}{{- $_ := set $kind.namespaces . true -}}{{- end -}}
 {{- if $kind.everywhere -}}{{- $_ := set $kind "namespaces" dict -}}{{- end -}}
@@ -116,6 +127,13 @@ resource. No namespaces means all namespaces.
 {{- if (.Values.haproxy.http3).enabled -}}
 {{- $_ := set $own "http3" (dict "enabled" true) -}}
 {{- end -}}
+{{- if (.Values.haproxy.tracing).otlpEndpoint -}}
+{{- $tracing := .Values.haproxy.tracing -}}
+{{- $settings := dict "enabled" true "sample_percent" (dig "samplePercent" 100 $tracing) "trusted_sources" ($tracing.trustedSources | default list) -}}
+{{- /* `merge` would replace a given false or 0. */ -}}
+{{- range $key, $value := $given.request_tracing -}}{{- $_ := set $settings $key $value -}}{{- end -}}
+{{- $_ := set $own "request_tracing" $settings -}}
+{{- end -}}
 {{- $services := dict -}}
 {{- range $name, $service := .Values.haproxy.tcpServices -}}
 {{- if and (kindIs "map" $given.tcp_services) (hasKey $given.tcp_services $name) -}}
@@ -132,7 +150,7 @@ resource. No namespaces means all namespaces.
 
 {{- define "haptic.spec" -}}
 {{- $fullname := include "haptic.fullname" . -}}
-{{- include "haptic.addGatewayAliases" . -}}
+{{- include "haptic.addGatewayServices" . -}}
 {{- $spec := deepCopy .Values.config -}}
 {{- $_ := set $spec "podSelector" (dict "matchLabels" (include "haptic.selector" (list . "haproxy") | fromYaml)) -}}
 {{- $_ := set $spec "credentialsSecretRef" (dict "name" (include "haptic.secrets" . | fromYaml).controller) -}}
@@ -142,6 +160,10 @@ resource. No namespaces means all namespaces.
 {{- end -}}
 {{- with concat $refs ($spec.libraryRefs | default list) -}}{{- $_ := set $spec "libraryRefs" . -}}{{- end -}}
 {{- $_ := set $spec "extraContext" (include "haptic.extraContext" . | fromYaml) -}}
+{{- if (($spec.watchedResources).ingresses).namespaces -}}
+{{- $policies := (include "haptic.watchedResources" . | fromYaml).haptic_routepolicies -}}
+{{- if ($policies).namespaces -}}{{- $_ := set $spec.watchedResources "haptic_routepolicies" $policies -}}{{- end -}}
+{{- end -}}
 {{- /* Plugins are sorted by name. */ -}}
 {{- $plugins := list -}}
 {{- $validators := list -}}

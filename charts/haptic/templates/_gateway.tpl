@@ -28,33 +28,64 @@
 {{- if and $service.aliases (not $service.enabled) -}}
 {{- fail "gateway.service.aliases: an alias points to a Gateway's Service; set gateway.service.enabled, or disable the aliases" -}}
 {{- end -}}
+{{- range list "loadBalancerClass" "loadBalancerSourceRanges" -}}
+{{- if and (get $service .) (has $service.type (list "ClusterIP" "NodePort")) -}}
+{{- fail (printf "gateway.service.%s: a Service of the type %s has no load balancer; remove the value, or set gateway.service.type to LoadBalancer" . $service.type) -}}
+{{- end -}}
+{{- end -}}
+{{- if and (gt (len ($service.ipFamilies | default list)) 1) (not (hasSuffix "DualStack" ($service.ipFamilyPolicy | default ""))) -}}
+{{- fail "gateway.service.ipFamilies: two families need a dual-stack Service; set gateway.service.ipFamilyPolicy to PreferDualStack or RequireDualStack" -}}
+{{- end -}}
+{{- if and .Values.gateway.shared (hasKey $given "shared_gateways") -}}
+{{- fail "config.extraContext.shared_gateways: gateway.shared sets it too; remove one of them" -}}
+{{- end -}}
+{{- include "haptic.checkReusedBalancerType" . -}}
 gateway_controller: {{ .Values.gateway.controller | quote }}
 gateway_services:
   enabled: {{ $service.enabled }}
-  type: {{ $service.type }}
+  type: {{ $service.type | default "LoadBalancer" }}
   selector: {{ include "haptic.selector" (list . "haproxy") | fromYaml | toJson }}
   annotations: {{ $service.annotations | default dict | toJson }}
   labels: {{ $service.labels | default dict | toJson }}
   external_traffic_policy: {{ $service.externalTrafficPolicy | default "" | quote }}
   aliases: {{ $service.aliases }}
+  {{- $optional := dict "ip_family_policy" $service.ipFamilyPolicy "ip_families" $service.ipFamilies
+        "load_balancer_class" $service.loadBalancerClass "source_ranges" $service.loadBalancerSourceRanges
+        "inherited" (include "haptic.inheritedExposure" . | fromYaml) }}
+  {{- range $key, $value := $optional }}
+  {{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
 gateway_ports: {{ toJson .Values.gateway.ports }}
+{{- with .Values.gateway.shared }}
+shared_gateways: {{ toJson . }}
+{{- end }}
 {{- end -}}
 {{- end -}}
 
 {{- /*
-Allows Services outside the release's namespace if the Gateways get aliases. It changes the value `config`, from which
-both the configuration and the RBAC rules are derived.
+Watches the Gateways' Services, because one that seems to be missing counts as new. Allows Services outside the release's
+namespace if the Gateways get aliases. It changes the value `config`, from which both the configuration and the RBAC
+rules are derived.
 */ -}}
-{{- define "haptic.addGatewayAliases" -}}
+{{- define "haptic.addGatewayServices" -}}
 {{- $gateway := .Values.gateway -}}
 {{- $config := .Values.config -}}
+{{- $watch := ($config.watchedResources).services -}}
+{{- if and ($gateway).enabled ($gateway).service.enabled ($watch).namespaces -}}
+{{- $_ := set $watch "namespaces" (append $watch.namespaces .Release.Namespace | uniq) -}}
+{{- end -}}
 {{- if and ($gateway).enabled ($gateway).service.aliases -}}
 {{- $services := dict "apiVersion" "v1" "resources" "services" "scope" "Cluster" -}}
 {{- $_ := set $config "ownedResources" (merge ($config.ownedResources | default dict) (dict "services" $services)) -}}
 {{- end -}}
 {{- end -}}
 
-{{- /* The `first` and `last` pod port behind the Gateways' Services. Without Services, listeners bind their own ports. */ -}}
+{{- /*
+The `first` and `last` pod port behind the Gateways' Services, and their `protocols`. Without Services, listeners bind
+their own ports.
+*/ -}}
 {{- define "haptic.gatewayPorts" -}}
 {{- if and (.Values.gateway).enabled (.Values.gateway).service.enabled -}}
 {{- $ports := .Values.gateway.ports -}}
@@ -64,6 +95,7 @@ both the configuration and the RBAC rules are derived.
 {{- end -}}
 first: {{ int $ports.first }}
 last: {{ $last }}
+protocols: [TCP{{ if (.Values.haproxy.http3).enabled }}, UDP{{ end }}]
 {{- end -}}
 {{- end -}}
 
@@ -73,7 +105,7 @@ last: {{ $last }}
 {{- with $range := include "haptic.gatewayPorts" (first .) | fromYaml -}}
 {{- range $port, $user := $used -}}
 {{- $number := regexFind "[0-9]+" $port | int -}}
-{{- if and (regexMatch "^port .*/TCP$" $port) (ge $number (int $range.first)) (le $number (int $range.last)) -}}
+{{- if and (hasPrefix "port " $port) (has (base $port) $range.protocols) (ge $number (int $range.first)) (le $number (int $range.last)) -}}
 {{- fail (printf "gateway.ports: %s is already used by %s; choose another range" $port $user) -}}
 {{- end -}}
 {{- end -}}

@@ -83,8 +83,24 @@ spec:
             {{- range $haproxy.extraArgs }}
             - {{ . | quote }}
             {{- end }}
-          {{- if or $limits.memory $limits.cpu $haproxy.extraEnv }}
           env:
+            {{- $given := list }}
+            {{- range $haproxy.extraEnv }}
+            {{- $given = append $given .name }}
+            {{- end }}
+            {{- range $name, $field := dict "HAPTIC_NODE" "spec.nodeName" "HAPTIC_ZONE" "metadata.labels['topology.kubernetes.io/zone']" }}
+            {{- if not (has $name $given) }}
+            - name: {{ $name }}
+              valueFrom:
+                fieldRef: {fieldPath: {{ quote $field }}}
+            {{- end }}
+            {{- end }}
+            {{- with ($haproxy.tracing).otlpEndpoint }}
+            {{- if has "OTEL_EXPORTER_OTLP_ENDPOINT" $given }}
+            {{- fail "haproxy.extraEnv: haproxy.tracing.otlpEndpoint sets OTEL_EXPORTER_OTLP_ENDPOINT too; remove the variable" }}
+            {{- end }}
+            - {name: OTEL_EXPORTER_OTLP_ENDPOINT, value: {{ quote . }}}
+            {{- end }}
             {{- if $limits.memory }}
             - name: MEMORY_LIMIT_BYTES
               valueFrom:
@@ -98,7 +114,6 @@ spec:
             {{- with $haproxy.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- end }}
           ports:
             {{- range $ports }}
             - name: {{ .name | quote }}

@@ -68,15 +68,17 @@ spec:
   podSelector:
     matchLabels:
       {{- include "haptic.selector" (list . "haproxy") | nindent 6 }}
-  # Egress is unrestricted, because HAProxy's destinations depend on its configuration.
+  # Egress is unrestricted, because HAProxy's destinations depend on its configuration. That includes the
+  # collector of haproxy.tracing.
   policyTypes: [Ingress]
   ingress:
     - ports:
         {{- range include "haptic.trafficPorts" . | fromYamlArray }}
         - {port: {{ .port }}, protocol: {{ .protocol }}}
         {{- end }}
-        {{- with include "haptic.gatewayPorts" . | fromYaml }}
-        - {port: {{ .first }}, endPort: {{ .last }}, protocol: TCP}
+        {{- $range := include "haptic.gatewayPorts" . | fromYaml }}
+        {{- range $range.protocols }}
+        - {port: {{ $range.first }}, endPort: {{ $range.last }}, protocol: {{ . }}}
         {{- end }}
       {{- with $policies.haproxy.from }}
       from:

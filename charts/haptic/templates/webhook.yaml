@@ -41,7 +41,7 @@ webhooks:
         namespace: {{ $.Release.Namespace }}
         path: /validate
         port: 443
-    failurePolicy: {{ $webhook.failurePolicy }}
+    failurePolicy: {{ if $kind.strict }}{{ $webhook.failurePolicy }}{{ else }}Ignore{{ end }}
     matchPolicy: Equivalent
     sideEffects: None
     timeoutSeconds: {{ $webhook.timeoutSeconds }}
@@ -81,7 +81,7 @@ webhooks:
       - apiGroups: [{{ $kind.group | quote }}]
         apiVersions: {{ toJson $kind.versions }}
         resources: [{{ $kind.resource | quote }}]
-        operations: [CREATE, UPDATE, DELETE]
+        operations: [CREATE, UPDATE{{ if $kind.strict }}, DELETE{{ end }}]
         scope: "*"
 {{- end }}
 {{- end }}

@@ -32,6 +32,7 @@ spec:
       kind: RoutePolicy
       optional: true
       enableValidationWebhook: true
+      lenientAdmission: {warnReasons: [Conflicted, TargetNotFound, UnresolvedReference, ReferenceNotPermitted, RefNotPermitted]}
       ignoreFields: [status]
       status:
         ownEntries: [{list: ancestors, field: controllerName, setting: ingress_controller}]

@@ -1,4 +1,6 @@
-//! The addresses of Gateways through the life of a release.
+//! The addresses of Gateways through the life of a release, and the admission of their routes.
+
+mod admission;
 
 use std::time::Duration;
 
@@ -34,6 +36,7 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     }
     let addresses = programmed(env, "True").await?;
     let uid = services(env, &["deleted", "edge", "moved", "renamed"]).await?[1]["metadata"]["uid"].clone();
+    admission::check(env).await?;
 
     // Each pruned Service shows that the controller has acted on the render in which `edge` is not served.
     let mut class = env.objects.get(CLASS, "", "haptic").await?;
@@ -79,16 +82,23 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     release.apply(&chart, &json!({ "gateway": { "enabled": false } }))?;
     event(env, "HAProxyTemplateConfig", "haptic", "kubectl delete services").await;
     assert_eq!(services(env, &["edge"]).await?[0]["metadata"]["uid"], uid);
+    // These are the values that `--reuse-values` takes from the previous release.
+    let (values, reused) =
+        (release.values_file(&renamed)?, "gateway.service.type=LoadBalancer,gateway.service.inherit=null");
+    let upgrade =
+        release.helm(&["upgrade", "haptic", &chart, "--values", &values.path().to_string_lossy(), "--set", reused]);
+    ensure!(format!("{upgrade:?}").contains("may be public"), "{upgrade:?}");
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     services(env, &[]).await?;
     release.env.close().await
 }
 
-/// Installs a release in a cluster of its own, because other tests run without the Gateway API.
+/// Installs a release in a cluster of its own, because other tests run without the Gateway API. The Gateways inherit
+/// the type ClusterIP, and the CRDs of the other routes are missing.
 async fn install() -> Result<Release> {
     let env = TestEnv::open_isolated_bare("gateway").await?;
     let definitions = tool("gateway-conformance").context("run `make conformance-tools`")?.join("crds");
-    for plural in [CLASS.plural, GATEWAY.plural] {
+    for plural in [CLASS.plural, GATEWAY.plural, "httproutes", "backendtlspolicies"] {
         let file = definitions.join(format!("{GROUP}_{plural}.yaml"));
         env.cluster().kubectl(&["apply", "--server-side", "-f", &file.to_string_lossy()]).await?;
     }
@@ -96,7 +106,7 @@ async fn install() -> Result<Release> {
     let mut release = Release::prepare_in(env, Helm::three()?, &chart("haptic-crds")).await?;
     release.set(&json!({
         "controller": { "replicas": 1, "haproxyVersions": ["3.4"] }, "haproxy": { "replicas": 1, "preStopSeconds": 0 },
-        "gateway": { "enabled": true, "service": { "type": "ClusterIP" } },
+        "gateway": { "enabled": true },
     }));
     release.deploy(&chart("haptic"), &json!({}))?;
     Ok(release)

@@ -10,6 +10,7 @@ mod cases;
 mod daemon_set;
 mod doctor;
 mod dry_run;
+mod exposure;
 mod gateway;
 mod images;
 mod install;

@@ -75,6 +75,14 @@ spec:
         - --cpu-limit=$(CPU_LIMIT_MILLICORES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: HAPTIC_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: CPU_LIMIT_MILLICORES
           valueFrom:
             resourceFieldRef:

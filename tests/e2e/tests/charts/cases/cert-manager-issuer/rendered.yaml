@@ -91,6 +91,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingressclasses

@@ -146,6 +146,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingressclasses
@@ -582,6 +596,37 @@ webhooks:
     - CREATE
     - UPDATE
     - DELETE
+    scope: '*'
+- name: routepolicies.haptic.rs.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  rules:
+  - apiGroups:
+    - haptic.rs
+    apiVersions:
+    - v1alpha1
+    resources:
+    - routepolicies
+    operations:
+    - CREATE
+    - UPDATE
     scope: '*'
 ---
 'not rendered: Secret edge haptic-agent'

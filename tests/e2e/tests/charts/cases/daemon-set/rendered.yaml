@@ -42,6 +42,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingressclasses
@@ -148,6 +162,14 @@ spec:
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: HAPTIC_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:

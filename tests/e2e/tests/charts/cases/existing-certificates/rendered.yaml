@@ -33,6 +33,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingressclasses
@@ -286,6 +300,14 @@ spec:
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: HAPTIC_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -649,6 +671,44 @@ webhooks:
     - CREATE
     - UPDATE
     - DELETE
+    scope: '*'
+- name: routepolicies.haptic.rs.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    caBundle: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCmJtOGdZMlZ5ZEdsbWFXTmhkR1U9Ci0tLS0tRU5EIENFUlRJRklDQVRFLS0tLS0K
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+      - sandbox
+    - key: haptic.rs/unchecked
+      operator: DoesNotExist
+  objectSelector:
+    matchLabels:
+      checked: yes
+  rules:
+  - apiGroups:
+    - haptic.rs
+    apiVersions:
+    - v1alpha1
+    resources:
+    - routepolicies
+    operations:
+    - CREATE
+    - UPDATE
     scope: '*'
 ---
 'not rendered: Secret edge haptic-agent'

@@ -1,5 +1,20 @@
-# Gateway API, with the permissions for statuses and for Services in all namespaces.
+# Gateway API in an internal installation, with the permissions for statuses and for Services in all namespaces.
 gateway:
   enabled: true
+  shared: [shop/edge]
   service:
     aliases: true
+    ipFamilyPolicy: PreferDualStack
+    ipFamilies: [IPv6, IPv4]
+    loadBalancerClass: example.com/gateways
+    loadBalancerSourceRanges: [10.1.0.0/16]
+haproxy:
+  http3: {enabled: true}
+  service:
+    spec: {loadBalancerClass: example.com/internal, loadBalancerSourceRanges: [10.0.0.0/8]}
+    annotations:
+      service.beta.kubernetes.io/aws-load-balancer-scheme: internal
+      service.beta.kubernetes.io/aws-load-balancer-subnets: subnet-1
+      service.beta.kubernetes.io/aws-load-balancer-name: ingresses
+      service.beta.kubernetes.io/aws-load-balancer-private-ipv4-addresses: 10.0.0.1
+networkPolicies: {enabled: true}

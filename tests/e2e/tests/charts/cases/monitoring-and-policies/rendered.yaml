@@ -255,11 +255,19 @@ spec:
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: OTEL_EXPORTER_OTLP_ENDPOINT
+          value: http://collector.observability:4318
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
               resource: limits.memory
               divisor: '1'
+        - name: HAPTIC_ZONE
+          value: east
         ports:
         - name: http
           containerPort: 8080
@@ -350,6 +358,11 @@ spec:
     ingress_controller: haptic.rs/ingress
     metrics_port: 9101
     public_https_port: 443
+    request_tracing:
+      enabled: true
+      sample_percent: 0.5
+      trusted_sources:
+      - 10.0.0.0/8
   libraryRefs:
   - name: base
     revision: '1'

@@ -8,6 +8,9 @@ metrics:
   dashboards: {enabled: true}
 tracing:
   otlpEndpoint: http://collector.observability:4318
+haproxy:
+  tracing: {otlpEndpoint: "http://collector.observability:4318", samplePercent: 0.5, trustedSources: [10.0.0.0/8]}
+  extraEnv: [{name: HAPTIC_ZONE, value: east}]
 networkPolicies:
   enabled: true
   monitoringFrom:

@@ -331,6 +331,14 @@ spec:
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: HAPTIC_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:
@@ -501,6 +509,32 @@ spec:
       - shop
       resources: nodes
       status: {}
+    haptic_routepolicies:
+      apiVersion: haptic.rs/v1alpha1
+      enableValidationWebhook: true
+      ignoreFields:
+      - status
+      kind: RoutePolicy
+      lenientAdmission:
+        warnReasons:
+        - Conflicted
+        - TargetNotFound
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+      namespaces:
+      - blog
+      - shop
+      optional: true
+      resources: routepolicies
+      status:
+        ownConditions:
+        - Accepted
+        - ResolvedRefs
+        ownEntries:
+        - field: controllerName
+          list: ancestors
+          setting: ingress_controller
     ingressclasses:
       apiVersion: networking.k8s.io/v1
       indexBy:
@@ -833,6 +867,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingresses/status
@@ -1123,6 +1171,20 @@ rules:
   verbs:
   - create
   - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
 - apiGroups:
   - networking.k8s.io
   resources:
@@ -1486,6 +1548,42 @@ webhooks:
     - CREATE
     - UPDATE
     - DELETE
+    scope: '*'
+- name: routepolicies.haptic.rs.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: front-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+    - key: kubernetes.io/metadata.name
+      operator: In
+      values:
+      - blog
+      - shop
+  rules:
+  - apiGroups:
+    - haptic.rs
+    apiVersions:
+    - v1alpha1
+    resources:
+    - routepolicies
+    operations:
+    - CREATE
+    - UPDATE
     scope: '*'
 ---
 'not rendered: ClusterRole  haptic-edge'

@@ -76,6 +76,14 @@ spec:
         - --memory-limit=$(MEMORY_LIMIT_BYTES)
         - --log-format=json
         env:
+        - name: HAPTIC_NODE
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: HAPTIC_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: MEMORY_LIMIT_BYTES
           valueFrom:
             resourceFieldRef:

@@ -1,0 +1,94 @@
+{{- /*
+Keeps the Gateways of an internal installation internal. The controller applies these settings to new Services only,
+because `helm template` cannot tell which Gateways already have a load balancer.
+*/ -}}
+
+{{- /* The setting `gateway_services.inherited`. It is empty if the Ingresses have a public load balancer. */ -}}
+{{- define "haptic.inheritedExposure" -}}
+{{- $own := .Values.gateway.service -}}
+{{- $inherited := dict -}}
+{{- if and $own.enabled (ne (toString $own.inherit) "false") -}}
+{{- $service := .Values.haproxy.service -}}
+{{- if and $service.enabled (eq $service.type "LoadBalancer") -}}
+{{- with ($service.spec).loadBalancerClass -}}{{- $_ := set $inherited "load_balancer_class" . -}}{{- end -}}
+{{- with ($service.spec).loadBalancerSourceRanges -}}{{- $_ := set $inherited "source_ranges" . -}}{{- end -}}
+{{- with include "haptic.restrictingAnnotations" $service.annotations | fromYaml -}}
+{{- $_ := set $inherited "annotations" . -}}
+{{- end -}}
+{{- end -}}
+{{- $wantsBalancer := or $own.loadBalancerClass $own.loadBalancerSourceRanges
+      (regexMatch "(?i)load-?balancer|metallb" (keys ($own.annotations | default dict) | join " ")) -}}
+{{- $type := include "haptic.internalServiceType" . -}}
+{{- if and $type (not $own.type) (not $wantsBalancer) -}}{{- $_ := set $inherited "type" $type -}}{{- end -}}
+{{- end -}}
+{{- toYaml $inherited -}}
+{{- end -}}
+
+{{- /* The type that exposes a Gateway no more than the Ingresses, or nothing if that is LoadBalancer. */ -}}
+{{- define "haptic.internalServiceType" -}}
+{{- $service := .Values.haproxy.service -}}
+{{- if and $service.enabled (ne $service.type "LoadBalancer") -}}
+{{- $service.type -}}
+{{- else if or (not $service.enabled) .Values.haproxy.hostNetwork -}}
+ClusterIP
+{{- else if not (include "haptic.restrictingAnnotations" $service.annotations | fromYaml) -}}
+{{- /* An unknown annotation that sounds internal may name something that two Services cannot share. */ -}}
+{{- $type := "" -}}
+{{- range $key, $value := $service.annotations -}}
+{{- $sounds := regexMatch "(?i)^[^=]*(internal|private|intranet)[^=]*=|=(internal|private|intranet)$" (printf "%s=%s" $key $value) -}}
+{{- if and $sounds (ne (lower $value) "false") (not (contains "external-dns" $key)) -}}{{- $type = "ClusterIP" -}}{{- end -}}
+{{- end -}}
+{{- $type -}}
+{{- end -}}
+{{- end -}}
+
+{{- /*
+Of a Service's annotations, those that restrict who reaches its load balancer, with those that select its implementation
+and its network. Names, addresses and protocols belong to one Service, so they are never among them.
+*/ -}}
+{{- define "haptic.restrictingAnnotations" -}}
+{{- $restricting := list
+      "(load-?balancer[-/]internal|internal-load-balancer|oraclecloud.com/internal|-internal-vpc|-internal-subnetid)=.+"
+      "(loadbalancer-private|disable-public-network)=.+"
+      "(-scheme|load-balancer-type|-ip-type|-address-type|loadbalancer-network)=(internal|private|intranet)"
+      "(/address-pool|-source-ranges|-allowed-ip-ranges|-allowed-service-tags|aws-load-balancer-security-groups)=.+" -}}
+{{- $accompanying := "(load-balancer-type|-nlb-target-type|[-/]subnets?1?|-allow-global-access|/l4-rbs|hetzner.cloud/(location|network-zone|use-private-ip)|-manage-backend-security-group-rules)$" -}}
+{{- $all := . | default dict -}}
+{{- $found := dict -}}
+{{- range $key, $value := $all -}}
+{{- if and (regexMatch (printf "(?i)(%s)$" (join "|" $restricting)) (printf "%s=%s" $key (trim $value))) (ne (lower $value) "false") -}}
+{{- $_ := set $found $key $value -}}
+{{- end -}}
+{{- end -}}
+{{- /* The AWS Load Balancer Controller creates an internal load balancer unless the scheme is set. */ -}}
+{{- $aws := "service.beta.kubernetes.io/aws-load-balancer" -}}
+{{- $internalByDefault := and (has (get $all (printf "%s-type" $aws)) (list "external" "nlb-ip")) (not (hasKey $all (printf "%s-scheme" $aws))) -}}
+{{- if or $found $internalByDefault -}}
+{{- range $key, $value := $all -}}
+{{- if regexMatch $accompanying $key -}}{{- $_ := set $found $key $value -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml $found -}}
+{{- end -}}
+
+{{- /*
+Renders "true" if Gateways get load balancers although the Ingresses have none, and the type may be a default:
+`--reuse-values` carries over the defaults of a chart that had LoadBalancer as the type, and no value `inherit`.
+*/ -}}
+{{- define "haptic.hasReusedBalancerType" -}}
+{{- $own := .Values.gateway.service -}}
+{{- if and $own.enabled (not (hasKey $own "inherit")) (eq ($own.type | default "") "LoadBalancer") (include "haptic.internalServiceType" .) -}}
+true
+{{- end -}}
+{{- end -}}
+
+{{- /* Fails an upgrade that enables the Gateways' Services with such a type. */ -}}
+{{- define "haptic.checkReusedBalancerType" -}}
+{{- if include "haptic.hasReusedBalancerType" . -}}
+{{- with lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
+{{- if not (dig "spec" "extraContext" "gateway_services" "enabled" false .) -}}
+{{- fail (printf "gateway.service.type: each Gateway would get a load balancer that may be public, although the Ingresses have no public one; set gateway.service.type=%s, or confirm with gateway.service.inherit=false" (include "haptic.internalServiceType" $)) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
