@@ -77,17 +77,15 @@ impl WebhookConfiguration {
     /// Returns the object, deterministically. It has no webhooks if no resource enables admission.
     pub fn manifest(&self) -> ValidatingWebhookConfiguration {
         let name = self.names.name.clone().unwrap_or_else(|| format!("haptic-{}", self.namespace));
-        let several = self.rules.len() > 1;
-        let webhooks = self
-            .rules
-            .iter()
-            .enumerate()
-            .map(|(index, (scope, rules))| {
-                let label =
-                    if several { format!("admission-{index}.haptic.rs") } else { "admission.haptic.rs".to_owned() };
-                self.webhook(&label, scope, rules)
-            })
-            .collect();
+        let mut webhooks = Vec::new();
+        // The groups are numbered separately, because a webhook that is renamed loses an injected `caBundle`.
+        for (prefix, is_lenient) in [("admission", false), ("lenient", true)] {
+            let group: Vec<_> = self.rules.iter().filter(|(scope, _)| scope.is_lenient == is_lenient).collect();
+            for (index, (scope, rules)) in group.iter().enumerate() {
+                let number = if group.len() > 1 { format!("-{index}") } else { String::new() };
+                webhooks.push(self.webhook(&format!("{prefix}{number}.haptic.rs"), scope, rules));
+            }
+        }
         let metadata = ObjectMeta { name: Some(name), ..ObjectMeta::default() };
         ValidatingWebhookConfiguration { metadata, webhooks: Some(webhooks) }
     }

@@ -70,3 +70,24 @@ fn small_configuration_has_one_webhook_and_an_empty_one_has_none() {
     let none = configuration(&json!({ "services": { "apiVersion": "v1", "resources": "services" } }), names());
     assert_eq!(none.manifest().webhooks, Some(Vec::new()));
 }
+
+#[test]
+fn kind_is_lenient_only_if_all_its_validated_resources_are() {
+    let lenient = |resources: &str| {
+        json!({
+            "apiVersion": "v1", "resources": resources, "enableValidationWebhook": true, "lenientAdmission": {},
+        })
+    };
+    let strict = json!({ "apiVersion": "v1", "resources": "services", "enableValidationWebhook": true });
+    let watched = json!({ "pods": lenient("pods"), "services": lenient("services"), "strict": strict });
+    let summary = |webhook: &ValidatingWebhook| {
+        let rule = &webhook.rules.as_ref().unwrap()[0];
+        json!([webhook.name, webhook.failure_policy, rule.resources, rule.operations])
+    };
+    let webhooks = configuration(&watched, names()).manifest().webhooks.unwrap();
+    let expected = [
+        json!(["admission.haptic.rs", "Fail", ["services"], ["CREATE", "UPDATE", "DELETE"]]),
+        json!(["lenient.haptic.rs", "Ignore", ["pods"], ["CREATE", "UPDATE"]]),
+    ];
+    assert_eq!(webhooks.iter().map(summary).collect::<Vec<_>>(), expected);
+}
