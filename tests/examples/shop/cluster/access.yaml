@@ -47,6 +47,20 @@ rules:
   - create
   - patch
 - apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies/status
+  verbs:
+  - patch
+- apiGroups:
   - networking.k8s.io
   resources:
   - ingresses
