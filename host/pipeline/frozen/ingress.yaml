@@ -105,6 +105,15 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
+    units/39-route-policies:
+      template: |
+        {% if resources.haptic_routepolicies is defined %}
+          {{ render_each("_route-policy", resources.haptic_routepolicies.list()) }}
+        {% endif %}
+    _route-policy:
+      template: |
+        {{ fail("the policy is not enforced, because the frozen libraries are in use", reason="Invalid",
+            hint="update the snippet that the warning about the frozen libraries names") }}
     # An override of the snippet `ingress` may be older than the annotations that restrict access, and would ignore them.
     units/45-ingress-override:
       template: |

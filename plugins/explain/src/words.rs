@@ -12,6 +12,7 @@ pub(crate) fn describe(target: &Target) -> Vec<String> {
 pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
     // Without `..`, so that a new field needs words.
     let Policy {
+        guards,
         addresses,
         address_header,
         basic,
@@ -39,6 +40,7 @@ pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
         variables: _,
     } = policy;
     let mut all = Sentences::default();
+    all.add(guards.iter().flat_map(|guard| of_policy(&guard.clone().into())), |words| format!("first {words}"));
     all.add(addresses, |(access, list)| {
         let verb = if *access == Access::Allow { "allows" } else { "denies" };
         if list == "all" {
@@ -105,6 +107,11 @@ fn of_filters(filters: &Filters) -> Vec<String> {
         list if list.is_empty() => "applies the defaults of nginx".to_owned(),
         list => format!("applies the defaults of nginx, except for {list}"),
     });
+    all.add(filters.deadline, |milliseconds| format!("ends the request after {milliseconds} ms"));
+    all.add(filters.attempt, |milliseconds| format!("ends each attempt after {milliseconds} ms"));
+    all.add(filters.retries, |count| format!("retries up to {count} times"));
+    all.add(filters.backoff, |milliseconds| format!("waits {milliseconds} ms before a retry"));
+    all.add(filters.codes.iter().flatten(), |status| format!("retries after the status {status}"));
     let timeouts = [
         ("connect", filters.connect),
         ("queue", filters.queue),

@@ -3,20 +3,23 @@
 mod access;
 mod backends;
 pub(crate) mod parents;
+mod policies;
+mod problems;
 
-use route_model::{Match, Target};
+use std::collections::BTreeSet;
+
+use route_model::{Match, Operator, Subject, Target, Test};
 use serde::Serialize;
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Phase, Reason, Result, Stop, Translation, distinct, non_empty};
-
-use self::{
-    access::Access,
-    parents::{Attachment, ParentStatus},
+use translation::{
+    Metadata, Result, Stop, Translation, non_empty,
+    policies::{Attached, attached, report_use},
 };
+
+use self::{access::Access, parents::Attachment, problems::Problems};
 use crate::{
-    conditions::{ACCEPTED, Conditions, Problem, RESOLVED_REFS},
-    objects::{Input, Settings, read},
-    rule::{self, RouteKind, RuleInput},
+    objects::{Input, Settings, items, read},
+    rule::{self, ListenerPort, RouteKind, TranslatedRule},
 };
 
 /// The arguments of `declare_route` for each combination of a match and a place.
@@ -33,27 +36,38 @@ struct Route<'a> {
     spec: &'a Value,
     hostnames: Vec<String>,
     settings: &'a Settings,
+    /// The RoutePolicies that target the route.
+    policies: Vec<Attached>,
 }
 
-/// What the route's status reports.
+/// A route on listeners that have one context.
+pub(crate) struct Scope<'a> {
+    /// The route's name in logs.
+    pub(crate) name: String,
+    pub(crate) kind: RouteKind,
+    route: &'a Route<'a>,
+    group: &'a [&'a Attachment],
+    access: &'a Access,
+    used: &'a mut Used,
+}
+
+/// The names of what a route's rules refer to.
 #[derive(Default)]
-struct Problems {
-    /// Why rules or matches do not serve their requests.
-    dropped: Vec<String>,
-    /// The settings without which rules are served.
-    limited: Vec<String>,
-    unresolved: Option<Problem>,
-    is_served: bool,
+struct Used {
+    backends: BTreeSet<String>,
+    policies: BTreeSet<String>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Vec<RuleRoutes>> {
     let mut route = Route::new(&input)?;
-    let (parents, attachments) = route.attach(translation)?;
+    route.policies = attached(translation, &route.metadata.namespace, route.kind, &route.metadata.name)?;
+    let (mut parents, attachments) = route.attach(translation)?;
     translation.wait()?;
     if parents.is_empty() {
         return Ok(Vec::new());
     }
-    let mut problems = Problems::default();
+    parents::find_unusable(translation, &mut parents, &attachments);
+    let (mut problems, mut used, mut routes) = (Problems::default(), Used::default(), Vec::new());
     let access = route.access(translation, &attachments, &mut problems)?;
     let mut groups: Vec<Vec<&Attachment>> = Vec::new();
     for attachment in attachments.iter().filter(|attachment| attachment.is_valid) {
@@ -62,15 +76,26 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
             None => groups.push(vec![attachment]),
         }
     }
-    let mut routes = Vec::new();
     // Without a listener, the rules are translated only for the status.
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
-        routes.extend(route.rules(translation, &group, &access, &mut problems)?);
+        let (name, kind) = (format!("{}/{}", route.kind, route.metadata.id()), route.rule_kind());
+        let mut scope = Scope { name, kind, route: &route, group: &group, access: &access, used: &mut used };
+        routes.extend(scope.rules(translation, &mut problems)?);
     }
-    if problems.is_served {
-        for attachment in &attachments {
-            translation.emit("gateway-attached-routes", json!([attachment.listener]), true.into());
-        }
+    for attachment in attachments.iter().filter(|_| problems.is_served) {
+        translation.emit("gateway-attached-routes", json!([attachment.listener]), true.into());
+    }
+    let Metadata { namespace, name, .. } = &route.metadata;
+    let sections: Vec<_> = items(&route.spec["rules"]).iter().filter_map(|rule| rule["name"].as_str()).collect();
+    used.policies.extend(route.policies.iter().map(|policy| policy.name.clone()));
+    for policy in &used.policies {
+        report_use(translation, policy, [namespace, route.kind, name], &sections);
+    }
+    let entries: Vec<_> = parents.iter().filter(|it| it.problem.is_none()).map(|it| &it.entry).collect();
+    for backend in used.backends {
+        let resource = format!("{}s", route.kind.to_ascii_lowercase());
+        let owner = json!({ "resource": resource, "namespace": namespace, "name": name, "parents": entries });
+        translation.emit("_gateway-backend-users", json!([backend]), owner);
     }
     problems.report(translation, &parents);
     Ok(routes)
@@ -81,7 +106,8 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
 impl<'a> Route<'a> {
     fn new(input: &'a Input) -> Result<Self> {
         let (kind, metadata) = (input.kind.as_deref().unwrap_or_default(), input.metadata()?);
-        Ok(Self { kind, metadata, spec: &input.item["spec"], hostnames: Vec::new(), settings: &input.settings })
+        let (spec, settings) = (&input.item["spec"], &input.settings);
+        Ok(Self { kind, metadata, spec, hostnames: Vec::new(), settings, policies: Vec::new() })
     }
 
     fn rule_kind(&self) -> RouteKind {
@@ -92,76 +118,73 @@ impl<'a> Route<'a> {
         }
     }
 
-    /// Translates the rules for attachments that have one context.
-    fn rules(
-        &self,
-        translation: &mut Translation,
-        group: &[&Attachment],
-        access: &Access,
-        problems: &mut Problems,
-    ) -> Result<Vec<RuleRoutes>> {
-        let name = format!("{}/{}", self.kind, self.metadata.id());
-        let places: Vec<_> =
-            group.iter().map(|it| json!({ "name": name, "listener": it.listener, "hosts": it.hosts })).collect();
-        let rules = non_empty(read("spec.rules", &self.spec["rules"])?).unwrap_or(vec![json!({})]);
-        let mut routes = Vec::new();
-        for (index, rule) in rules.iter().enumerate() {
-            let field = format!("spec.rules[{index}]");
-            let rule = read(&field, rule)?;
-            let references = rule::references(&rule).into_iter();
-            let resolved: Vec<_> =
-                references.map(|(it, retry)| self.resolve(translation, group, &it, &retry)).collect::<Result<_>>()?;
-            if translation.wait().is_err() {
-                continue;
-            }
-            let listener = group.first().map(|it| it.context.port.clone()).unwrap_or_default();
-            let (kind, policy, is_closed) = (self.rule_kind(), &access.policy, access.is_closed);
-            let input = RuleInput { field: &field, kind, name: &name, listener, resolved, policy, is_closed };
-            let translated = rule::translate(rule, &input);
-            if let Some(error) = translated.invalid_matches.first().filter(|_| is_closed) {
-                let hint = "fix the match; until then the namespace's routes for these hosts are closed";
-                return Err(Stop::invalid(error.clone(), hint));
-            }
-            problems.is_served |= translated.error.is_none() && !is_closed && !translated.matches.is_empty();
-            problems.dropped.extend(translated.error.into_iter().chain(translated.invalid_matches));
-            problems.limited.extend(translated.limited);
-            problems.unresolved = problems.unresolved.take().or(translated.unresolved);
-            routes.push(RuleRoutes {
-                matches: translated.matches,
-                places: places.clone(),
-                targets: translated.targets,
-            });
-        }
-        Ok(routes)
+    /// Returns the filters of all rules and backends.
+    fn filters(&self) -> impl Iterator<Item = &Value> {
+        let rules = items(&self.spec["rules"]);
+        let owners = rules.iter().chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"])));
+        owners.flat_map(|owner| items(&owner["filters"]))
     }
 }
 
-// === impl Problems ===
+// === impl Scope ===
 
-impl Problems {
-    fn report(self, translation: &mut Translation, parents: &[ParentStatus]) {
-        let (dropped, limited) = (distinct(self.dropped).join("; "), distinct(self.limited).join("; "));
-        let invalid = (!self.is_served).then(|| Problem::new(Reason::UnsupportedValue, &dropped));
-        let parts = [
-            (!dropped.is_empty()).then(|| format!("Dropped Rule {dropped}")),
-            Some(limited).filter(|it| !it.is_empty()),
-        ];
-        let parts = non_empty(parts.into_iter().flatten().collect()).filter(|_| self.is_served);
-        let partial = parts.map(|parts| Problem(Reason::UnsupportedValue, parts.join("; ")));
-        if let Some(Problem(reason, message)) = &partial {
-            translation.warn(&Finding::warning(*reason, message, "").error_if(!dropped.is_empty()));
-        }
-        for parent in parents {
-            let mut conditions = Conditions::default();
-            match &parent.problem {
-                Some(problem) => {
-                    conditions.report(translation, ACCEPTED, Some(problem), &format!("{}: ", parent.label));
-                }
-                None => conditions.report(translation, ACCEPTED, invalid.as_ref(), ""),
+impl Scope<'_> {
+    pub(crate) fn is_closed(&self) -> bool {
+        self.access.is_closed
+    }
+
+    pub(crate) fn port(&self) -> ListenerPort {
+        self.group.first().map(|attachment| attachment.context.port.clone()).unwrap_or_default()
+    }
+
+    fn rules(&mut self, translation: &mut Translation, problems: &mut Problems) -> Result<Vec<RuleRoutes>> {
+        let rules = non_empty(read("spec.rules", &self.route.spec["rules"])?).unwrap_or(vec![json!({})]);
+        let mut routes = Vec::new();
+        for (index, rule) in rules.iter().enumerate() {
+            let field = format!("spec.rules[{index}]");
+            let translated = rule::translate(translation, self, &field, read(&field, rule)?)?;
+            if let Some(error) =
+                translated.invalid_matches.first().filter(|_| self.is_closed() || translated.is_restricted)
+            {
+                let hint = "fix the match; until then the namespace's routes for these hosts are closed";
+                return Err(Stop::invalid(error.clone(), hint));
             }
-            conditions.report(translation, RESOLVED_REFS, self.unresolved.as_ref(), "");
-            conditions.flag("PartiallyInvalid", partial.as_ref().filter(|_| parent.problem.is_none()));
-            translation.status(Phase::Rendered, parent.with(json!(conditions)));
+            problems.add(&translated, self.is_closed());
+            let TranslatedRule { matches, targets: mut by_match, .. } = translated;
+            if by_match.len() == 1 {
+                routes.extend(self.routes(translation, matches, by_match.remove(0)));
+                continue;
+            }
+            for (matching, targets) in matches.into_iter().zip(by_match) {
+                routes.extend(self.routes(translation, vec![matching], targets));
+            }
         }
+        Ok(routes)
+    }
+
+    fn routes(
+        &self,
+        translation: &mut Translation,
+        mut matches: Vec<Match>,
+        mut targets: Vec<Target>,
+    ) -> Vec<RuleRoutes> {
+        for (key, text) in Target::store_large(&mut targets) {
+            translation.map_entry("routes.map", &key, &text);
+        }
+        let places = |yields: bool| -> Vec<_> {
+            let place = |it: &&Attachment| json!({ "name": self.name, "listener": it.listener, "hosts": it.hosts, "yields": yields });
+            self.group.iter().map(place).collect()
+        };
+        // A gRPC rule for all paths takes gRPC calls from an HTTPRoute on its host, and leaves it all other requests.
+        let is_general = |it: &Match| it.path == "/" && it.tests.iter().all(|test| test.0 != Subject::Path);
+        let mut others = Vec::new();
+        for matching in matches.iter_mut().filter(|it| self.kind == RouteKind::Grpc && is_general(it)) {
+            others.push(matching.clone());
+            let pattern = "application/grpc.*".to_owned();
+            matching.tests.push(Test(Subject::Header, "content-type".to_owned(), Operator::Matches, pattern));
+        }
+        let last =
+            non_empty(others).map(|matches| RuleRoutes { matches, places: places(true), targets: targets.clone() });
+        [RuleRoutes { matches, places: places(false), targets }].into_iter().chain(last).collect()
     }
 }

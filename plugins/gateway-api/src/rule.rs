@@ -3,48 +3,32 @@
 //! A rule with a filter that cannot be applied responds with an error. If it were skipped, a wider rule would serve its
 //! requests unfiltered.
 
+mod external_auth;
 mod filters;
 mod matches;
+mod sessions;
 mod settings;
 
 use std::collections::BTreeSet;
 
-use route_model::{CLOSED_BACKEND, Filters, Match, Policy, Target};
+use route_model::{CLOSED_BACKEND, Filters, Guard, Match, Target};
 use serde::Deserialize;
-use serde_json::{Value, json};
-use translation::{Reason, parse};
+use serde_json::{Map, Value};
+use translation::{Query, Reason, Result, Translation, parse, policies::Effect};
 
 pub(crate) use self::filters::ListenerPort;
 use self::{
-    filters::{Mirror, RuleFilter},
+    filters::RuleFilter,
     matches::RuleMatch,
     settings::{Retry, RuleSettings, Timeouts},
 };
-use crate::conditions::Problem;
-
-pub(crate) struct RuleInput<'a> {
-    pub(crate) field: &'a str,
-    pub(crate) kind: RouteKind,
-    /// The route's name in logs.
-    pub(crate) name: &'a str,
-    pub(crate) listener: ListenerPort,
-    /// The result for each of the rule's [`references`].
-    pub(crate) resolved: Vec<Resolved>,
-    /// The operator's access control.
-    pub(crate) policy: &'a Policy,
-    pub(crate) is_closed: bool,
-}
+use crate::{conditions::Problem, route::Scope};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RouteKind {
     Http,
     Grpc,
     Stream,
-}
-
-pub(crate) struct Resolved {
-    pub(crate) backend: Option<String>,
-    pub(crate) problem: Option<Problem>,
 }
 
 /// A header or a query parameter.
@@ -59,6 +43,7 @@ struct NamedValue {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Rule {
+    name: String,
     matches: Vec<RuleMatch>,
     filters: Vec<Value>,
     backend_refs: Vec<Value>,
@@ -67,56 +52,63 @@ pub(crate) struct Rule {
     session_persistence: Value,
 }
 
+/// What the filters of a rule, or of one of its backends, add up to.
+#[derive(Clone, Default)]
+pub(crate) struct Filtered {
+    pub(crate) filters: Filters,
+    /// The RoutePolicies of its `ExtensionRef` filters.
+    pub(crate) policies: Vec<String>,
+    /// The options that its other fields stand for.
+    pub(crate) options: Map<String, Value>,
+    guards: Vec<Guard>,
+}
+
 #[derive(Default)]
 pub(crate) struct TranslatedRule {
     pub(crate) matches: Vec<Match>,
-    pub(crate) targets: Vec<Target>,
+    /// The targets of each match, or of all.
+    pub(crate) targets: Vec<Vec<Target>>,
     /// Why the rule responds with an error.
     pub(crate) error: Option<String>,
+    /// Why another object keeps it from serving its requests.
+    pub(crate) blocked: Option<String>,
     /// Why the other matches are dropped.
     pub(crate) invalid_matches: Vec<String>,
     /// The settings without which the rule is served.
     pub(crate) limited: Vec<String>,
     pub(crate) unresolved: Option<Problem>,
+    /// Whether its own filters or policies may restrict access.
+    pub(crate) is_restricted: bool,
 }
 
-struct Translator<'a> {
-    input: &'a RuleInput<'a>,
+struct Translator<'a, 'b> {
+    translation: &'a mut Translation,
+    scope: &'a mut Scope<'b>,
+    field: &'a str,
     rule: &'a Rule,
-    resolved: std::slice::Iter<'a, Resolved>,
+    is_closed: bool,
     output: TranslatedRule,
 }
 
-/// Returns each reference to a backend with the retries that it needs, in the order in which [`translate`] reads them.
-pub(crate) fn references(rule: &Rule) -> Vec<(Value, String)> {
-    let retry = settings::read(&rule.timeouts, rule.retry.as_ref()).unwrap_or_default().retry;
-    let mirrors = |filters: &[Value]| -> Vec<_> {
-        let mirrors = filters.iter().filter_map(|filter| mirror_of(parse(filter).ok()?));
-        mirrors.map(|mirror| (mirror.backend_ref, String::new())).collect()
-    };
-    let mut references = mirrors(&rule.filters);
-    for reference in &rule.backend_refs {
-        references.extend(mirrors(filters_of(reference)));
-        references.push((reference.clone(), retry.clone()));
-    }
-    references
-}
-
-pub(crate) fn translate(mut rule: Rule, input: &RuleInput<'_>) -> TranslatedRule {
+pub(crate) fn translate(
+    translation: &mut Translation,
+    scope: &mut Scope<'_>,
+    field: &str,
+    mut rule: Rule,
+) -> Result<TranslatedRule> {
     if rule.matches.is_empty() {
         rule.matches.push(RuleMatch::default());
     }
-    let mut translator =
-        Translator { input, rule: &rule, resolved: input.resolved.iter(), output: TranslatedRule::default() };
-    let targets = translator.targets();
-    let mut output = TranslatedRule { targets, ..translator.output };
+    let mut output = TranslatedRule::default();
     for (index, matching) in rule.matches.iter().enumerate() {
-        match matching.read(input.kind) {
+        match matching.read(scope.kind) {
             Ok(matching) => output.matches.push(matching),
-            Err(error) => output.invalid_matches.push(format!("{}.matches[{index}]: {error}", input.field)),
+            Err(error) => output.invalid_matches.push(format!("{field}.matches[{index}]: {error}")),
         }
     }
-    output
+    let mut translator = Translator { is_closed: scope.is_closed(), translation, scope, field, rule: &rule, output };
+    let targets = translator.targets()?;
+    Ok(TranslatedRule { targets, ..translator.output })
 }
 
 /// Returns the filters of a backend. A value that is not a list counts as one filter, so that it is not ignored.
@@ -132,100 +124,172 @@ fn first_of_each(entries: &[NamedValue], name: fn(&str) -> String) -> Vec<(Strin
     entries.iter().map(|entry| (name(&entry.name), entry)).filter(|(name, _)| seen.insert(name.clone())).collect()
 }
 
-fn mirror_of(filter: RuleFilter) -> Option<Mirror> {
-    filter.request_mirror.filter(|_| filter.kind == "RequestMirror")
-}
-
-impl Translator<'_> {
-    fn targets(&mut self) -> Vec<Target> {
-        let Self { input, rule, .. } = *self;
-        let failing = match input.kind {
+impl Translator<'_, '_> {
+    fn targets(&mut self) -> Result<Vec<Vec<Target>>> {
+        let (rule, kind) = (self.rule, self.scope.kind);
+        let failing = match kind {
             RouteKind::Http => "haptic-invalid",
             RouteKind::Grpc => "haptic-unavailable",
             RouteKind::Stream => "none",
         };
-        let timing = self.settings().filters;
-        let shared = self.filters(&rule.filters, timing);
-        let mut targets = Vec::new();
+        let RuleSettings { filters, retry, .. } = self.settings();
+        let options = self.session_options();
+        let shared = self.filters(&rule.filters, Filtered { filters, options, ..Filtered::default() })?;
+        let mut by_backend = Vec::new();
         for reference in &rule.backend_refs {
-            let filters = self.filters(filters_of(reference), shared.clone());
-            let backend = self.next_backend().unwrap_or(failing.to_owned());
+            let filtered = self.filters(filters_of(reference), shared.clone())?;
+            let Effect { mut targets, variant, fallback, .. } = self.effect(&filtered, Some(reference))?;
+            let resolved = self.scope.resolve(self.translation, reference, &retry, variant)?;
+            let backend = self.usable(resolved).map_or(failing.to_owned(), |name| fallback.unwrap_or(name));
             match reference.get("weight").map_or(Some(1), Value::as_u64) {
                 Some(0) => {}
                 weight @ Some(..=Target::MAX_WEIGHT) => {
-                    targets.push(Target { backend, weight, filters, policy: input.policy.clone(), guard: false });
+                    for target in &mut targets {
+                        (target.backend, target.weight) = (backend.clone(), weight);
+                    }
+                    by_backend.push(targets);
                 }
                 _ => self.fail("a weight must be a number from 0 to 1000000"),
             }
         }
-        let limit = if targets.is_empty() { Target::MAX_BYTES } else { Target::MAX_SHARED_BYTES };
-        if targets.is_empty() {
-            targets.push(Target { filters: shared, ..Target::new(failing) });
+        if by_backend.is_empty() {
+            let targets = self.effect(&shared, None)?.targets.into_iter();
+            by_backend.push(targets.map(|target| Target { backend: failing.to_owned(), ..target }).collect());
         }
-        if self.output.error.is_none() && targets.iter().map(|it| it.encode(input.name).len()).sum::<usize>() > limit {
-            self.fail("its backends and filters exceed 12,000 bytes; shorten the filters");
+        let mut by_match = Vec::new();
+        for index in 0..by_backend.iter().map(Vec::len).max().unwrap_or_default().max(1) {
+            let of_match = by_backend.iter().filter_map(|targets| targets.get(index).or(targets.first()));
+            let mut targets: Vec<_> = of_match.cloned().collect();
+            if !sessions::span_backends(&mut targets) {
+                self.serve_without("affinity to one of its backends, because their filters differ");
+            }
+            if let Err(error) = Target::check_sizes(&targets, &self.scope.name) {
+                self.fail(&error);
+            }
+            by_match.push(targets);
         }
-        match (input.is_closed, &self.output.error) {
-            (false, None) => targets,
-            (true, _) if input.kind != RouteKind::Stream => vec![Target::new(CLOSED_BACKEND)],
-            _ => vec![Target::new(failing)],
+        if self.is_closed && kind != RouteKind::Stream {
+            return Ok(vec![vec![Target::new(CLOSED_BACKEND)]]);
         }
+        if self.is_closed || self.output.error.is_some() || self.output.blocked.is_some() {
+            let guard = self.output.is_restricted && kind != RouteKind::Stream;
+            return Ok(vec![vec![Target { guard, ..Target::new(failing) }]]);
+        }
+        Ok(by_match)
+    }
+
+    /// Applies the policies to the filters of one backend.
+    fn effect(&mut self, filtered: &Filtered, backend: Option<&Value>) -> Result<Effect> {
+        let mut effect = self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
+        self.output.is_restricted |= effect.is_restricted;
+        if let Some(problem) = &effect.closed {
+            self.is_closed = true;
+            self.output.blocked = Some(format!("{} is closed, because {problem}", self.field));
+        }
+        effect.limited.iter().for_each(|setting| self.serve_without(setting));
+        for target in &mut effect.targets {
+            target.policy.guards.extend(filtered.guards.iter().cloned());
+            target.filters.plain.take_if(|_| !filtered.guards.is_empty());
+        }
+        Ok(effect)
     }
 
     fn settings(&mut self) -> RuleSettings {
         let rule = self.rule;
         let settings =
             settings::read(&rule.timeouts, rule.retry.as_ref()).inspect_err(|it| self.fail(it)).unwrap_or_default();
-        if let Some(limitation) = &settings.limitation {
-            self.serve_without(&format!("its retries: {limitation}"));
-        }
-        if !rule.session_persistence.is_null() && rule.session_persistence != json!({}) {
-            self.serve_without("sessionPersistence, which is not supported");
-        }
+        settings.limitation.iter().for_each(|limitation| self.serve_without(limitation));
         settings
     }
 
-    fn filters(&mut self, listed: &[Value], mut filters: Filters) -> Filters {
-        for filter in listed {
-            if let Err(error) = parse(filter).and_then(|filter| self.add_filter(filter, &mut filters)) {
-                self.fail(&error);
-            }
+    fn session_options(&mut self) -> Map<String, Value> {
+        let persistence = &self.rule.session_persistence;
+        if persistence.is_null() {
+            return Map::new();
         }
-        filters
+        let read = sessions::read(persistence, &format!("{} {}", self.scope.name, self.field));
+        let (options, limitation) = read.inspect_err(|error| self.fail(error)).unwrap_or_default();
+        if let Some(limitation) = limitation {
+            self.serve_without(limitation);
+        }
+        if self.has_policy_rules() {
+            return options;
+        }
+        self.serve_without("sessionPersistence, which needs the library annotations");
+        Map::new()
     }
 
-    fn add_filter(&mut self, filter: RuleFilter, filters: &mut Filters) -> Result<(), String> {
-        if filter.kind == "ExtensionRef" {
-            self.report_unresolved(&Problem::new(Reason::InvalidKind, "haptic has no extension filters"));
+    fn has_policy_rules(&mut self) -> bool {
+        self.translation.value(Query::setting_keys("annotation_vocabularies")).get(0).is_some()
+    }
+
+    fn filters(&mut self, listed: &[Value], mut filtered: Filtered) -> Result<Filtered> {
+        for filter in listed {
+            self.output.is_restricted |= ["ExtensionRef", "ExternalAuth"].iter().any(|kind| filter["type"] == *kind);
+            match parse(filter) {
+                Ok(filter) => self.add_filter(filter, &mut filtered)?,
+                Err(error) => self.fail(&error),
+            }
         }
-        filter.apply(filters, &self.rule.matches, &self.input.listener)?;
-        let Some(mirror) = mirror_of(filter) else { return Ok(()) };
-        let backend = self.next_backend().filter(|_| mirror.per_million() > 0);
-        if self.input.kind == RouteKind::Grpc {
-            self.serve_without("its mirror, because gRPC calls cannot be mirrored");
-        } else if let Some(backend) = backend {
-            filters.mirror.get_or_insert_default().push(format!("{}:{backend}", mirror.per_million()));
+        Ok(filtered)
+    }
+
+    fn add_filter(&mut self, filter: RuleFilter, filtered: &mut Filtered) -> Result<()> {
+        match (filter.kind.as_str(), &filter.request_mirror, &filter.external_auth) {
+            ("ExtensionRef", ..) => match self.scope.find_policy(self.translation, &filter.extension_ref)? {
+                Ok(name) => filtered.policies.push(name),
+                Err(problem) if problem.0 == Reason::InvalidKind => {
+                    self.fail(&problem.1);
+                    self.report_unresolved(&problem);
+                }
+                Err(problem) => {
+                    self.output.blocked = Some(format!("{}: {}", self.field, problem.1));
+                    self.report_unresolved(&problem);
+                }
+            },
+            ("ExternalAuth", _, Some(auth)) if self.scope.kind == RouteKind::Http => {
+                let resolved = self.scope.resolve(self.translation, &auth.backend_ref, "", None)?;
+                match (self.usable(resolved), self.has_policy_rules()) {
+                    (_, false) => self.fail("the filter ExternalAuth needs the library annotations"),
+                    (None, _) => self.output.blocked = Some(format!("{}: ExternalAuth has no backend", self.field)),
+                    (Some(backend), _) => filtered.guards.extend(auth.guard(backend).inspect_err(|it| self.fail(it))),
+                }
+            }
+            ("RequestMirror", Some(mirror), _) => {
+                let resolved = self.scope.resolve(self.translation, &mirror.backend_ref, "", None)?;
+                let backend = self.usable(resolved).filter(|_| mirror.per_million() > 0);
+                if self.scope.kind == RouteKind::Grpc {
+                    self.serve_without("its mirror, because gRPC calls cannot be mirrored");
+                } else if let Some(backend) = backend {
+                    filtered.filters.mirror.get_or_insert_default().push(format!("{}:{backend}", mirror.per_million()));
+                }
+            }
+            _ => match filter.apply(&mut filtered.filters, &self.rule.matches, &self.scope.port()) {
+                Ok(skipped) => skipped.iter().for_each(|name| {
+                    self.serve_without(&format!("its edit of the header {name}, which HAProxy sets for each connection"));
+                }),
+                Err(error) => self.fail(&error),
+            },
         }
         Ok(())
     }
 
-    fn next_backend(&mut self) -> Option<String> {
-        let resolved = self.resolved.next()?;
-        if let Some(problem) = &resolved.problem {
+    fn usable(&mut self, (backend, problem): (Option<String>, Option<Problem>)) -> Option<String> {
+        if let Some(problem) = &problem {
             self.report_unresolved(problem);
         }
-        resolved.backend.clone()
+        backend
     }
 
     fn report_unresolved(&mut self, Problem(reason, message): &Problem) {
-        self.output.unresolved.get_or_insert(Problem(*reason, format!("{}: {message}", self.input.field)));
+        self.output.unresolved.get_or_insert(Problem(*reason, format!("{}: {message}", self.field)));
     }
 
     fn serve_without(&mut self, setting: &str) {
-        self.output.limited.push(format!("{} is served without {setting}", self.input.field));
+        self.output.limited.push(format!("{} is served without {setting}", self.field));
     }
 
     fn fail(&mut self, error: &str) {
-        self.output.error = Some(format!("{}: {error}", self.input.field));
+        self.output.error = Some(format!("{}: {error}", self.field));
     }
 }

@@ -105,14 +105,13 @@ fn mirrors_and_backends_get_their_own_references() {
         json!([{ "name": "m", "port": 80, "weight": 0 }, { "name": "web", "port": 80, "filters": mirror("n") }]);
     let translated =
         rule(json!({ "filters": mirror("m"), "backendRefs": backends, "timeouts": { "request": "1m5ms" } }));
-    let filters = json!({ "timeout": 60_005, "mirror": ["10000:edge__m_80", "10000:edge__n_80"] });
+    let filters = json!({ "timeout": 60_005, "deadline": 60_005, "mirror": ["10000:edge__m_80", "10000:edge__n_80"] });
     assert_eq!(translated["targets"], json!([{ "backend": "edge__web_80", "weight": 1, "filters": filters }]));
 }
 
 #[test]
 fn a_rule_with_an_unusable_filter_keeps_its_requests() {
     for filter in [
-        json!({ "type": "ExtensionRef" }),
         json!({ "type": "URLRewrite" }),
         json!({ "type": "CORS", "cors": { "allowOrigins": 1 } }),
         json!({ "type": "RequestRedirect", "requestRedirect": { "port": 65_536 } }),

@@ -5,10 +5,12 @@
 
 mod block;
 mod filters;
+mod fragments;
 mod headers;
 mod matching;
 pub mod pattern;
 mod policy;
+mod prefixes;
 mod route;
 mod target;
 #[cfg(test)]
@@ -17,13 +19,15 @@ pub mod text;
 
 pub use block::{Block, Location, LocationMatch, Rule};
 pub use filters::Filters;
+pub use fragments::Fragments;
 pub use headers::{Header, HeaderNames, Headers};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
-    Access, Affinity, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Limits, Policy,
-    Replacement, Replacements,
+    Access, Affinity, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Guard, Limits,
+    Policy, Replacement, Replacements,
 };
+pub use prefixes::can_match_path;
 #[doc(hidden)]
 pub use regex_lite::Regex;
-pub use route::{MapEntry, Route, RouteEntries};
-pub use target::{CLOSED_BACKEND, Target};
+pub use route::{Candidate, MapEntry, Route, RouteEntries, TableFormat};
+pub use target::{CLOSED_BACKEND, StoredSettings, Target};

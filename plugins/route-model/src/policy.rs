@@ -23,6 +23,7 @@ macro_rules! sparse {
 sparse! {
     Policy {
         ;
+        guards: Vec<Guard>,
         addresses: Vec<(Access, String)>,
         address_header: Option<String>,
         basic: Option<BasicAuth>,
@@ -49,6 +50,17 @@ sparse! {
         silent: bool,
         variables: Vec<[String; 2]>,
     }
+    /// Access control and limits that a request must pass first, and that the rest of its policy cannot weaken.
+    Guard {
+        ;
+        addresses: Vec<(Access, String)>,
+        address_header: Option<String>,
+        basic: Option<BasicAuth>,
+        auth: Option<ExternalAuth>,
+        certificate: Option<ClientCertificate>,
+        satisfy_any: bool,
+        limits: Option<Limits>,
+    }
     BasicAuth { secret: String, realm: String; forward: bool }
     ExternalAuth {
         destination: Destination;
@@ -62,7 +74,9 @@ sparse! {
         fail_any: bool,
         relay: bool,
         exempt: Option<String>,
+        only: Option<Vec<String>>,
     }
+    /// The empty `ca` stands for the validation of the listener.
     ClientCertificate { ca: String, required: bool; error_page: Option<String>, subject: Option<String> }
     Limits { status: u64; rates: Option<String>, connections: u64, exempt: Option<String> }
     /// The edits of a response's redirects and cookies.
@@ -75,7 +89,7 @@ sparse! {
         cookie: Option<String>,
         sticky: bool,
     }
-    Affinity { name: String, attributes: String; secure: bool, private: bool }
+    Affinity { name: String, attributes: String; secure: bool, private: bool, backends: Vec<[String; 2]> }
     /// The receiver of a subrequest or a copy.
     Destination {
         backend: String, host: String, path: String;
@@ -111,15 +125,17 @@ impl Policy {
             || self.basic.is_some()
             || self.auth.is_some()
             || self.certificate.is_some()
+            || self.guards.iter().any(|guard| Self::from(guard.clone()).restricts_access())
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
-        let auth = self.auth.iter().map(|auth| &auth.destination);
+        let auth = self.guards.iter().flat_map(|guard| &guard.auth).chain(&self.auth).map(|auth| &auth.destination);
         let destinations = auth.chain(self.errors.iter().map(|errors| &errors.destination)).chain(&self.mirror);
         destinations.map(|it| it.backend.as_str()).chain(self.canary.iter().map(|it| it.backend.as_str()))
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
+        self.guards.iter().try_for_each(|guard| Self::from(guard.clone()).validate())?;
         let lists = self.addresses.iter().map(|(_, list)| list).chain(self.limits.iter().flat_map(|it| &it.exempt));
         let mut networks = lists.filter(|list| *list != "all").flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
@@ -137,5 +153,17 @@ impl Policy {
             return Err("`limits.rates` must list MICROSECONDS:BURST".to_owned());
         }
         Ok(())
+    }
+}
+
+impl From<Guard> for Policy {
+    fn from(Guard { addresses, address_header, basic, auth, certificate, satisfy_any, limits }: Guard) -> Self {
+        Self { addresses, address_header, basic, auth, certificate, satisfy_any, limits, ..Self::default() }
+    }
+}
+
+impl From<Policy> for Guard {
+    fn from(Policy { addresses, address_header, basic, auth, certificate, satisfy_any, limits, .. }: Policy) -> Self {
+        Self { addresses, address_header, basic, auth, certificate, satisfy_any, limits }
     }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod basic;
 pub(crate) mod defaults;
+pub(crate) mod fields;
 mod forms;
 mod haproxy_forms;
 mod haproxy_ingress;
@@ -51,6 +52,8 @@ pub(crate) struct Input {
 pub(crate) enum Origin {
     Ingress,
     Defaults,
+    /// The fields of a RoutePolicy, as native annotations.
+    Policy,
     /// An Ingress, with these keys of a Service laid over its own.
     Service {
         name: String,
@@ -77,7 +80,7 @@ pub(crate) struct Settings {
 pub(crate) struct Reading {
     pub(crate) summary: Summary,
     /// The keys that are unknown, unsupported or invalid.
-    rejected: Vec<String>,
+    pub(crate) rejected: Vec<String>,
     findings: Vec<Finding>,
 }
 
@@ -144,7 +147,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
         let hint = "remove them; docs/reference/annotations.md gives the reasons";
         reading.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, hint));
     }
-    if input.origin == Origin::Defaults {
+    if matches!(input.origin, Origin::Defaults | Origin::Policy) {
         reading.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
         reading.summary.apply_defaults(input, controller)?;

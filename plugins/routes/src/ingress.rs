@@ -17,7 +17,7 @@ pub(crate) mod references;
 mod rewrites;
 mod sharing;
 pub(crate) mod summary;
-mod target;
+pub(crate) mod target;
 mod url;
 
 use std::collections::BTreeSet;
@@ -66,7 +66,7 @@ struct Tls {
 pub(crate) struct ServiceRef {
     pub(crate) name: String,
     #[serde(default)]
-    port: Value,
+    pub(crate) port: Value,
 }
 
 /// Returns the wildcard for the first label of a host.

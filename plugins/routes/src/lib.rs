@@ -1,10 +1,11 @@
-//! The filters with which the bundled libraries translate Ingresses and their annotations into the route model.
+//! The filters with which the bundled libraries translate Ingresses, annotations and RoutePolicies into the route model.
 #![forbid(unsafe_code)]
 
 mod annotations;
 mod entries;
 mod ingress;
 mod options;
+mod policies;
 #[cfg(test)]
 mod tests;
 
@@ -32,7 +33,13 @@ impl TemplateFilters for Routes {
         "haptic_ingress_routes" => translating(ingress::plan::translate): "Translates the paths of an Ingress.",
         "haptic_ingress_failed_path" => translating(ingress::guards::close_failed): "Closes a path that has failed.",
         "haptic_ingress_certificate" => translating(ingress::certificates::entries): "Returns a certificate's entries.",
+        "haptic_policy_options" => translating(policies::read): "Reads and resolves the fields of a RoutePolicy.",
+        "haptic_policy_annotations" => translating(policies::ingress::apply): "Applies policies to an Ingress.",
+        "haptic_policy_target" => translating(policies::target::apply): "Applies them to a rule of another route.",
+        "haptic_policy_status" => translating(policies::status::report): "Declares the status of a RoutePolicy.",
         "haptic_backend_protocol" => direct(ingress::backend::protocol): "Returns the server keywords for a protocol.",
+        "haptic_backend_resilience" => direct(ingress::backend::resilience::check): "Returns those for slow start and outliers.",
+        "haptic_nearby_endpoints" => direct(ingress::backend::nearby::groups): "Groups endpoints by zone and node.",
     };
 
     fn new(_: NoConfig) -> Result<Self, String> {

@@ -24,6 +24,16 @@ impl Translation {
         self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
     }
 
+    /// Runs a step, and returns its result and the findings that it has reported, each with its hint.
+    pub fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<String>) {
+        let first = self.calls.len();
+        let result = step(self);
+        let describe = |Call(_, message, arguments): &Call| {
+            [message, &arguments["hint"]].into_iter().filter_map(Value::as_str).collect::<Vec<_>>().join("; ")
+        };
+        (result, self.calls[first..].iter().filter(|call| call.0 == "warn").map(describe).collect())
+    }
+
     /// Adds a value to a collection that later units can read.
     pub fn emit(&mut self, collection: &str, key: Value, value: Value) {
         let arguments = [("key".to_owned(), key), ("value".to_owned(), value)];

@@ -8,6 +8,7 @@ mod calls;
 mod finding;
 mod lookups;
 mod objects;
+pub mod policies;
 pub mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -92,6 +92,16 @@ impl Query {
         Self::new("filter", name, value_and_arguments)
     }
 
+    /// Requests the value of a translating filter of another plugin. Its calls belong to the same unit.
+    pub fn translation(filter: &str, input: &impl Serialize) -> Self {
+        Self::new("translation", filter, json!([json!(input).to_string()]))
+    }
+
+    /// Requests the names of the templates whose text matches a pattern.
+    pub fn templates(pattern: &str) -> Self {
+        Self::new("templates", pattern, json!([]))
+    }
+
     /// Requests an [`Authority`], which is null if the object does not exist.
     pub fn authority(resource: &str, namespace: &str, name: &str) -> Self {
         Self::new("authority", resource, json!([namespace, name]))

@@ -60,9 +60,13 @@ end
 function access.check_certificate(request, wanted)
   local txn = request.txn
   local exact, wildcard = txn:get_var("sess.client_ca"), txn:get_var("sess.wildcard_ca")
-  if txn.sf:ssl_fc_protocol() ~= "" and txn.sf:ssl_fc_sni():lower() ~= txn:get_var("txn.host") then request:reply(421) end
-  request.verified = txn:get_var("sess.client_verified") and (exact == wanted.ca or wildcard == wanted.ca)
-    and (exact == wildcard or exact == "-" or wildcard == "-")
+  if wanted.ca == "" then
+    request.verified = txn:get_var("sess.gateway_client")
+  else
+    if txn.sf:ssl_fc_protocol() ~= "" and txn.sf:ssl_fc_sni():lower() ~= txn:get_var("txn.host") then request:reply(421) end
+    request.verified = txn:get_var("sess.client_verified") and (exact == wanted.ca or wildcard == wanted.ca)
+      and (exact == wildcard or exact == "-" or wildcard == "-")
+  end
   if wanted.required and not request.verified then
     if wanted.error_page then request:redirect(302, request:expand(wanted.error_page)) end
     request:reply(400, nil, "a client certificate is required\n")
@@ -111,6 +115,16 @@ local function check_password(request)
   return 401, { ["www-authenticate"] = { 'Basic realm="' .. basic.realm:gsub('["\\]', "\\%0") .. '"' } }
 end
 
+-- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
+local function describe_request(request, names, headers)
+  local method, allowed = request:variable("request_method"), {}
+  -- The service could resolve such a path to one outside of its prefix.
+  local has_dots = Request.decode(request.target:match("^[^?]*") .. "/"):find("[/\\]%.%.[/\\;]")
+  if has_dots or not method:find("^[%u_-]+$") then request:reply(400) end
+  for _, name in ipairs(names) do allowed[name] = headers[name] end
+  return method, allowed
+end
+
 local function call_auth_service(request, auth)
   local blocks, headers, path, query = { auth, auth.block }, request:forwardable_headers(), request.path, request.query
   rules.run(request, blocks, auth.block and auth.block.rules)
@@ -126,12 +140,14 @@ local function call_auth_service(request, auth)
     end
     headers[name] = value ~= "" and { value } or nil
   end
-  for name, text in pairs(AUTH_HEADERS) do set(name, text) end
+  local method = auth.method or "GET"
+  if auth.only then method, headers = describe_request(request, auth.only, headers) end
+  for name, text in pairs(auth.only and {} or AUTH_HEADERS) do set(name, text) end
   for _, block in ipairs(blocks) do
     for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
   end
   headers["x-haptic-depth"] = { tostring(depth) }
-  return request:subrequest(auth.destination, auth.method or "GET", headers, auth.relay)
+  return request:subrequest(auth.destination, method, headers, auth.relay)
 end
 
 -- A name may end with `*`. A lone `*` stands for the headers that the service has `returned`, except those of its message.
@@ -154,8 +170,10 @@ local function check_external(request)
   if not auth or is_exempt(request.path) and is_exempt(request.target) then return nil end
   local status, headers, body = call_auth_service(request, auth)
   if not status then return 500 end
-  request.auth_headers, request.cookies = headers, headers["set-cookie"] or {}
-  request.cookie_edit = auth.always_set_cookie and "always" or "add"
+  if auth.only and status > 200 and status < 300 then return 403 end
+  request.auth_headers = headers
+  for _, cookie in ipairs(headers["set-cookie"] or {}) do table.insert(request.cookies, cookie) end
+  request.cookie_edit = auth.always_set_cookie and "always" or request.cookie_edit or "add"
   for _, block in ipairs(request.blocks) do
     for _, item in ipairs(block.auth_set or {}) do request.variables[item[1]] = request:expand(item[2]) end
   end
@@ -197,7 +215,7 @@ function access.enforce(request)
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")
   end
-  for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
+  for _, block in ipairs(request.is_inner and {} or request.blocks) do innermost = block.access or innermost end
   local by_snippet = check_address(request, innermost)
   if by_snippet == 403 and request.in_location then request:reply(403) end
   local function check_addresses()

@@ -81,7 +81,7 @@ end
 -- Returns whether the request has a valid user name and password of the Secret.
 package.loaded["haptic.passwords"] = function(request, secret)
   local txn = request.txn
-  local header = txn.sf:req_fhdr("authorization")
+  local header = request.authorization or txn.sf:req_fhdr("authorization")
   local encoded = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/=]+)$")
   local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
   local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
@@ -98,7 +98,7 @@ package.loaded["haptic.passwords"] = function(request, secret)
     local before = os.clock()
     attempt.valid = is_password(txn, Request.decode(hash), password)
     budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
-    txn.http:req_set_header("authorization", header)
+    request:set_header("authorization", not request.authorization and header)
   end
   request.user = attempt.valid and user or nil
   return attempt.valid

@@ -19,22 +19,59 @@ local function redirect_to_https(request)
   request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. (request.sent_target or request.target))
 end
 
-local function take_client_address(request, header)
+local function read_client_address(request, header)
   local sent = request.txn:get_var("txn.sent_" .. header:lower():gsub("%W", "_")) or request:header(header) or ""
   local last = sent:sub(-256):match("([^, ]*) *$")
   local address = last:match("^%[(.*)%]") or last:match("^([%d.]+):%d+$") or last
-  if not access.address_bytes(address) then return end
-  request.client = address:gsub("^::ffff:(%d+%.)", "%1")
-  request:set_header("x-forwarded-for", request.client)
-  request:set_header("x-real-ip", request.client)
+  return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
 end
 
-local function start_limits(request, limits)
-  if limits.exempt and access.includes(limits.exempt, request.client) then return end
-  local txn = request.txn
-  local key = txn:get_var("txn.route") .. "|" .. request.client
-  if limits.connections then txn:set_var("txn.connection_key", txn.c:sha1(key)) end
-  if limits.rates then txn:set_var("txn.rates", key .. "|" .. limits.rates) end
+-- Returns a view of the request for each guard, and then the request itself. A guard sees the path as it has arrived, and the
+-- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
+local function find_levels(request)
+  local levels, policy = {}, request.policy
+  for index = 1, rawlen(policy.guards or {}) + 1 do
+    local guard = policy.guards and policy.guards[index]
+    local header = (guard or policy).address_header
+    local address = header and read_client_address(request, header)
+    request.client = address or request.client
+    levels[index] = not guard and request or setmetatable({
+      policy = guard, client = request.client, path = request.path, query = request.query, has_address = false, is_inner = false,
+    }, { __index = request, __newindex = request })
+    levels[index].has_address, levels[index].is_inner = address ~= nil, index > 1
+  end
+  return levels
+end
+
+local function forward_address(level)
+  if not level.has_address then return end
+  level:set_header("x-forwarded-for", level.client)
+  level:set_header("x-real-ip", level.client)
+end
+
+-- All levels share one counter of connections. Each has its own line of rates.
+local function start_limits(request)
+  local txn, lines = request.txn, {}
+  request.limits = {}
+  for index, level in ipairs(request.levels) do
+    local limits = level.policy.limits
+    if limits and not (limits.exempt and access.includes(limits.exempt, level.client)) then
+      local route = txn:get_var("txn.route")
+      if limits.connections and not txn:get_var("txn.connection_key") then
+        txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. level.client))
+      end
+      table.insert(request.limits, limits)
+      table.insert(lines, route .. " " .. index .. "|" .. level.client .. "|" .. (limits.rates or ""))
+      if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
+    end
+  end
+end
+
+local function check_limits(request)
+  for index, limits in ipairs(request.limits) do
+    local is_full = limits.connections and request.txn.f:sc_conn_cur(3) > limits.connections
+    if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
+  end
 end
 
 core.register_action("start_policy", { "http-req" }, function(txn)
@@ -43,10 +80,13 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
   if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
   if policy.silent then txn:set_loglevel(-1) end
-  if policy.address_header then take_client_address(request, policy.address_header) end
-  if policy.certificate then
-    redirect_to_https(request)
-    access.check_certificate(request, policy.certificate)
+  request.levels = find_levels(request)
+  forward_address(request.levels[1])
+  for _, level in ipairs(request.levels) do
+    if level.policy.certificate then
+      redirect_to_https(request)
+      access.check_certificate(level, level.policy.certificate)
+    end
   end
   if policy.pattern then
     -- An encoded slash can make the decoded path leave the route.
@@ -54,11 +94,30 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   end
   if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
   rules.apply(request)
-  if request.result then rules.respond(request) end
+  if request.result and not policy.guards then rules.respond(request) end
+  request.pending_result, request.result = request.result, nil
   if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
-  if policy.limits then start_limits(request, policy.limits) end
+  start_limits(request)
   request.started = true
 end)
+
+-- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
+local function check_access(request)
+  for _, level in ipairs(request.levels) do
+    if level == request and request.pending_result then
+      request.result = request.pending_result
+      rules.respond(request)
+    end
+    if level.is_inner then forward_address(level) end
+    access.enforce(level)
+    if level ~= request and level.policy.basic and request.user then
+      -- Later passwords need the header, but no other service may get it.
+      request.authorization = request.authorization or request:header("authorization")
+      request:set_header("authorization")
+    end
+  end
+  if request.policy.guards then request.txn:set_var("txn.guards_passed", 1) end
+end
 
 core.register_action("redirect_to_https", { "http-req" }, function(txn)
   redirect_to_https(getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn))
@@ -79,15 +138,27 @@ local function selects_canary(request, canary)
   return math.random(canary.total) <= canary.weight
 end
 
+-- The cookie's suffix names one of the weighted backends of a rule, and wins over the weights.
+local function keep_backend(request, suffix)
+  local drawn = request.txn:get_var("txn.backend")
+  for _, item in ipairs(request.policy.affinity.backends) do
+    local tag, backend = "." .. item[1], item[2]
+    if backend == drawn or tag == suffix then request.suffix = tag end
+    if tag == suffix then return request.txn:set_var("txn.backend", backend) end
+  end
+end
+
 -- Backends share one cookie name, so that the route's own needs no reload. The cookie lists the servers of all Services
 -- that share it, the latest first, and a canary's has a suffix.
 local function select_backend(request)
   local txn, policy = request.txn, request.policy
-  local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?c?)$")
+  local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?%x*)$")
   local canary = policy.canary
+  if canary and suffix ~= ".c" then suffix = suffix and "" end
   request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
   if request.to_canary then txn:set_var("txn.backend", canary.backend) end
   request.servers, request.suffix = {}, request.to_canary and ".c" or not canary and suffix or ""
+  if policy.affinity and policy.affinity.backends then keep_backend(request, suffix) end
   for server in (servers or ""):gmatch("%x+") do
     if rawlen(request.servers) < MAX_AFFINITIES and server:len() <= 16 then table.insert(request.servers, server) end
   end
@@ -149,11 +220,8 @@ core.register_action("finish_policy", { "http-req" }, function(txn)
   local request = Request.resume(txn)
   local policy = request.policy
   if request.replied or not request.started then return end
-  local limits = policy.limits
-  if txn:get_var("txn.limited") or txn:get_var("txn.connection_key") and txn.f:sc_conn_cur(3) > limits.connections then
-    request:reply(limits.status)
-  end
-  access.enforce(request)
+  check_limits(request)
+  check_access(request)
   -- Conditions see only the resolved path, but the backend may not resolve it.
   if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
     request:reply(400)

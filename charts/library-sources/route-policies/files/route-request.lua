@@ -74,14 +74,16 @@ end
 local TYPES = {
   policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
     .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables",
+    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards",
+  guards = "*:guard",
+  guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits",
   basic = "secret realm forward",
-  auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt",
+  auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt only",
   certificate = "ca required error_page subject",
   limits = "status rates connections exempt",
   replace = "location path domain variables",
   canary = "backend weight total header value pattern cookie sticky",
-  affinity = "name attributes secure private",
+  affinity = "name attributes secure private backends",
   destination = "backend host path name port address body",
   errors = "statuses service port destination:destination",
   block = "rules:rules access request response auth_set content_type proxy locations:locations",

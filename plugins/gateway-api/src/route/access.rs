@@ -5,12 +5,13 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, text_of};
 
-use super::{Problems, Route, parents::Attachment};
+use super::{Route, parents::Attachment, problems::Problems};
 use crate::rule::RouteKind;
 
 #[derive(Default)]
 pub(super) struct Access {
-    pub(super) policy: Policy,
+    /// The policy of `default_annotations`, and the same without its authentication.
+    pub(super) defaults: [Policy; 2],
     pub(super) is_closed: bool,
 }
 
@@ -33,10 +34,14 @@ impl Route<'_> {
     ) -> Result<Access> {
         let (closes, is_http) =
             (self.settings.unenforced_access_control != "serve", self.rule_kind() != RouteKind::Stream);
-        let mut default = self.default_access(translation)?;
+        let is_exempt = self.metadata.annotation("haptic.rs/default-auth").map(text_of).unwrap_or_default();
+        let exempt = self.default_access(translation, false);
+        let mut default = self.default_access(translation, !is_exempt.eq_ignore_ascii_case("false"))?;
+        let mut exempt = exempt?.policy;
         if default.closed && is_http && closes {
             // The operator must fix the default, so the route itself stays accepted.
             let policy = Policy { addresses: vec![(Verdict::Deny, "all".to_owned())], ..Policy::default() };
+            exempt = policy.clone();
             default = DefaultAccess { policy, ..DefaultAccess::default() };
             let message =
                 "the route is closed, because haptic cannot enforce the access control in default_annotations on it";
@@ -47,14 +52,13 @@ impl Route<'_> {
             unenforced.push("the access control in default_annotations".to_owned());
         }
         let access = Access {
-            policy: if is_http { default.policy } else { Policy::default() },
+            defaults: if is_http { [default.policy, exempt] } else { Default::default() },
             is_closed: closes && !unenforced.is_empty(),
         };
         let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
         if access.is_closed {
-            let hint = "use an Ingress, or set extraContext.unenforced_access_control to serve";
+            let hint = "use a RoutePolicy, or set extraContext.unenforced_access_control to serve";
             problems.dropped.push(format!("the route is closed, because {problem}; {hint}"));
-            translation.on_failure(|translation| self.close_hosts(translation, attachments));
         } else if !unenforced.is_empty() {
             let hint =
                 "enforce access control in the application, or set extraContext.unenforced_access_control to close";
@@ -64,19 +68,25 @@ impl Route<'_> {
                 hint,
             ));
         }
+        let is_guard = |filter: &Value| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth";
+        if access.is_closed || !self.policies.is_empty() || self.filters().any(is_guard) {
+            translation.on_failure(|translation| self.close_hosts(translation, attachments));
+        }
         Ok(access)
     }
 
-    fn default_access(&self, translation: &mut Translation) -> Result<DefaultAccess> {
+    /// Returns whether a client could choose a server inside the cluster through `$host` in a URL.
+    pub(super) fn has_unsafe_hosts(&self) -> bool {
+        let is_internal = |host: &String| regex!(r"\.(?:svc|pod)(?:\.|$)|\.local$").is_match(host);
+        self.hostnames.is_empty() || self.hostnames.iter().any(is_internal)
+    }
+
+    fn default_access(&self, translation: &mut Translation, with_auth: bool) -> Result<DefaultAccess> {
         if !self.settings.has_defaults {
             return Ok(DefaultAccess::default());
         }
-        let is_exempt = self
-            .metadata
-            .annotation("haptic.rs/default-auth")
-            .is_some_and(|it| text_of(it).eq_ignore_ascii_case("false"));
         let found: Option<DefaultAccess> =
-            translation.get(Query::first("default-access", json!([(!is_exempt).to_string()])))?;
+            translation.get(Query::first("default-access", json!([with_auth.to_string()])))?;
         translation.wait()?;
         let Some(default) = found else {
             // The unit that reads the default has failed.
@@ -84,9 +94,7 @@ impl Route<'_> {
             let closed = given.keys().any(|key| ["list", "auth", "client-ca"].iter().any(|word| key.contains(word)));
             return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
         };
-        // With `$host` in the URL, a client could otherwise choose the authentication server.
-        let is_internal = |host: &String| regex!(r"\.(?:svc|pod)(?:\.|$)|\.local$").is_match(host);
-        let is_unsafe = default.needs_host && (self.hostnames.is_empty() || self.hostnames.iter().any(is_internal));
+        let is_unsafe = default.needs_host && self.has_unsafe_hosts();
         Ok(if is_unsafe { DefaultAccess { closed: true, ..DefaultAccess::default() } } else { default })
     }
 
@@ -118,7 +126,7 @@ impl Route<'_> {
                 translation.warn(&Finding::warning(
                     Reason::IgnoredAnnotation,
                     message,
-                    "use a filter of the route, or an Ingress",
+                    "use a RoutePolicy or a filter of the route",
                 ));
             }
         }

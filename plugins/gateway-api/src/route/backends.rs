@@ -4,56 +4,74 @@ use route_model::text;
 use serde_json::{Value, json};
 use translation::{Query, Reason, Result, Translation, text_of};
 
-use super::{Route, parents::Attachment};
+use super::{Route, Scope};
 use crate::{
     conditions::Problem,
     objects::{Reference, items, read},
     permissions::Referrer,
-    rule::{Resolved, RouteKind},
+    rule::RouteKind,
 };
 
 const APP_PROTOCOLS: [&str; 10] = ["http", "https", "http2", "h2c", "ws", "wss", "grpc", "grpcs", "grpc-web", "tcp"];
 
-impl Route<'_> {
-    /// Requests the backend of a reference for attachments that have one context.
-    pub(super) fn resolve(
-        &self,
+impl Scope<'_> {
+    /// Requests the backend of a reference. Returns its name, and why it cannot serve requests.
+    pub(crate) fn resolve(
+        &mut self,
         translation: &mut Translation,
-        group: &[&Attachment],
         reference: &Value,
         retry: &str,
-    ) -> Result<Resolved> {
+        variant: Option<Value>,
+    ) -> Result<(Option<String>, Option<Problem>)> {
         let reference: Reference = read("a reference to a backend", reference)?;
-        let (namespace, service) = (reference.namespace_or(&self.metadata.namespace), &reference.name);
-        let context = group.first().map(|attachment| &attachment.context);
+        let (namespace, service) = (reference.namespace_or(&self.route.metadata.namespace), &reference.name);
+        let context = self.group.first().map(|attachment| &attachment.context);
         let has_policy = context.is_some_and(|context| context.protocol != "tcp")
             && !items(&translation.value(Query::keys("gateway-policies", json!([namespace, service])))).is_empty();
-        if let Err(problem) = self.check(translation, &reference, namespace) {
-            return Ok(Resolved { backend: None, problem: Some(problem) });
-        }
-        let Some(context) = context else { return Ok(Resolved { backend: None, problem: None }) };
+        let port_name = match self.route.check(translation, &reference, namespace) {
+            Ok(name) => name,
+            Err(problem) => return Ok((None, Some(problem))),
+        };
+        let Some(context) = context else { return Ok((None, None)) };
         // The access log splits the name at `_`, and finds no Ingress in it.
         let mut name = format!("{namespace}__{service}_{}", reference.port);
         if context.protocol != "http" {
             name.extend([":", context.protocol]);
         }
-        if !context.client.is_empty() || !retry.is_empty() {
-            name.extend([":", &text::digest(&format!("{} {retry}", context.client), 24)]);
+        if !context.client.is_empty() || !retry.is_empty() || variant.is_some() {
+            let settings = variant.as_ref().map(Value::to_string).unwrap_or_default();
+            name.extend([":", &text::digest(&format!("{} {retry}{settings}", context.client), 24)]);
         }
         let key = json!([namespace, service, reference.port, context.protocol, context.client, retry, name]);
-        translation.emit("gateway-backends", key, true.into());
-        for attachment in group.iter().filter(|_| has_policy) {
+        translation.emit("gateway-backends", key, variant.unwrap_or(true.into()));
+        self.used.backends.insert(name.clone());
+        if !has_policy {
+            return Ok((Some(name), None));
+        }
+        for attachment in self.group {
             translation.emit("gateway-policy-users", json!([namespace, service, attachment.gateway]), true.into());
         }
-        Ok(Resolved { backend: Some(name), problem: None })
+        Ok((Some(name), find_invalid_policy(translation, namespace, service, &port_name)))
     }
+}
 
+/// Returns the problem of a port's BackendTLSPolicy, for which its backend has no servers.
+fn find_invalid_policy(translation: &mut Translation, namespace: &str, service: &str, port: &str) -> Option<Problem> {
+    let policies =
+        [port, ""].map(|it| translation.value(Query::first("gateway-policies", json!([namespace, service, it]))));
+    let policy = policies.into_iter().find(|policy| !policy.is_null())?;
+    let Problem(reason, message) = translation::parse(&policy["problem"]).ok()?;
+    Some(Problem(reason, format!("BackendTLSPolicy {namespace}/{} is invalid: {message}", text_of(&policy["name"]))))
+}
+
+impl Route<'_> {
+    /// Returns the name of the port.
     fn check(
         &self,
         translation: &mut Translation,
         reference: &Reference,
         namespace: &str,
-    ) -> std::result::Result<(), Problem> {
+    ) -> std::result::Result<String, Problem> {
         let name = &reference.name;
         if !reference.is_core() || reference.kind_or("Service") != "Service" {
             return Err(Problem(
@@ -74,8 +92,12 @@ impl Route<'_> {
             _ if spec.is_null() => {
                 (Reason::BackendNotFound, "does not exist; create it or fix the reference".to_owned())
             }
-            _ if spec["type"] == "ExternalName" => {
-                (Reason::InvalidKind, "is an ExternalName; use a Service with endpoints".to_owned())
+            _ if spec["type"] == "ExternalName" && self.rule_kind() == RouteKind::Stream => (
+                Reason::InvalidKind,
+                "is an ExternalName, which works only for HTTP; use a Service with endpoints".into(),
+            ),
+            None if spec["type"] == "ExternalName" && matches!(reference.port.as_u64(), Some(1..=65_535)) => {
+                return Ok(String::new());
             }
             None => {
                 let is_given = !reference.port.is_null() && reference.port != 0;
@@ -87,7 +109,7 @@ impl Route<'_> {
                 let lower = protocol.to_ascii_lowercase();
                 let is_known = APP_PROTOCOLS.contains(&lower.strip_prefix("kubernetes.io/").unwrap_or(&lower));
                 if protocol.is_empty() || is_known || self.rule_kind() == RouteKind::Stream {
-                    return Ok(());
+                    return Ok(port["name"].as_str().unwrap_or_default().to_owned());
                 }
                 (
                     Reason::UnsupportedProtocol,

@@ -3,13 +3,16 @@
 use route_model::regex;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use translation::{Finding, Phase, Query, Reason, Result, Stop, Translation, distinct};
+use translation::{
+    Finding, Phase, Query, Reason, Result, Stop, Translation, distinct,
+    policies::{Level, attached},
+};
 
 use super::Route;
 use crate::{
     conditions::{ACCEPTED, Problem},
     listeners::{Parent, Section},
-    objects::{GROUP, Input, Mode, Reference, items, or_default, read},
+    objects::{Family, GROUP, Input, Mode, Reference, or_default, read},
     permissions::{admits, covers, with_wildcards},
     rule::{ListenerPort, RouteKind},
 };
@@ -18,7 +21,13 @@ use crate::{
 pub(super) struct Attachment {
     pub(super) listener: String,
     pub(super) gateway: String,
+    pub(super) port: Value,
     pub(super) hosts: Vec<String>,
+    /// The host name of the listener.
+    listener_host: String,
+    mode: Mode,
+    /// The positions of the parents that select the listener.
+    parents: Vec<usize>,
     pub(super) is_valid: bool,
     pub(super) context: Context,
 }
@@ -31,13 +40,17 @@ pub(super) struct Context {
     /// The Secret that backends are shown, or nothing.
     pub(super) client: String,
     pub(super) port: ListenerPort,
+    /// The RoutePolicies of the Gateway, and then those of a ListenerSet.
+    pub(super) policies: Vec<Level>,
 }
 
 /// A parent that haptic serves.
 pub(super) struct ParentStatus {
-    entry: Value,
+    pub(super) entry: Value,
     pub(super) label: String,
     pub(super) problem: Option<Problem>,
+    /// Why requests for a host of the route do not reach it.
+    pub(super) unusable: Option<Problem>,
 }
 
 /// How far the best listener of a parent got.
@@ -83,18 +96,25 @@ impl Route<'_> {
         for given in read::<Vec<Map<String, Value>>>("spec.parentRefs", &self.spec["parentRefs"])? {
             let reference: Reference = read("spec.parentRefs", &given.clone().into())?;
             let parent = if reference.is_gateway_api() { self.parent(translation, &reference)? } else { None };
+            let (namespace, kind) = (reference.namespace_or(&self.metadata.namespace), reference.kind_or("Gateway"));
+            let policies = attached(translation, namespace, kind, &reference.name)?;
             let Some(parent) = parent else { continue };
             let mut shown = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
             shown.extend(given);
             let label = format!("{} {}", reference.kind_or("Gateway"), reference.name);
             let entry = json!({ "parentRef": shown, "controllerName": self.settings.controller });
-            let status = ParentStatus { entry, label, problem: None };
+            let status = ParentStatus { entry, label, problem: None, unusable: None };
             let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
             translation.status(Phase::Failed, status.with(json!([failed])));
-            served.push((reference, parent, status));
+            served.push((reference, parent, policies, status));
         }
         let (mut parents, mut attachments) = (Vec::new(), Vec::<Attachment>::new());
-        for (reference, parent, status) in served {
+        for (reference, parent, policies, status) in served {
+            let mut of_gateway = None;
+            if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| reference.kind == "ListenerSet")
+            {
+                of_gateway = Some(Level::new(namespace, &attached(translation, namespace, "Gateway", name)?, ""));
+            }
             self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
             let (own, mut progress) = (&self.metadata.namespace, Progress::Unselected);
             for listener in parent.listeners.iter().filter(|listener| selects(&reference, listener)) {
@@ -105,14 +125,21 @@ impl Route<'_> {
                 }
                 let hosts = self.hosts_on(translation, &parent, listener)?;
                 progress = progress.max(if hosts.is_empty() { Progress::Admitted } else { Progress::Attached });
-                if !hosts.is_empty() && attachments.iter().all(|attachment| attachment.listener != listener.id) {
-                    let (gateway, context) = (parent.gateway.clone(), self.context(&parent, listener));
+                if let Some(known) = attachments.iter_mut().find(|attachment| attachment.listener == listener.id) {
+                    known.parents.push(parents.len());
+                } else if !hosts.is_empty() {
+                    let level = Level::new(reference.namespace_or(own), &policies, &listener.name);
+                    let levels = of_gateway.iter().cloned().chain([level]).filter(|level| !level.scopes.is_empty());
                     attachments.push(Attachment {
                         listener: listener.id.clone(),
-                        gateway,
+                        gateway: parent.gateway.clone(),
+                        port: listener.port.clone(),
                         hosts,
+                        listener_host: listener.host.clone(),
+                        mode: listener.mode,
+                        parents: vec![parents.len()],
                         is_valid: listener.valid,
-                        context,
+                        context: self.context(&parent, listener, levels.collect()),
                     });
                 }
             }
@@ -164,7 +191,7 @@ impl Route<'_> {
         Ok(owned)
     }
 
-    fn context(&self, parent: &Parent, listener: &Section) -> Context {
+    fn context(&self, parent: &Parent, listener: &Section, policies: Vec<Level>) -> Context {
         let protocol = match self.rule_kind() {
             RouteKind::Http => "http",
             RouteKind::Grpc => "grpc",
@@ -172,19 +199,41 @@ impl Route<'_> {
             RouteKind::Stream => "tcp",
         };
         // Only redirects depend on the listener's port.
-        let redirects = |owner: &Value| items(&owner["filters"]).iter().any(|it| it.get("requestRedirect").is_some());
-        let rules = items(&self.spec["rules"]);
-        let has_redirect = rules.iter().chain(rules.iter().flat_map(|rule| items(&rule["backendRefs"]))).any(redirects);
+        let has_redirect = self.filters().any(|filter| filter.get("requestRedirect").is_some());
         let default_port = has_redirect.then_some(if listener.mode == Mode::Https { 443 } else { 80 });
         let port = default_port.filter(|default| listener.port != *default).map(|_| format!(":{}", listener.port));
         let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
-        Context { protocol, client, port: ListenerPort { default_port, port } }
+        Context { protocol, client, port: ListenerPort { default_port, port }, policies }
     }
 }
 
 fn selects(reference: &Reference, listener: &Section) -> bool {
     or_default(&reference.section_name, &listener.name) == listener.name
         && (reference.port.is_null() || reference.port == 0 || reference.port == listener.port)
+}
+
+/// Marks the parents whose listeners do not pass the requests for a host to the route.
+pub(super) fn find_unusable(translation: &mut Translation, parents: &mut [ParentStatus], attachments: &[Attachment]) {
+    for attachment in attachments {
+        let Attachment { listener, gateway, port, .. } = attachment;
+        let family = if attachment.mode == Mode::Http { Family::Http } else { Family::Tls };
+        let mut problem = (!attachment.is_valid).then(|| format!("listener {listener} is not valid; see its status"));
+        for host in attachment.hosts.iter().filter(|host| covers(&attachment.listener_host, host) && !host.is_empty()) {
+            let closer = with_wildcards(host).take_while(|name| *name != attachment.listener_host);
+            let claim = |name: &str| Query::count("gateway-host-claims", json!([gateway, port, family, name]));
+            let claimed: Vec<_> = closer.filter(|name| translation.value(claim(name)).as_u64() > Some(0)).collect();
+            let has = |name: &String| {
+                attachments.iter().any(|it| (&it.gateway, &it.port, &it.listener_host) == (gateway, port, name))
+            };
+            if let Some(name) = claimed.first().filter(|name| !has(name)) {
+                let next_step = "attach the route to that listener";
+                problem = problem.or(Some(format!("the listener for {name} on port {port} takes {host}; {next_step}")));
+            }
+        }
+        for index in attachment.parents.iter().filter(|_| problem.is_some()) {
+            parents[*index].unusable = problem.clone().map(|message| Problem(Reason::ListenerNotUsable, message));
+        }
+    }
 }
 
 // === impl ParentStatus ===

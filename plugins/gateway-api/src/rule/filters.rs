@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use translation::{distinct, non_empty, text_of};
 
-use super::{NamedValue, first_of_each, matches::RuleMatch};
+use super::{NamedValue, external_auth::AuthFilter, first_of_each, matches::RuleMatch};
 use crate::objects::or_default;
 
 #[derive(Default, Deserialize)]
@@ -19,6 +19,8 @@ pub(super) struct RuleFilter {
     request_redirect: Option<Rewrite>,
     pub(super) request_mirror: Option<Mirror>,
     cors: Option<Cors>,
+    pub(super) external_auth: Option<AuthFilter>,
+    pub(super) extension_ref: Value,
 }
 
 /// The port of the listener, which a redirect keeps.
@@ -84,20 +86,23 @@ struct Cors {
 }
 
 impl RuleFilter {
-    /// Adds the filter, unless it is a mirror, whose backend the caller must resolve.
+    /// Adds a filter that refers to no other object. Returns the names of the headers whose edits are skipped.
     pub(super) fn apply(
-        &self,
+        mut self,
         filters: &mut Filters,
         matches: &[RuleMatch],
         listener: &ListenerPort,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<String>, String> {
         let missing = || format!("the filter {} has no settings", self.kind);
+        let mut skipped = Vec::new();
         match self.kind.as_str() {
             "RequestHeaderModifier" => {
                 let Filters { request_remove, request_add, host, .. } = filters;
+                skipped = self.request_header_modifier.remove_hop_headers();
                 self.request_header_modifier.apply(request_remove, request_add, Some(host))
             }
             "ResponseHeaderModifier" => {
+                skipped = self.response_header_modifier.remove_hop_headers();
                 self.response_header_modifier.apply(&mut filters.response_remove, &mut filters.response_add, None)
             }
             "URLRewrite" => self.url_rewrite.as_ref().ok_or_else(missing)?.apply(filters, matches),
@@ -105,14 +110,22 @@ impl RuleFilter {
                 let redirect = self.request_redirect.as_ref().ok_or_else(missing)?;
                 redirect.apply(filters, matches).and_then(|()| redirect.redirect(filters, listener))
             }
-            "RequestMirror" => self.request_mirror.as_ref().map(drop).ok_or_else(missing),
+            "RequestMirror" | "ExternalAuth" => Err(missing()),
             "CORS" => self.cors.as_ref().ok_or_else(missing)?.apply(filters),
             other => Err(format!("the filter {other} is not supported")),
-        }
+        }?;
+        Ok(skipped)
     }
 }
 
 impl HeaderEdits {
+    /// Skips the edits that only describe the connection. Removing `Upgrade` may be meant as a restriction, so it stays an error.
+    fn remove_hop_headers(&mut self) -> Vec<String> {
+        let is_hop = |it: &mut NamedValue| ["connection", "upgrade"].contains(&&*it.name.to_ascii_lowercase());
+        let written = self.set.extract_if(.., is_hop).chain(self.add.extract_if(.., is_hop)).map(|header| header.name);
+        written.chain(self.remove.extract_if(.., |name| name.eq_ignore_ascii_case("connection"))).collect()
+    }
+
     /// Reduces these and the earlier edits to names that are removed and headers that are then added.
     fn apply(
         &self,

@@ -35,7 +35,7 @@ pub(crate) struct Basic {
     policy_error: Option<String>,
     /// The results for the snippet `ingress-annotations`.
     pub(crate) balance: String,
-    timeouts: Vec<(&'static str, String)>,
+    pub(crate) timeouts: Vec<(&'static str, String)>,
     warnings: Vec<Finding>,
     error: Option<String>,
     /// The hint for both errors.

@@ -7,7 +7,7 @@ use serde_json::Value;
 use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
-    Input, Origin, Progress, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    Input, Origin, Progress, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
     table::{Annotation, Class, Finish, Key, Table},
 };
 use crate::options::{OptionMap, Options, View, positive};
@@ -87,9 +87,14 @@ impl<'a> TableReader<'a> {
             Origin::Service { name, keys } if keys.iter().any(|own| own == annotation.key) => Some(name),
             _ => None,
         };
-        let is_reported = self.input.origin == Origin::Ingress || service.is_some();
+        let is_policy = self.input.origin == Origin::Policy;
+        let is_reported = self.input.origin == Origin::Ingress || is_policy || service.is_some();
         let owner = service.map(|name| format!(" of Service {}/{name}", self.input.namespace)).unwrap_or_default();
-        let label = format!("annotation {}{owner}", annotation.key);
+        let (label, hint) = if is_policy {
+            (fields::path_of(annotation.name), fields::FIX_FIELD)
+        } else {
+            (format!("annotation {}{owner}", annotation.key), FIX_ANNOTATION)
+        };
         // An empty native restriction is more likely a failed substitution than a wish for none.
         if (text.is_empty() && !(self.table.is_native() && key.access)) || key.harmless.contains(&text.to_lowercase()) {
             // The value requests nothing.
@@ -110,11 +115,9 @@ impl<'a> TableReader<'a> {
             return Ok(());
         } else if let Some(expected) = self.set_option(annotation, key)? {
             self.is_closed |= key.access;
-            if is_reported && !key.basic {
+            if is_reported && (is_policy || !key.basic) {
                 let message = format!("{label} has the invalid value `{}`; expected {expected}", excerpt(text));
-                self.report(
-                    Finding::warning(Reason::InvalidValue, message, FIX_ANNOTATION).error_if(service.is_none()),
-                );
+                self.report(Finding::warning(Reason::InvalidValue, message, hint).error_if(service.is_none()));
             }
             return Ok(());
         }

@@ -37,7 +37,7 @@ pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result
 }
 
 /// Returns the headers for a route with client certificates. An empty value removes the client's own header.
-pub(super) fn certificate_headers(options: &Options) -> Vec<Header> {
+pub(crate) fn certificate_headers(options: &Options) -> Vec<Header> {
     let is_sent = |name: &str| name != "ssl-client-cert" || is_on(options.client_pass_certificate);
     let headers = CERTIFICATE_HEADERS.map(|(name, variable)| pair(name, if is_sent(name) { variable } else { "" }));
     certificate(options).map_or_else(Vec::new, |_| headers.into())
@@ -76,5 +76,6 @@ fn external_auth(options: &Options, destination: &Destination) -> ExternalAuth {
         fail_any: is_on(options.auth_fail_any),
         relay: is_on(options.auth_relay),
         exempt: options.auth_exempt_path.clone(),
+        only: None,
     }
 }

@@ -2,6 +2,7 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, text_of};
 
@@ -15,15 +16,16 @@ pub(crate) struct References<'a> {
 }
 
 /// What the references in some options lead to.
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct Resolved {
     /// Whether a restriction cannot be enforced.
     pub(crate) is_closed: bool,
     pub(crate) auth: Option<Destination>,
-    pub(super) mirror: Option<Destination>,
-    pub(super) fallback: Option<String>,
+    pub(crate) mirror: Option<Destination>,
+    pub(crate) fallback: Option<String>,
     /// The backend's directives, if the operator allows them.
-    pub(super) directives: Option<String>,
+    pub(crate) directives: Option<String>,
 }
 
 /// An option and its value. It may refer to any namespace if it is the operator's default.
@@ -31,7 +33,7 @@ pub(crate) struct Resolved {
 struct Source<'a>(&'a str, &'a str);
 
 impl References<'_> {
-    pub(super) fn resolve(
+    pub(crate) fn resolve(
         self,
         translation: &mut Translation,
         options: &Options,
@@ -259,8 +261,8 @@ impl References<'_> {
         {
             return Ok(true);
         }
-        let message = format!("an annotation refers to {kind} {reference} in another namespace");
-        let hint = format!("use one in the namespace of the Ingress, or add it to the setting {setting}");
+        let message = format!("{option} refers to {kind} {reference} in another namespace");
+        let hint = format!("use one in the same namespace, or add it to the setting {setting}");
         translation.warn(&Finding::error(Reason::ReferenceNotPermitted, message, &hint));
         Ok(false)
     }
@@ -275,7 +277,7 @@ fn share_port(translation: &mut Translation, service: &str, wanted: &str, protoc
     else {
         let problem =
             if spec.is_null() { "does not exist".to_owned() } else { format!("has no port {wanted} for TCP") };
-        let hint = "create the Service or fix the annotation";
+        let hint = "create the Service or fix the reference";
         translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Service {service} {problem}"), hint));
         return None;
     };
@@ -294,4 +296,12 @@ fn missing_secret(secret: &str) -> Finding {
 
 fn decode(value: &Value) -> Option<String> {
     String::from_utf8(BASE64_STANDARD.decode(value.as_str()?.split_ascii_whitespace().collect::<String>()).ok()?).ok()
+}
+
+/// Returns whether a Service has a ready endpoint, or needs none.
+pub(crate) fn has_endpoints(translation: &mut Translation, namespace: &str, service: &str) -> bool {
+    let kind = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "type"]));
+    let slices = translation.value(Query::objects("endpointslices", &[namespace, service]).field(&["endpoints"]));
+    let mut endpoints = slices.as_array().into_iter().flatten().filter_map(Value::as_array).flatten();
+    kind == "ExternalName" || endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
 }

@@ -9,13 +9,13 @@ use crate::options::is_on;
 impl Input<'_> {
     /// Adds the redirect or the rewrite to the policy, and returns the header that goes with it.
     pub(super) fn rewrite(&self, lookup: &Lookup, policy: &mut Policy) -> Option<Header> {
-        let (options, text) = (self.options, self.path.text.as_str());
+        let (options, text) = (self.options, self.path.text);
         let regex = lookup.pattern.as_ref().map(|pattern| pattern.regex.as_str());
         let rule = |regex, replacement| Rule::Rewrite { regex, replacement, flag: "break".to_owned() };
         let may_match_root = text.strip_prefix('/').is_some_and(|it| it.is_empty() || it.starts_with(['(', '.', '?']));
         policy.rules.extend(options.app_root.as_deref().filter(|_| may_match_root).map(redirects::from_root));
         let is_own = is_on(options.rewrite_other_paths_only) && options.rewrite_target.as_deref() == Some(text);
-        let is_split = is_on(options.rewrite_below_prefix) && self.path.path_type == "Prefix" && !text.ends_with('/');
+        let is_split = is_on(options.rewrite_below_prefix) && self.path.is_prefix && !text.ends_with('/');
         if let Some(location) = &options.redirect {
             policy.rules.push(Rule::Return { status: options.redirect_code.unwrap_or(302), text: location.clone() });
         } else if let Some(whole) = options.rewrite_target.as_ref().filter(|_| !is_own || is_split) {

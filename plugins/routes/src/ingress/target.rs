@@ -1,12 +1,13 @@
 //! The filters and the policy of one path. A route without a policy calls no Lua, so filters are preferred.
 
 use route_model::{
-    Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Policy, Replacements, Target, text,
+    Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Match, Policy, Replacements, Target,
+    text,
 };
 use serde::Deserialize;
 use translation::{Finding, non_empty, pair};
 
-use super::{ServiceRef, access, headers, paths::IngressPath, references::Resolved};
+use super::{ServiceRef, access, headers, references::Resolved};
 use crate::options::{HttpsRedirect, Options, Rate, is_on, positive};
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge";
@@ -20,37 +21,46 @@ const FALLBACK_HEADERS: [(&str, &str); 6] = [
     ("X-Service-Port", "$service_port"),
 ];
 
-pub(super) struct Input<'a> {
-    pub(super) options: &'a Options,
-    pub(super) references: &'a Resolved,
-    pub(super) path: &'a IngressPath<'a>,
+pub(crate) struct Input<'a> {
+    pub(crate) options: &'a Options,
+    pub(crate) references: &'a Resolved,
+    pub(crate) path: Path<'a>,
     /// The Service that error pages are requested for.
-    pub(super) service: Option<&'a ServiceRef>,
+    pub(crate) service: Option<&'a ServiceRef>,
     /// The options of the path's canary.
-    pub(super) canary: Option<&'a Options>,
+    pub(crate) canary: Option<&'a Options>,
     /// Whether anything restricts access to the Ingress.
-    pub(super) is_protected: bool,
+    pub(crate) is_protected: bool,
     /// Whether the Service has no ready endpoint, and another one gets its requests.
-    pub(super) uses_fallback: bool,
-    pub(super) host: Host,
-    pub(super) settings: &'a Settings,
+    pub(crate) uses_fallback: bool,
+    pub(crate) host: Host,
+    pub(crate) settings: &'a Settings,
 }
 
-pub(super) struct Host {
-    pub(super) has_tls: bool,
-    pub(super) has_client_ca: bool,
+#[derive(Clone, Copy)]
+pub(crate) struct Path<'a> {
+    /// The path as it is written.
+    pub(crate) text: &'a str,
+    pub(crate) matching: &'a Match,
+    /// Whether it is written as a prefix.
+    pub(crate) is_prefix: bool,
+}
+
+pub(crate) struct Host {
+    pub(crate) has_tls: bool,
+    pub(crate) has_client_ca: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Settings {
-    https_redirect: bool,
-    public_https_port: u64,
-    hsts: String,
+pub(crate) struct Settings {
+    pub(crate) https_redirect: bool,
+    pub(crate) public_https_port: u64,
+    pub(crate) hsts: String,
 }
 
 /// Returns a target without the names of its backends, which the templates choose, and its findings.
-pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), String> {
+pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), String> {
     let (options, lookup) = (input.options, input.path.matching.lookup());
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
@@ -78,7 +88,7 @@ pub(super) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     } else {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
-        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(&input.path.text, |it| &it.prefix).clone());
+        policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |it| &it.prefix).to_owned());
         let text = serde_json::json!(policy).to_string().to_ascii_lowercase();
         policy.variables = input.service_variables().into_iter().filter(|[name, _]| text.contains(name)).collect();
     }
@@ -112,7 +122,7 @@ impl Input<'_> {
     }
 
     fn policy(&self, lookup: &Lookup) -> Result<Policy, String> {
-        let (options, text) = (self.options, self.path.text.as_str());
+        let (options, text) = (self.options, self.path.text);
         let canary_hash = self.canary.and_then(|options| options.hash_by.clone());
         let is_cookie_path = (lookup.pattern.is_none() || is_on(options.like_nginx) && !is_on(options.use_regex))
             && text::is_word(text, 1..=usize::MAX, "/._~-");
@@ -184,7 +194,7 @@ fn cors(options: &Options) -> Filters {
     }
 }
 
-fn limits(options: &Options) -> Option<Limits> {
+pub(crate) fn limits(options: &Options) -> Option<Limits> {
     let rate =
         |Rate(count, period, burst): &Rate| Some(format!("{}:{burst}", (period * 1000).checked_div(*count)?.max(1)));
     let limits = Limits {
@@ -242,5 +252,6 @@ fn affinity(options: &Options, default_path: &str) -> Option<Affinity> {
         attributes,
         secure: is_on(options.affinity_cookie_secure),
         private: is_on(options.affinity_private),
+        backends: Vec::new(),
     })
 }

@@ -5,7 +5,7 @@ mod hosts;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use translation::{Metadata, Query, Result, Translation, non_empty};
+use translation::{Metadata, Result, Translation, non_empty};
 
 use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
 use crate::{
@@ -17,7 +17,7 @@ use crate::{
         guards,
         marks::Marks,
         paths::{self, IngressPath},
-        references::{References, Resolved},
+        references::{References, Resolved, has_endpoints},
         summary::Summary,
         target::{self, Settings},
     },
@@ -127,13 +127,6 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     })
 }
 
-fn has_endpoints(translation: &mut Translation, namespace: &str, service: &str) -> bool {
-    let kind = translation.value(Query::object("services", &[namespace, service]).field(&["spec", "type"]));
-    let slices = translation.value(Query::objects("endpointslices", &[namespace, service]).field(&["endpoints"]));
-    let mut endpoints = slices.as_array().into_iter().flatten().filter_map(Value::as_array).flatten();
-    kind == "ExternalName" || endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
-}
-
 // === impl Scope ===
 
 impl Scope {
@@ -196,7 +189,7 @@ impl Planner<'_> {
         let (target, findings) = target::of_path(&target::Input {
             options,
             references: resolved,
-            path,
+            path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
             service: service.as_ref(),
             canary: canary.as_ref(),
             is_protected: self.is_guarded,

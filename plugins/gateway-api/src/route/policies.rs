@@ -1,0 +1,123 @@
+//! The RoutePolicies of a rule. The plugin `routes` computes their effect.
+
+use route_model::{Match, Target};
+use serde_json::{Value, json};
+use translation::{
+    Query, Reason, Result, Translation,
+    policies::{Effect, Level, Request, Service},
+    text_of,
+};
+
+use super::Scope;
+use crate::{
+    conditions::Problem,
+    objects::{Reference, read},
+    rule::{Filtered, RouteKind},
+};
+
+impl Scope<'_> {
+    /// Returns the name of the policy that an `ExtensionRef` refers to.
+    pub(crate) fn find_policy(
+        &mut self,
+        translation: &mut Translation,
+        reference: &Value,
+    ) -> Result<std::result::Result<String, Problem>> {
+        let Reference { group, kind, name, .. } = read("extensionRef", reference)?;
+        if group.as_deref() != Some("haptic.rs") || kind != "RoutePolicy" {
+            let message = "an ExtensionRef must have the group haptic.rs and the kind RoutePolicy";
+            return Ok(Err(Problem::new(Reason::InvalidKind, message)));
+        }
+        let namespace = &self.route.metadata.namespace;
+        let query = Query::object("haptic_routepolicies", &[namespace, &name]).field(&["metadata", "name"]);
+        if translation.value(query).is_null() {
+            let message = format!("RoutePolicy {namespace}/{name} does not exist; create it or fix the reference");
+            return Ok(Err(Problem(Reason::BackendNotFound, message)));
+        }
+        self.used.policies.insert(name.clone());
+        Ok(Ok(name))
+    }
+
+    /// Returns the targets for one backend of the rule with this name.
+    pub(crate) fn effect(
+        &self,
+        translation: &mut Translation,
+        rule: &str,
+        filtered: &Filtered,
+        matches: &[Match],
+        backend: Option<&Value>,
+    ) -> Result<Effect> {
+        let namespace = &self.route.metadata.namespace;
+        let outer = self.group.first().map(|it| it.context.policies.clone()).unwrap_or_default();
+        let mut own = Level::new(namespace, &self.route.policies, rule);
+        own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
+        let (filters, policy) = (filtered.filters.clone(), self.access.defaults[0].clone());
+        let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
+        if !outer.is_empty() || !own.scopes.is_empty() || !filtered.options.is_empty() {
+            let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
+            let request = Request {
+                outer,
+                own,
+                defaults: self.access.defaults.clone(),
+                options: filtered.options.clone(),
+                filters: filtered.filters.clone(),
+                matches: matches.to_vec(),
+                service: backend.map(|it| Service {
+                    namespace: it.namespace_or(namespace).to_owned(),
+                    name: it.name,
+                    port: it.port,
+                }),
+                has_unsafe_hosts: self.route.has_unsafe_hosts(),
+                is_http: self.kind != RouteKind::Stream,
+            };
+            let found: Option<Effect> = translation.get(Query::translation("haptic_policy_target", &request))?;
+            let targets = effect.targets;
+            effect =
+                found.unwrap_or(Effect { closed: Some("its policies have no result".to_owned()), ..Effect::default() });
+            if effect.targets.is_empty() {
+                effect.targets = targets;
+            }
+            self.check_validation(translation, &mut effect);
+        }
+        if self.kind == RouteKind::Grpc {
+            keep_streams_open(translation, &mut effect);
+        }
+        Ok(effect)
+    }
+
+    /// Reports the listeners on which no client can have the certificate that a policy requires.
+    fn check_validation(&self, translation: &mut Translation, effect: &mut Effect) {
+        let policies = effect.targets.iter().map(|target| &target.policy);
+        let mut wanted = policies.flat_map(|it| it.guards.iter().flat_map(|it| &it.certificate).chain(&it.certificate));
+        if !wanted.any(|certificate| certificate.required) {
+            return;
+        }
+        let ports = self.group.iter().map(|it| Query::first("gateway-ports", json!([it.gateway, it.port])));
+        let modes: Vec<_> = ports.map(|port| translation.value(port.field(&["client_validation"]))).collect();
+        if !modes.is_empty() && modes.iter().all(Value::is_null) {
+            let listener = &self.group[0].listener;
+            effect.limited.push(format!(
+                "any client on listener {listener}, because a RoutePolicy requires certificates that it does not validate; \
+                 set spec.tls.frontend of the Gateway"
+            ));
+        }
+    }
+}
+
+/// Lets a gRPC stream be quiet for as long as a WebSocket, unless a policy sets a timeout.
+fn keep_streams_open(translation: &mut Translation, effect: &mut Effect) {
+    let limits =
+        ["tunnel_timeout", "server_timeout"].map(|name| milliseconds(&translation.value(Query::setting(name))));
+    let is_set = effect.variant.as_ref().is_some_and(|variant| !variant["rules"]["timeout-server"].is_null());
+    for target in effect.targets.iter_mut().filter(|_| !is_set) {
+        target.filters.timeout = target.filters.timeout.or(limits.into_iter().flatten().max());
+    }
+}
+
+/// Parses a time as HAProxy writes it.
+fn milliseconds(setting: &Value) -> Option<u64> {
+    let text = text_of(setting);
+    let (digits, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
+    let units = [("", 1), ("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+    let (_, factor) = units.into_iter().find(|(name, _)| *name == unit)?;
+    Some(digits.parse::<u64>().ok()?.saturating_mul(factor).min((1 << 31) - 1)).filter(|time| *time > 0)
+}

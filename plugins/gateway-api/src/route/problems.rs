@@ -1,0 +1,69 @@
+//! What the status of a route reports.
+
+use serde_json::json;
+use translation::{Finding, Phase, Reason, Translation, distinct};
+
+use super::parents::ParentStatus;
+use crate::{
+    conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
+    rule::TranslatedRule,
+};
+
+#[derive(Default)]
+pub(super) struct Problems {
+    /// Why rules or matches do not serve their requests.
+    pub(super) dropped: Vec<String>,
+    /// The same, where the cause is another object. Admission must not deny the route for that.
+    blocked: Vec<String>,
+    /// The settings without which rules are served.
+    pub(super) limited: Vec<String>,
+    unresolved: Option<Problem>,
+    pub(super) is_served: bool,
+}
+
+impl Problems {
+    pub(super) fn add(&mut self, rule: &TranslatedRule, is_closed: bool) {
+        self.is_served |= rule.error.is_none() && rule.blocked.is_none() && !is_closed && !rule.matches.is_empty();
+        self.dropped.extend(rule.error.iter().chain(&rule.invalid_matches).cloned());
+        self.blocked.extend(rule.blocked.clone());
+        self.limited.extend(rule.limited.iter().cloned());
+        self.unresolved = self.unresolved.take().or(rule.unresolved.clone());
+    }
+
+    pub(super) fn report(self, translation: &mut Translation, parents: &[ParentStatus]) {
+        let joined = |parts: [&str; 2]| parts.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>().join("; ");
+        let [dropped, blocked, limited] = [self.dropped, self.blocked, self.limited].map(|it| distinct(it).join("; "));
+        let unserved = joined([&dropped, &blocked]);
+        let invalid = (!self.is_served).then(|| Problem::new(Reason::UnsupportedValue, &unserved));
+        // Gateway API prescribes the first words.
+        let partial = match (&*unserved, &*limited) {
+            _ if !self.is_served => None,
+            ("", "") => None,
+            ("", _) => Some(format!("Fall Back: {limited}")),
+            _ => Some(format!("Dropped Rule {}", joined([&unserved, &limited]))),
+        };
+        let partial = partial.map(|message| Problem(Reason::UnsupportedValue, message));
+        let own = joined([&dropped, if self.is_served { &limited } else { "" }]);
+        if !own.is_empty() && (self.is_served || parents.iter().any(|parent| parent.problem.is_none())) {
+            let start = if self.is_served && !dropped.is_empty() { "Dropped Rule " } else { "" };
+            let finding = Finding::warning(Reason::UnsupportedValue, [start, &own].concat(), "");
+            translation.warn(&finding.error_if(!dropped.is_empty()));
+        }
+        if !blocked.is_empty() {
+            translation.warn(&Finding::error(Reason::UnresolvedReference, blocked, ""));
+        }
+        for parent in parents {
+            let (mut conditions, label) = (Conditions::default(), format!("{}: ", parent.label));
+            match &parent.problem {
+                Some(problem) => conditions.report(translation, ACCEPTED, Some(problem), &label),
+                None => conditions.add(ACCEPTED, invalid.as_ref()),
+            }
+            conditions.report(translation, RESOLVED_REFS, self.unresolved.as_ref(), "");
+            conditions.flag("PartiallyInvalid", partial.as_ref().filter(|_| parent.problem.is_none()));
+            if let Some(problem) = &parent.unusable {
+                conditions.report(translation, PROGRAMMED, Some(problem), &label);
+            }
+            translation.status(Phase::Rendered, parent.with(json!(conditions)));
+        }
+    }
+}

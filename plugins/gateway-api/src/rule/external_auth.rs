@@ -1,0 +1,57 @@
+//! The filter `ExternalAuth`.
+
+use route_model::{Destination, ExternalAuth, Guard, text};
+use serde::Deserialize;
+use serde_json::Value;
+use translation::{distinct, non_empty};
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct AuthFilter {
+    protocol: String,
+    pub(super) backend_ref: Value,
+    http: Http,
+    forward_body: ForwardBody,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Http {
+    path: String,
+    allowed_headers: Vec<String>,
+    allowed_response_headers: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ForwardBody {
+    max_size: u64,
+}
+
+impl AuthFilter {
+    pub(super) fn guard(&self, backend: String) -> Result<Guard, String> {
+        let Http { path, allowed_headers, allowed_response_headers } = &self.http;
+        if self.protocol != "HTTP" {
+            return Err("ExternalAuth supports only the protocol HTTP".to_owned());
+        }
+        if self.forward_body.max_size > 0 {
+            return Err("ExternalAuth cannot forward a body; remove forwardBody".to_owned());
+        }
+        if !path.is_empty() && !text::is_path(path, "'") {
+            return Err("the path of ExternalAuth must start with / and contain only URL path characters".to_owned());
+        }
+        if let Some(name) = allowed_headers.iter().chain(allowed_response_headers).find(|name| !text::is_token(name)) {
+            return Err(format!("{name} is not a header name"));
+        }
+        let path = format!("{}$request_uri", path.trim_end_matches('/').replace('$', "$$"));
+        let sent = allowed_headers.iter().map(|name| name.to_ascii_lowercase()).chain(["authorization".to_owned()]);
+        let auth = ExternalAuth {
+            destination: Destination { backend, host: "$http_host".to_owned(), path, ..Destination::default() },
+            only: Some(distinct(sent.collect())),
+            copy: non_empty(allowed_response_headers.clone()).or(Some(vec!["*".to_owned()])),
+            relay: true,
+            ..ExternalAuth::default()
+        };
+        Ok(Guard { auth: Some(auth), ..Guard::default() })
+    }
+}

@@ -1,0 +1,69 @@
+//! The field `sessionPersistence` of a rule.
+
+use route_model::{Target, text};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use translation::{pair, parse};
+
+use super::settings::milliseconds;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Persistence {
+    session_name: Option<String>,
+    absolute_timeout: Value,
+    idle_timeout: Value,
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    cookie_config: CookieConfig,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct CookieConfig {
+    lifetime_type: String,
+}
+
+/// Returns the options for an affinity cookie, and the setting that they lack. `rule` identifies the rule.
+pub(super) fn read(field: &Value, rule: &str) -> Result<(Map<String, Value>, Option<&'static str>), String> {
+    let persistence: Persistence = parse(field).map_err(|error| format!("sessionPersistence: {error}"))?;
+    if persistence.kind.is_some_and(|kind| kind != "Cookie") {
+        return Ok((Map::new(), Some("sessionPersistence, which supports only the type Cookie")));
+    }
+    let name = persistence.session_name.unwrap_or_else(|| format!("session-{}", text::digest(rule, 8)));
+    if !text::is_token(&name) || name.len() > 128 {
+        return Err(format!("{name} is not the name of a cookie"));
+    }
+    let lifetime = milliseconds(&persistence.absolute_timeout)?;
+    let is_permanent = persistence.cookie_config.lifetime_type == "Permanent";
+    let max_age = lifetime.filter(|_| is_permanent).map_or(0, |lifetime| lifetime.max(1000));
+    let options = [("affinity-cookie", name.into()), ("affinity-cookie-max-age", max_age.into())];
+    let limitation = ((lifetime.is_some() && !is_permanent) || !persistence.idle_timeout.is_null())
+        .then_some("the timeout of its sessions; use absoluteTimeout with the lifetimeType Permanent");
+    Ok((options.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(), limitation))
+}
+
+/// Makes the affinity cookie win over the weights. Returns `false` if the targets differ in more than their backends.
+pub(super) fn span_backends(targets: &mut [Target]) -> bool {
+    if targets.len() < 2 || targets.iter().all(|target| target.policy.affinity.is_none()) {
+        return true;
+    }
+    // The variables that name the Service stay those of the target that was drawn.
+    let essence = |target: &Target| {
+        let mut policy = target.policy.clone();
+        (policy.variables, policy.errors) = (Vec::new(), None);
+        (target.filters.clone(), policy)
+    };
+    if targets.iter().any(|target| essence(target) != essence(&targets[0])) {
+        return false;
+    }
+    // A backend's settings follow the colon, and a change of them must not end the sessions.
+    let tag = |backend: &str| text::digest(backend.split(':').next().unwrap_or(backend), 6);
+    // Only the backends of Services have `_` in their names.
+    let usable = targets.iter().filter(|target| target.backend.contains('_'));
+    let backends: Vec<_> = usable.map(|target| pair(&tag(&target.backend), &target.backend)).collect();
+    for affinity in targets.iter_mut().filter_map(|target| target.policy.affinity.as_mut()) {
+        affinity.backends.clone_from(&backends);
+    }
+    true
+}

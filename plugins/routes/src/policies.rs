@@ -1,0 +1,156 @@
+//! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
+
+mod filters;
+pub(crate) mod ingress;
+mod merge;
+pub(crate) mod status;
+pub(crate) mod target;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Result, Translation, parse, without_nulls};
+
+use crate::{
+    annotations::{self, Origin, Settings, fields},
+    ingress::references::{References, Resolved},
+    options::{OptionMap, Options, View, restricts_access},
+};
+
+const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
+/// The group, the kind and the watched resource of each kind of target.
+const TARGET_KINDS: [[&str; 3]; 7] = [
+    [GATEWAY_GROUP, "Gateway", "gateways"],
+    [GATEWAY_GROUP, "ListenerSet", "listenersets"],
+    [GATEWAY_GROUP, "HTTPRoute", "httproutes"],
+    [GATEWAY_GROUP, "GRPCRoute", "grpcroutes"],
+    [GATEWAY_GROUP, "TLSRoute", "tlsroutes"],
+    [GATEWAY_GROUP, "TCPRoute", "tcproutes"],
+    ["networking.k8s.io", "Ingress", "ingresses"],
+];
+const MAX_TARGETS: usize = 16;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Value,
+    /// `None` without the library `annotations`.
+    settings: Option<Settings>,
+}
+
+/// A value of the collection `_route-policies`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Reading {
+    /// The valid fields, as annotations and as options.
+    annotations: OptionMap,
+    options: OptionMap,
+    resolved: Resolved,
+    /// Why fields are skipped.
+    invalid: Vec<String>,
+    /// Why references have no result.
+    unresolved: Vec<String>,
+    /// Whether a field that may restrict access is invalid.
+    is_closed: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct TargetRef {
+    group: String,
+    kind: String,
+    name: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    section_name: String,
+}
+
+/// Emits what a policy sets.
+pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<()> {
+    let Metadata { namespace, name, .. } = &input.metadata;
+    let (reading, invalid) =
+        translation.with_findings(|translation| Reading::of(translation, namespace, &input.spec, input.settings));
+    let mut reading = Reading { invalid, ..reading? };
+    let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace));
+    (reading.resolved, reading.unresolved) = (resolved?, unresolved);
+    translation.emit("_route-policies", json!([namespace, name]), json!(reading));
+    Ok(())
+}
+
+/// Returns whether an option makes its routes deny some clients.
+fn restricts(option: &str, value: &Value) -> bool {
+    restricts_access(option)
+        || (option == "client-certificate" && value != "off")
+        || (option == "default-auth" && value == true)
+}
+
+// === impl Reading ===
+
+impl Reading {
+    /// Returns the emitted value. A policy whose unit has failed closes its routes.
+    fn find(translation: &mut Translation, namespace: &str, name: &str) -> Result<Self> {
+        let found: Option<Self> = translation.get(Query::first("_route-policies", json!([namespace, name])))?;
+        let invalid = vec!["the policy cannot be read; see its Events".to_owned()];
+        Ok(found.unwrap_or(Self { is_closed: true, invalid, ..Self::default() }))
+    }
+
+    fn of(translation: &mut Translation, namespace: &str, spec: &Value, settings: Option<Settings>) -> Result<Self> {
+        let Some(settings) = settings else {
+            let message = "the policy's routes are closed, because the library annotations is not loaded";
+            translation.warn(&Finding::invalid(message, "load it, or set the chart's nativeAnnotations to true"));
+            return Ok(Self { is_closed: true, ..Self::default() });
+        };
+        let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();
+        let targets = TargetRef::list(&without_nulls(given.remove("targetRefs").unwrap_or_default()));
+        if let Err(problem) = &targets {
+            translation.warn(&Finding::invalid(format!("spec.targetRefs: {problem}"), "fix the reference"));
+        }
+        let fields::Converted { annotations, tables, is_closed } = fields::convert(translation, &given)?;
+        let mut input = annotations::Input::new(annotations, tables, namespace, settings);
+        input.origin = Origin::Policy;
+        let read = annotations::read(translation, &mut input)?;
+        input.annotations.retain(|key, _| !read.rejected.contains(key));
+        let mut reading = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
+        reading.is_closed = is_closed || read.summary.closed || (targets.is_err() && reading.restricts());
+        Ok(reading)
+    }
+
+    /// Resolves the references that do not depend on a route.
+    fn resolve(&mut self, translation: &mut Translation, namespace: &str) -> Result<Resolved> {
+        for option in ["backend-ca-secret", "backend-client-secret"] {
+            if let Some(Value::String(name)) = self.options.get_mut(option) {
+                *name = format!("{namespace}/{name}");
+            }
+        }
+        let mut given = self.options.clone();
+        given.retain(|name, _| !name.starts_with("client-") && name != "default-auth" && name != "error-statuses");
+        let mut options = Options::read(&given)?;
+        options.backend_directives = options.backend_snippet.take();
+        References { namespace }.resolve(translation, &options, &["route".to_owned()])
+    }
+
+    fn restricts(&self) -> bool {
+        self.options.iter().any(|(option, value)| restricts(option, value))
+    }
+}
+
+// === impl TargetRef ===
+
+impl TargetRef {
+    fn list(references: &Value) -> std::result::Result<Vec<Self>, String> {
+        let all: Vec<Self> = parse::<Option<_>>(references)?.unwrap_or_default();
+        if all.len() > MAX_TARGETS {
+            return Err(format!("a policy can have {MAX_TARGETS} targets"));
+        }
+        for Self { group, kind, section_name, .. } in &all {
+            if !TARGET_KINDS.iter().any(|known| known[..2] == [group, kind]) {
+                return Err(format!("a policy cannot target the kind {kind} of the group {group}"));
+            }
+            if kind == "Ingress" && !section_name.is_empty() {
+                return Err("an Ingress has no sections".to_owned());
+            }
+        }
+        Ok(all)
+    }
+}

@@ -1,0 +1,97 @@
+//! Combines the filters of a rule with those of its policies.
+
+use route_model::{Filters, HeaderNames, Headers};
+use serde_json::{Value, json};
+use translation::{distinct, non_empty, parse};
+
+use crate::options::OptionMap;
+
+/// The options that edit the headers of the request and of the response.
+const HEADER_OPTIONS: [[&str; 2]; 2] =
+    [["request-headers", "remove-request-headers"], ["response-headers", "remove-response-headers"]];
+
+/// The names of the request's and the response's headers that some policies decide on.
+#[derive(Default)]
+pub(super) struct ReservedHeaders([Vec<String>; 2]);
+
+/// Removes the options for which the rule has a filter of its own.
+pub(super) fn remove_overridden(options: &mut OptionMap, rule: &Filters) {
+    let rewrites = rule.path.is_some() || rule.prefix.is_some() || rule.redirect.is_some();
+    options.retain(|name, _| match name.as_str() {
+        "rewrite-target" | "replace-prefix" | "replace-path" | "redirect" => !rewrites,
+        "upstream-host" => rule.host.is_none() && rule.redirect.is_none(),
+        "cors" => rule.cors.is_none(),
+        _ => true,
+    });
+}
+
+/// Lays the rule's filters over those of its policies. Header edits add up, with those of the policies last.
+pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, String> {
+    let fields = [policies, rule].map(|filters| json!(filters).as_object().cloned().unwrap_or_default());
+    let mut all: Filters = parse(&Value::Object(fields.into_iter().flatten().collect()))?;
+    let names = |lists: [&Option<HeaderNames>; 2]| {
+        non_empty(distinct(lists.into_iter().flatten().flat_map(|it| it.0.clone()).collect())).map(HeaderNames)
+    };
+    let headers = |lists: [&Option<Headers>; 2]| {
+        non_empty(lists.into_iter().flatten().flat_map(|it| it.0.clone()).collect()).map(Headers)
+    };
+    all.request_remove = names([&rule.request_remove, &policies.request_remove]);
+    all.request_add = headers([&rule.request_add, &policies.request_add]);
+    all.response_remove = names([&rule.response_remove, &policies.response_remove]);
+    all.response_add = headers([&rule.response_add, &policies.response_add]);
+    all.plain = None;
+    Ok(all)
+}
+
+/// Returns the name of a header, or of a pair of a name and a value.
+fn name_of(item: &Value) -> &str {
+    item.get(0).unwrap_or(item).as_str().unwrap_or_default()
+}
+
+/// CGI-style servers treat `_` as `-`.
+fn normalized(name: &str) -> String {
+    name.to_ascii_lowercase().replace('_', "-")
+}
+
+impl ReservedHeaders {
+    /// Adds the headers that the options edit, or that carry the identity which they verify.
+    pub(super) fn add(&mut self, options: &OptionMap) {
+        let listed = |option: &str| options.get(option).and_then(Value::as_array).into_iter().flatten().map(name_of);
+        for (names, of_side) in self.0.iter_mut().zip(HEADER_OPTIONS) {
+            names.extend(of_side.into_iter().flat_map(listed).map(normalized));
+        }
+        self.0[0].extend(listed("auth-response-headers").filter(|name| *name != "*").map(normalized));
+        self.0[0].extend(options.contains_key("client-ca-secret").then(|| "ssl-client-*".to_owned()));
+    }
+
+    /// Removes the edits of these headers from some options, and returns their names.
+    pub(super) fn remove_from_options(&self, options: &mut OptionMap) -> Vec<String> {
+        let mut removed = Vec::new();
+        for (side, option) in HEADER_OPTIONS.iter().enumerate().flat_map(|(side, it)| it.map(|it| (side, it))) {
+            let Some(items) = options.get_mut(option).and_then(Value::as_array_mut) else { continue };
+            let edits = items.extract_if(.., |item| self.has(side, name_of(item)));
+            removed.extend(edits.map(|item| name_of(&item).to_owned()));
+        }
+        removed
+    }
+
+    /// Does the same for a rule's filters.
+    pub(super) fn remove_from_filters(&self, filters: &mut Filters) -> Vec<String> {
+        let Filters { request_add, request_remove, response_add, response_remove, .. } = filters;
+        let mut removed = Vec::new();
+        for (side, added, deleted) in [(0, request_add, request_remove), (1, response_add, response_remove)] {
+            if let Some(Headers(added)) = added {
+                removed.extend(added.extract_if(.., |[name, _]| self.has(side, name)).map(|[name, _]| name));
+            }
+            if let Some(HeaderNames(deleted)) = deleted {
+                removed.extend(deleted.extract_if(.., |name| self.has(side, name)));
+            }
+        }
+        removed
+    }
+
+    fn has(&self, side: usize, name: &str) -> bool {
+        let name = normalized(name);
+        self.0[side].iter().any(|it| it.strip_suffix('*').map_or(*it == name, |start| name.starts_with(start)))
+    }
+}

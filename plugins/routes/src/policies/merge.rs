@@ -1,0 +1,133 @@
+//! The precedence among policies. docs/route-policies.md states it.
+
+use serde_json::Value;
+use translation::{
+    Result, Translation, distinct, parse,
+    policies::{Level, MAX_POLICIES},
+};
+
+use super::Reading;
+use crate::annotations::fields::PREFIX;
+
+/// The option that every policy of an object adds to.
+pub(super) const CUMULATIVE: &str = "deny-list";
+/// The starts of the options that each object enforces on its own.
+const GUARD_OPTIONS: [&str; 10] = [
+    "allow-list",
+    "deny-list",
+    "basic-auth-",
+    "auth-",
+    "client-",
+    "satisfy",
+    "default-auth",
+    "rate-limit",
+    "connection-limit",
+    "limit-",
+];
+
+/// The policies of one object, as one.
+#[derive(Default)]
+pub(super) struct Merged {
+    pub(super) reading: Reading,
+    /// Why the routes are closed, if a policy has an invalid restriction.
+    pub(super) invalid: Option<String>,
+    /// The same for a restriction whose reference has no result.
+    pub(super) unresolved: Option<String>,
+}
+
+impl Merged {
+    pub(super) fn of(translation: &mut Translation, Level { namespace, scopes }: &Level) -> Result<Self> {
+        let mut merged = Self::default();
+        if scopes.iter().any(|names| names.len() > MAX_POLICIES) {
+            merged.invalid = Some(format!("more than {MAX_POLICIES} RoutePolicies have one target; combine them"));
+            return Ok(merged);
+        }
+        for name in scopes.iter().flat_map(|names| names.iter().rev()) {
+            let reading = Reading::find(translation, namespace, name)?;
+            let problem = |cause: &str| format!("RoutePolicy {namespace}/{name} {cause}; see its status");
+            merged.invalid = reading.is_closed.then(|| problem("is invalid")).or(merged.invalid);
+            merged.unresolved =
+                reading.resolved.is_closed.then(|| problem("has an unusable reference")).or(merged.unresolved);
+            merged.lay_over(reading)?;
+        }
+        Ok(merged)
+    }
+
+    /// Adds a policy that wins over the earlier ones.
+    fn lay_over(&mut self, mut later: Reading) -> Result<()> {
+        let own = &mut self.reading;
+        if let (Some(first), Some(second)) = (own.options.get(CUMULATIVE), later.options.get_mut(CUMULATIVE)) {
+            let networks = distinct([parse::<Vec<String>>(first)?, parse(second)?].concat());
+            later.annotations.insert(format!("{PREFIX}{CUMULATIVE}"), networks.join(",").into());
+            *second = networks.into();
+        }
+        // A Secret's users are declared in the format of the policy that names it.
+        let format = format!("{PREFIX}basic-auth-format");
+        if later.options.contains_key("basic-auth-secret") {
+            own.options.remove("basic-auth-format");
+            own.annotations.remove(&format);
+        } else if own.options.contains_key("basic-auth-secret") {
+            later.options.remove("basic-auth-format");
+            later.annotations.remove(&format);
+        }
+        take_references(own, &mut later);
+        own.annotations.extend(later.annotations);
+        own.options.extend(later.options);
+        Ok(())
+    }
+}
+
+/// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.
+pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
+    let (mut defaults, mut lost) = (outer.clone(), Vec::new());
+    defaults.options.retain(|name, _| !GUARD_OPTIONS.iter().any(|start| name.starts_with(start)));
+    let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
+    let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
+    for (name, value) in &defaults.options {
+        let Some(own) = inner.options.get_mut(name).filter(|own| *own != value) else { continue };
+        let wins = match name.as_str() {
+            "max-body-size" | "bandwidth-limit" => limit_of(value) < limit_of(own),
+            "https-redirect" | "access-log" => value == true,
+            "hsts" => value != "false",
+            _ => false,
+        };
+        if wins {
+            own.clone_from(value);
+            lost.push(name.clone());
+        } else if let (Some(own), Some(added), true) = (own.as_array_mut(), value.as_array(), is_header_edit(name)) {
+            own.extend(added.iter().cloned());
+        }
+    }
+    defaults.resolved.auth = None;
+    take_references(&mut defaults, inner);
+    defaults.resolved.directives = Some(directives).filter(|text| !text.is_empty());
+    inner.resolved = defaults.resolved;
+    inner.options = defaults.options.into_iter().chain(std::mem::take(&mut inner.options)).collect();
+    lost
+}
+
+fn is_header_edit(option: &str) -> bool {
+    ["request-headers", "response-headers"].contains(&option.trim_start_matches("remove-"))
+}
+
+/// Returns a size, of which 0 is unlimited.
+fn limit_of(size: &Value) -> u64 {
+    size.as_u64().filter(|bytes| *bytes > 0).unwrap_or(u64::MAX)
+}
+
+/// Moves the results of the references that `later` sets.
+fn take_references(earlier: &mut Reading, later: &mut Reading) {
+    let (to, from, has) = (&mut earlier.resolved, &mut later.resolved, |option| later.options.contains_key(option));
+    if has("auth-url") {
+        to.auth = from.auth.take();
+    }
+    if has("mirror-url") {
+        to.mirror = from.mirror.take();
+    }
+    if has("fallback-service") {
+        to.fallback = from.fallback.take();
+    }
+    if has("backend-snippet") {
+        to.directives = from.directives.take();
+    }
+}

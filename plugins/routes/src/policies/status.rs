@@ -1,0 +1,129 @@
+//! The status of a RoutePolicy, with one ancestor for each object that it refers to or that refers to it.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use translation::{
+    Finding, Metadata, Phase, Query, Reason, Result, Translation,
+    policies::{self, MAX_POLICIES},
+};
+
+use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::CUMULATIVE};
+use crate::annotations::fields::path_of;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    targets: Value,
+    controller: String,
+}
+
+/// The reason and the message of a condition that is false.
+type Problem = (Reason, String);
+
+struct Reporter<'a> {
+    namespace: &'a str,
+    name: &'a str,
+    reading: Reading,
+}
+
+pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
+    let Metadata { namespace, name, .. } = &input.metadata;
+    let reporter = Reporter { namespace, name, reading: Reading::find(translation, namespace, name)? };
+    let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;
+    let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
+    let targets: Vec<TargetRef> = listed.filter_map(|target| translation::parse(target).ok()).collect();
+    let mut ancestors = Vec::new();
+    for target in &targets {
+        let Some(problem) = reporter.check(translation, target)? else { continue };
+        if let Err((reason, message)) = &problem {
+            translation.warn(&Finding::warning(*reason, message, "").error_if(*reason == Reason::Conflicted));
+        }
+        ancestors.push((target.clone(), problem.err()));
+    }
+    for [.., kind, name] in users {
+        if !targets.iter().any(|target| target.kind == kind && target.name == name) {
+            let group = if kind == "Ingress" { "networking.k8s.io" } else { GATEWAY_GROUP }.to_owned();
+            ancestors.push((TargetRef { group, kind, name, section_name: String::new() }, None));
+        }
+    }
+    for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
+        let mut reference = json!(target);
+        reference["namespace"] = json!(namespace);
+        let conditions = reporter.conditions(problem);
+        let ancestor =
+            json!({ "ancestorRef": reference, "controllerName": input.controller, "conditions": conditions });
+        translation.status(Phase::Rendered, json!({ "ancestors": [ancestor] }));
+    }
+    Ok(())
+}
+
+fn condition(kind: &str, problem: Option<Problem>) -> Value {
+    match problem {
+        None => json!({ "type": kind, "status": "True", "reason": kind, "message": "" }),
+        Some((reason, message)) => json!({ "type": kind, "status": "False", "reason": reason, "message": message }),
+    }
+}
+
+impl Reporter<'_> {
+    /// Returns whether the policy applies to a target, or `None` if the target belongs to another controller.
+    fn check(
+        &self,
+        translation: &mut Translation,
+        target: &TargetRef,
+    ) -> Result<Option<std::result::Result<(), Problem>>> {
+        let TargetRef { kind, name, section_name, .. } = target;
+        let missing =
+            |what: String| Some(Err((Reason::TargetNotFound, format!("{what}; create it, or fix spec.targetRefs"))));
+        let Some([.., resource]) = TARGET_KINDS.iter().find(|[_, known, _]| known == kind) else {
+            return Ok(missing(format!("a policy cannot target the kind {kind}")));
+        };
+        let sections = if ["Gateway", "ListenerSet"].contains(&kind.as_str()) {
+            let parent = Query::first("gateway-listeners", json!([kind, self.namespace, name])).field(&["listeners"]);
+            let listeners: Option<Vec<Value>> = translation.get(parent)?;
+            listeners.map(|all| all.iter().map(|listener| translation::text_of(&listener["name"])).collect())
+        } else {
+            let key = json!([self.namespace, self.name, kind, name]);
+            translation.get::<Option<Vec<String>>>(Query::first("_route-policy-users", key))?
+        };
+        let found = translation.value(Query::object(resource, &[self.namespace, name]).field(&["metadata", "name"]));
+        Ok(match sections {
+            None if found.is_null() => missing(format!("{kind} {}/{name} does not exist", self.namespace)),
+            None => None,
+            Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
+                missing(format!("{kind} {name} has no section {section_name}"))
+            }
+            Some(_) => Some(self.find_conflict(translation, target)?.map_or(Ok(()), Err)),
+        })
+    }
+
+    fn find_conflict(&self, translation: &mut Translation, target: &TargetRef) -> Result<Option<Problem>> {
+        let TargetRef { kind, name, section_name, .. } = target;
+        let attached = policies::attached(translation, self.namespace, kind, name)?;
+        let rivals = attached.iter().filter(|policy| policy.section == *section_name).take(MAX_POLICIES);
+        let mut conflicts = Vec::new();
+        for older in rivals.take_while(|policy| policy.name != self.name) {
+            let options = Reading::find(translation, self.namespace, &older.name)?.options;
+            let lost = self.reading.options.iter().filter(|(option, value)| {
+                *option != CUMULATIVE && options.get(*option).is_some_and(|other| other != *value)
+            });
+            conflicts.extend(lost.map(|(option, _)| format!("{} of the older policy {}", path_of(option), older.name)));
+        }
+        conflicts.truncate(MAX_TARGETS);
+        let message = format!("{kind} {name} uses {}; set each field in one policy", conflicts.join(", "));
+        Ok((!conflicts.is_empty()).then_some((Reason::Conflicted, message)))
+    }
+
+    fn conditions(&self, problem: Option<Problem>) -> [Value; 2] {
+        let Reading { invalid, unresolved, resolved, is_closed, .. } = &self.reading;
+        let problem_of = |reason, messages: &[String], closes: bool| {
+            let effect = if closes { "the routes are closed with 403" } else { "the other fields apply" };
+            (!messages.is_empty())
+                .then(|| (reason, format!("{effect}: {}", messages[..messages.len().min(8)].join("; "))))
+        };
+        [
+            condition("Accepted", problem_of(Reason::Invalid, invalid, *is_closed).or(problem)),
+            condition("ResolvedRefs", problem_of(Reason::UnresolvedReference, unresolved, resolved.is_closed)),
+        ]
+    }
+}

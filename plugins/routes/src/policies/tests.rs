@@ -1,0 +1,94 @@
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use serde_json::{Value, json};
+use translation::testing::{Translated, translate};
+
+use crate::Routes;
+
+/// Reads the policy `shop/web`, whose only field belongs to `row`.
+fn read(option: &str, row: &Value, field: &str, value: &Value) -> Translated {
+    let settings = json!({
+        "unenforced_access_control": "close", "max_header_bytes": 8192, "https_redirect": false, "hsts": "", "tls_passthrough": false,
+    });
+    let table = json!({ "rank": 0, "prefixes": ["haptic.rs/"], "keys": { option: row } });
+    let input =
+        json!({ "metadata": { "namespace": "shop", "name": "web" }, "spec": { field: value }, "settings": settings });
+    translate::<Routes>("haptic_policy_options", &input, &json!({ format!("tables  {option}"): [table] }))
+}
+
+/// Returns the effect of a Gateway's and a route's options on a rule with these filters.
+fn effect(gateway: &Value, route: &Value, filters: &Value) -> Value {
+    let level = |namespace| json!({ "namespace": namespace, "scopes": [["a"]] });
+    let input = json!({
+        "outer": [level("edge")], "own": level("shop"), "defaults": [{}, {}], "options": {}, "filters": filters,
+        "matches": [{ "path": "/.well-known/acme-challenge" }], "has_unsafe_hosts": false, "is_http": true,
+    });
+    let world = json!({ "first _route-policies edge a": { "options": gateway }, "first _route-policies shop a": { "options": route } });
+    translate::<Routes>("haptic_policy_target", &input, &world).value
+}
+
+#[test]
+fn an_item_of_a_list_stays_one_item() {
+    let header = |name, value| json!([{ "name": name, "value": value }]);
+    for (form, valid, option, invalid) in [
+        (
+            "networks",
+            json!(["::1", "::2"]),
+            json!(["::1", "::2"]),
+            [json!("::1"), json!(["::1,::2"]), json!([]), json!(null)],
+        ),
+        (
+            "headers",
+            header("A", "b:c"),
+            json!([["A", "b:c"]]),
+            [header("A", "b\nC: d"), header("A:", "b"), json!([{}]), json!(1)],
+        ),
+        ("size", json!(7), json!(7), [json!(-1), json!(true), json!("7 bytes"), json!([7])]),
+    ] {
+        let row = json!({ "form": form, "access": true });
+        let name = match form {
+            "networks" => "allow-list",
+            "headers" => "request-headers",
+            _ => "max-body-size",
+        };
+        let field = &crate::annotations::fields::path_of(name)["spec.".len()..];
+        let reading = |value| read(name, &row, field, value).emitted("_route-policies")[0].clone();
+        assert_eq!([&reading(&valid)["options"][name], &reading(&valid)["is_closed"]], [&option, &json!(false)]);
+        for value in &invalid {
+            assert_eq!(
+                [&reading(value)["annotations"], &reading(value)["is_closed"]],
+                [&json!({}), &json!(true)],
+                "{value}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_field_has_one_spelling() {
+    let read = read("allow-list", &json!({ "form": "networks" }), "allow-list", &json!(["::1"]));
+    assert_eq!(read.reasons(), ["InvalidValue"]);
+    assert_eq!(read.emitted("_route-policies")[0]["is_closed"], true);
+}
+
+#[test]
+fn a_route_cannot_weaken_the_guard_of_its_gateway() {
+    let gateway =
+        json!({ "deny-list": ["::1"], "basic-auth-secret": "edge/users", "max-body-size": 5, "response-timeout": 1 });
+    let route = json!({ "satisfy": "any", "client-address-header": "X-A", "max-body-size": 0, "response-timeout": 2 });
+    let effect = effect(&gateway, &route, &json!({}));
+    let guard = json!({ "addresses": [["deny", "::1"]], "basic": { "secret": "edge/users:htpasswd", "realm": "" } });
+    assert_eq!(effect["targets"][0]["policy"]["guards"], json!([guard]));
+    assert_eq!(effect["targets"][0]["filters"], json!({ "body": 5, "timeout": 2 }));
+    assert_eq!(effect["limited"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_outer_edit_of_a_header_wins_in_any_spelling() {
+    let gateway = json!({ "request-headers": [["X-Zone", "outer"]] });
+    let route = json!({ "request-headers": [["x_zone", "$uri"], ["X-B", "policy"]] });
+    let filters = json!({ "request_add": [["x-zone", "rule"], ["x-b", "rule"], ["x-c", "rule"]] });
+    let target = &effect(&gateway, &route, &filters)["targets"][0];
+    assert_eq!(target["filters"]["request_add"], json!([["x-c", "rule"], ["x-b", "policy"], ["x-zone", "outer"]]));
+    assert!(target["policy"].is_null());
+}

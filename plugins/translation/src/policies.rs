@@ -1,0 +1,89 @@
+//! How the plugin `gateway-api` requests the effect of RoutePolicies from the plugin `routes`.
+
+use route_model::{Filters, Match, Policy, Target};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::{Query, Result, Translation};
+
+/// The limit for the policies that target one object.
+pub const MAX_POLICIES: usize = 128;
+
+/// A policy that targets an object. `section` is empty for the whole object.
+#[derive(Clone, Deserialize)]
+pub struct Attached {
+    pub name: String,
+    pub section: String,
+}
+
+/// The policies of one object.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Level {
+    pub namespace: String,
+    /// The names of the policies for each scope, from the widest to the narrowest. In a scope, the oldest is first.
+    pub scopes: Vec<Vec<String>>,
+}
+
+/// The input of the filter `haptic_policy_target`.
+#[derive(Serialize, Deserialize)]
+pub struct Request {
+    /// The policies of the route's parents, the outermost first.
+    pub outer: Vec<Level>,
+    pub own: Level,
+    /// The access control of the setting `default_annotations`, with and without its authentication.
+    pub defaults: [Policy; 2],
+    /// The options that the rule's own fields stand for.
+    pub options: Map<String, Value>,
+    pub filters: Filters,
+    pub matches: Vec<Match>,
+    pub service: Option<Service>,
+    /// Whether clients could choose a server through `$host`.
+    pub has_unsafe_hosts: bool,
+    pub is_http: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Service {
+    pub namespace: String,
+    pub name: String,
+    pub port: Value,
+}
+
+/// The result of that filter.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Effect {
+    /// One target for each match, or one for all. They have no backend.
+    pub targets: Vec<Target>,
+    /// The settings in which the backend differs from a plain one.
+    pub variant: Option<Value>,
+    /// The backend that replaces one without endpoints.
+    pub fallback: Option<String>,
+    /// Why the requests must be rejected.
+    pub closed: Option<String>,
+    /// The settings without which the requests are served.
+    pub limited: Vec<String>,
+    /// Whether the route's own policies restrict access.
+    pub is_restricted: bool,
+}
+
+/// Returns the policies that target an object, the oldest first.
+pub fn attached(translation: &mut Translation, namespace: &str, kind: &str, name: &str) -> Result<Vec<Attached>> {
+    translation.get(Query::collected("_route-policy-targets", json!([namespace, kind.to_ascii_lowercase(), name])))
+}
+
+/// Records that haptic serves an object to which a policy refers, and the names of the object's sections.
+pub fn report_use(translation: &mut Translation, policy: &str, [namespace, kind, name]: [&str; 3], sections: &[&str]) {
+    translation.emit("_route-policy-users", json!([namespace, policy, kind, name]), json!(sections));
+}
+
+impl Level {
+    /// Selects the policies for a whole object and for one of its sections.
+    pub fn new(namespace: &str, attached: &[Attached], section: &str) -> Self {
+        let scope = |section: &str| -> Vec<String> {
+            attached.iter().filter(|policy| policy.section == section).map(|policy| policy.name.clone()).collect()
+        };
+        let scopes = [scope(""), if section.is_empty() { Vec::new() } else { scope(section) }];
+        Self { namespace: namespace.to_owned(), scopes: scopes.into_iter().filter(|it| !it.is_empty()).collect() }
+    }
+}
