@@ -2,6 +2,7 @@
 
 use std::{process::Stdio, time::Duration};
 
+use ring::rand::{SecureRandom as _, SystemRandom};
 use rustix::process::Signal;
 use tokio::{
     process::{Child, Command},
@@ -22,6 +23,8 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Grace period between SIGTERM and SIGKILL for an orphan. It also scales the wait for a killed process to exit.
 const ORPHAN_GRACE: Duration = Duration::from_millis(500);
+/// The environment variable with a secret that all workers of one master share, for requests to their local sockets.
+const TOKEN_VARIABLE: &str = "HAPTIC_LOCAL_TOKEN";
 
 pub(crate) async fn start(launch: &Launch, take_output: impl Fn() -> String) -> Result<Running, StartError> {
     check_socket_path(&launch.master_socket())?;
@@ -86,6 +89,11 @@ fn spawn(launch: &Launch) -> Result<Child, StartError> {
         .stderr(pipes.stderr)
         // HAProxy must survive signals to the parent's process group (Ctrl-C) and a `kill -9` of the parent.
         .process_group(0);
+    let mut token = [0; 16];
+    match SystemRandom::new().fill(&mut token) {
+        Ok(()) => command.env(TOKEN_VARIABLE, hex::encode(token)),
+        Err(_) => command.env_remove(TOKEN_VARIABLE),
+    };
     // HAProxy resolves a SPOE filter's file from the working directory, regardless of `default-path`. The check jail
     // uses the same layout.
     if let Some(base) = launch.config.parent().filter(|base| base.is_absolute() && launch.run_dir.is_absolute()) {
