@@ -7,7 +7,7 @@
 {{- if $.Values.keep }}
 {{- $annotations = set $annotations "helm.sh/resource-policy" "keep" }}
 {{- end }}
-{{- $_ := set $definition.metadata "labels" (merge $labels ($.Values.labels | default dict)) }}
+{{- $_ := set $definition.metadata "labels" (merge $labels ($definition.metadata.labels | default dict) ($.Values.labels | default dict)) }}
 {{- with $annotations }}
 {{- $_ := set $definition.metadata "annotations" . }}
 {{- end }}

@@ -1,5 +1,7 @@
 //! `haptic crds`.
 
+pub(crate) mod route_policy;
+
 use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
@@ -18,7 +20,8 @@ pub(crate) struct CrdsOptions {
 
 impl CrdsOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        for (name, text) in haptic_api::manifests() {
+        let route_policy = haptic_api::manifest(route_policy::definition(), "the library annotations");
+        for (name, text) in haptic_api::manifests().into_iter().chain([route_policy]) {
             match &self.out {
                 None => output::print(&format!("---\n{text}")),
                 Some(dir) => {

@@ -220,7 +220,12 @@ fn charts_contain_the_current_crds_and_libraries() -> Result<()> {
             let metadata = crd["metadata"].as_object_mut().context("metadata")?;
             let keep = metadata.remove("annotations").context("annotations")?;
             assert_eq!(keep["helm.sh/resource-policy"], "keep", "uninstalling must not delete the CRDs");
-            metadata.remove("labels");
+            let mut labels = metadata.remove("labels").context("labels")?;
+            let own = labels.as_object_mut().context("labels")?;
+            own.retain(|name, _| !name.starts_with("app.kubernetes.io/") && name != "helm.sh/chart");
+            if !own.is_empty() {
+                metadata.insert("labels".to_owned(), labels);
+            }
         }
         let normalize = |objects: Vec<Value>| objects.into_iter().map(normalize_numbers).collect::<Vec<_>>();
         assert_eq!(normalize(crds), normalize(read("crds")?), "{}", helm.name);

@@ -4,14 +4,18 @@ use haptic_kubernetes::{Api, ApiError, Objects};
 use serde_json::{Value, json};
 
 use super::{items, name_of};
-use crate::doctor::Report;
+use crate::{crds::route_policy, doctor::Report};
 
 pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError> {
     let definitions = Objects::in_cluster(api, "apiextensions.k8s.io/v1", "customresourcedefinitions");
     let (mut missing, mut outdated) = (Vec::new(), Vec::new());
-    for own in haptic_api::crds().iter().map(|definition| json!(definition)) {
+    let next_step = "install or upgrade the chart haptic-crds, or run `haptic crds | kubectl apply --server-side -f -`";
+    for own in haptic_api::crds().iter().map(|definition| json!(definition)).chain([route_policy::definition()]) {
         let name = name_of(&own);
         match definitions.get(name).await? {
+            None if own["spec"]["names"]["kind"] == route_policy::KIND => {
+                report.warn("CRDs", format!("{name} is not installed; only RoutePolicies need it"), next_step);
+            }
             None => missing.push(name.to_owned()),
             Some(installed) => {
                 outdated
@@ -19,7 +23,6 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
             }
         }
     }
-    let next_step = "install or upgrade the chart haptic-crds, or run `haptic crds | kubectl apply --server-side -f -`";
     if !missing.is_empty() {
         report.fail("CRDs", format!("not installed: {}", missing.join(", ")), next_step);
     }
@@ -27,7 +30,7 @@ pub(super) async fn check(api: &Api, report: &mut Report) -> Result<(), ApiError
         report.fail("CRDs", format!("older than this binary: {}", outdated.join(", ")), next_step);
     }
     if missing.is_empty() && outdated.is_empty() {
-        report.ok("CRDs", "installed and up to date");
+        report.ok("CRDs", "the required ones are installed and up to date");
     }
     Ok(())
 }

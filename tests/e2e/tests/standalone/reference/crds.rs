@@ -77,7 +77,7 @@ fn field_tables(schema: &Value) -> String {
 /// Returns false for the entries of a list or map, which their parent's row describes, and for the fields of a condition.
 fn has_own_row(field: &Field<'_>) -> bool {
     let is_entry = ["[]", ".NAME"].iter().any(|suffix| field.path.ends_with(suffix));
-    !is_entry && !field.path.starts_with("status.conditions[]")
+    !is_entry && !field.path.contains(".conditions[]")
 }
 
 /// Returns the schema of the entries of a list or map.
@@ -142,7 +142,10 @@ fn constraints(schema: &Value) -> Vec<String> {
         return found;
     }
     if schema["enum"].is_array() {
-        found.push(format!("one of {}", code_list(strings(&schema["enum"]))));
+        let values = schema["enum"].as_array().into_iter().flatten();
+        let values: Vec<_> =
+            values.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned)).collect();
+        found.push(format!("one of {}", code_list(values.iter().map(String::as_str))));
     }
     for (keyword, bound, unit) in LIMITS {
         match schema[keyword].as_f64().map(|limit| limit.to_string()) {
@@ -153,7 +156,8 @@ fn constraints(schema: &Value) -> Vec<String> {
             None => {}
         }
     }
-    if let Some(pattern) = schema["pattern"].as_str() {
+    // The fields of RoutePolicy, whose patterns start like this, describe their values in words.
+    if let Some(pattern) = schema["pattern"].as_str().filter(|pattern| !pattern.starts_with(r"^\s*")) {
         found.push(format!("matches `{pattern}`"));
     }
     found

@@ -1,0 +1,949 @@
+# Generated from the library annotations. Do not edit: run `make generate`.
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  labels:
+    gateway.networking.k8s.io/policy: Inherited
+  name: routepolicies.haptic.rs
+spec:
+  group: haptic.rs
+  names:
+    categories:
+    - haptic
+    kind: RoutePolicy
+    plural: routepolicies
+    shortNames:
+    - hpol
+    singular: routepolicy
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRefs[*].kind
+      name: Kind
+      type: string
+    - jsonPath: .spec.targetRefs[*].name
+      name: Target
+      type: string
+    - jsonPath: .status.ancestors[*].conditions[?(@.type=='Accepted')].status
+      name: Accepted
+      type: string
+    - jsonPath: .status.ancestors[*].conditions[?(@.status=='False')].reason
+      name: Problem
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Access control, limits and other options for the routes of a Gateway, a listener, a route, a rule or an Ingress.
+        properties:
+          spec:
+            description: The targets, and one field for each `haptic.rs/` annotation.
+            properties:
+              accessLog:
+                description: '`false` excludes the requests from the access log and the traffic metrics.'
+                type: boolean
+              affinityCookie:
+                description: Keeps a client on one server with a cookie of this name. The value is a header or cookie name.
+                pattern: ^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$
+                type: string
+              affinityCookieDomain:
+                description: The cookie's domain. The value is a DNS name.
+                pattern: ^\s*(?:\.?[A-Za-z0-9.-]{1,253}|)\s*$
+                type: string
+              affinityCookieMaxAge:
+                description: The cookie's lifetime. By default, it ends with the browser session. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 0ms to 3650d
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 315360000000)'
+              affinityCookiePath:
+                description: The cookie's path. The default is `/`. The value is a path.
+                pattern: ^\s*(?:/[!-:<-~]{0,255}|)\s*$
+                type: string
+              affinityCookieSameSite:
+                description: The cookie's `SameSite` attribute.
+                enum:
+                - lax
+                - none
+                - strict
+                - Lax
+                - None
+                - Strict
+                type: string
+              affinityCookieSecure:
+                description: Sets the cookie's `Secure` attribute on HTTP too.
+                type: boolean
+              allowList:
+                description: Rejects all other clients with 403. The entries are IP addresses or networks.
+                items:
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              appRoot:
+                description: Redirects the path `/` to this path with 302. The value is a path other than /.
+                pattern: ^\s*(?:/[!-#%-~]{1,1000}[!-#%-~]{0,23}|)\s*$
+                type: string
+              authAlwaysSetCookie:
+                description: Passes the authentication service's cookies to the client even if the backend responds with an error.
+                type: boolean
+              authMethod:
+                description: The method of the authentication request. The default is GET.
+                enum:
+                - delete
+                - get
+                - head
+                - options
+                - patch
+                - post
+                - put
+                - DELETE
+                - GET
+                - HEAD
+                - OPTIONS
+                - PATCH
+                - POST
+                - PUT
+                nullable: true
+                type: string
+              authRequestHeaders:
+                description: Sets headers of the authentication request.
+                items:
+                  properties:
+                    name:
+                      description: The name of the header.
+                      maxLength: 128
+                      pattern: ^\s*(?:[A-Za-z0-9._-]+)\s*$
+                      type: string
+                    value:
+                      description: The value, which may have variables such as `$host`.
+                      maxLength: 4096
+                      pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                      type: string
+                  required:
+                  - name
+                  - value
+                  type: object
+                maxItems: 100
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              authResponseHeaders:
+                description: Copies these headers from the authentication response to the request. The client's own are always removed. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              authSignin:
+                description: Redirects to this URL after a 401 from the authentication service. The value is a URL or a path, which may have variables.
+                maxLength: 4096
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$
+                type: string
+              authSigninParameter:
+                description: The query parameter of `authSignin` that gets the original URL. The default is `rd`. The value is a query parameter name.
+                pattern: ^\s*(?:[A-Za-z0-9._~-]{1,64}|)\s*$
+                type: string
+              authUrl:
+                description: Sends each request's headers to this URL. 2xx allows the request, 401 and 403 deny it, and any other result gives 500. The value is an http or https URL, which may have variables.
+                maxLength: 4096
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*)\s*$
+                type: string
+              backendCaSecret:
+                description: Verifies the backend's certificate and name with the Secret's `ca.crt`. The value is a Secret in the same namespace.
+                pattern: ^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$
+                type: string
+              backendClientSecret:
+                description: Presents the Secret's certificate to the backend. The value is a Secret in the same namespace.
+                pattern: ^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$
+                type: string
+              backendProtocol:
+                description: Selects the protocol for the backends. The default follows `appProtocol`. The value is http, https, h2c, h2, grpc or grpcs.
+                pattern: ^\s*(?:http|https|h2c|h2|grpc|grpcs|)\s*$
+                type: string
+              backendServerName:
+                description: Sets the SNI name for the backend, which is also the name to verify. The default is `SERVICE.NAMESPACE.svc`. The value is a DNS name.
+                pattern: ^\s*(?:[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?|)\s*$
+                type: string
+              backendSnippet:
+                description: 'Adds HAProxy directives to the backend. Requires `templating.rawText: Allowed`.'
+                maxLength: 32768
+                type: string
+              bandwidthLimit:
+                description: Limits each response to this many bytes per second. The value is a number of bytes with an optional k, m or g, such as 8m.
+                maxLength: 32
+                maximum: 1073741824
+                minimum: 0
+                pattern: ^\s*(?:[0-9]{1,15}[kmgKMG]?|)\s*$
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: must be at most 1073741824 bytes
+                  rule: 'type(self) == int || !self.matches(''^[0-9]{1,15}[kmgKMG]?$'') || int(self.find(''[0-9]+'')) * {''k'': 1024, ''m'': 1048576, ''g'': 1073741824, '''': 1}[self.find(''[kmgKMG]'').lowerAscii()] <= 1073741824'
+              basicAuthFormat:
+                description: '`htpasswd` (the default) reads a password file from the key `auth`. `map` reads one key for each user.'
+                enum:
+                - htpasswd
+                - map
+                nullable: true
+                type: string
+              basicAuthRealm:
+                description: The realm in the password prompt. The value is one line of at most 1024 characters.
+                maxLength: 1024
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              basicAuthSecret:
+                description: Requires a user name and password from this Secret. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
+              canary:
+                description: Makes this Ingress a canary for the one with the same host and path in its namespace. Only for Ingresses.
+                type: boolean
+              canaryCookie:
+                description: Selects the canary if this cookie is `always`, and the main backend if it is `never`. The value is a header or cookie name. Only for Ingresses.
+                pattern: ^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$
+                type: string
+              canaryHeader:
+                description: Selects the canary if this header is `always`, and the main backend if it is `never`. The value is a header or cookie name. Only for Ingresses.
+                pattern: ^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}|)\s*$
+                type: string
+              canaryHeaderPattern:
+                description: Selects the canary if `canaryHeader` matches this expression instead. The value is a regular expression of at most 512 characters. Only for Ingresses.
+                maxLength: 512
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              canaryHeaderValue:
+                description: Selects the canary if `canaryHeader` has this value instead. The value is one line of at most 1024 characters. Only for Ingresses.
+                maxLength: 1024
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              canaryWeight:
+                description: The canary's share of the remaining requests. Only for Ingresses.
+                format: int32
+                maximum: 1000000000
+                minimum: 0
+                type: integer
+              canaryWeightTotal:
+                description: The weight of all requests. The default and the minimum is 100. Only for Ingresses.
+                format: int32
+                maximum: 1000000000
+                minimum: 0
+                type: integer
+              check:
+                description: Enables TCP health checks of the endpoints.
+                type: boolean
+              checkFall:
+                description: The failed checks after which a server is down. The default is 3.
+                format: int32
+                maximum: 1000
+                minimum: 1
+                type: integer
+              checkInterval:
+                description: Enables health checks at this interval. The default is 2 s. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 100ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 100 && ms <= 2147483647)'
+              checkPath:
+                description: Checks the endpoints with GET requests for this path. The value is a path.
+                pattern: ^\s*(?:/[A-Za-z0-9._~/?=&+,:@-]{0,255}|)\s*$
+                type: string
+              checkPort:
+                description: Enables health checks on this port.
+                format: int32
+                maximum: 65535
+                minimum: 1
+                type: integer
+              checkRise:
+                description: The passed checks after which a server is up. The default is 2.
+                format: int32
+                maximum: 1000
+                minimum: 1
+                type: integer
+              checkTimeout:
+                description: The timeout for the response to a health check. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
+              clientAddressHeader:
+                description: Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`. The value is a header or cookie name.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[A-Za-z0-9!#%&'*+.^_`|~-]{1,128})\s*$
+                type: string
+              clientCaSecret:
+                description: 'Verifies client certificates (mTLS) with the Secret''s `ca.crt`. The value is a Secret as NAME or NAMESPACE/NAME. Only for Ingresses: it closes other routes, whose Gateway has `spec.tls.frontend` for this.'
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
+              clientCertificate:
+                description: Whether a client certificate is needed. The default is `required`, and a request without one gets 400.
+                enum:
+                - 'off'
+                - optional
+                - required
+                nullable: true
+                type: string
+              clientErrorPage:
+                description: Redirects clients without a required certificate to this URL. The value is a URL or a path, which may have variables.
+                maxLength: 4096
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$
+                type: string
+              clientPassCertificate:
+                description: Sends the certificate to the backend as URL-encoded PEM, in `ssl-client-cert`.
+                type: boolean
+              clientSubjectPattern:
+                description: Rejects clients with 403 unless their certificate's subject matches this expression. The value is a regular expression of at most 512 characters.
+                maxLength: 512
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                type: string
+              connectTimeout:
+                description: The timeout for connecting to the backend. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
+              connectionLimit:
+                description: Limits the requests in progress of each client address, per route and HAProxy pod.
+                format: int32
+                maximum: 1000000
+                minimum: 0
+                type: integer
+              cors:
+                description: Answers preflight requests and sets the CORS headers.
+                type: boolean
+              corsCredentials:
+                description: Allows requests with credentials.
+                type: boolean
+              corsExpose:
+                description: The response headers that scripts may read. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              corsHeaders:
+                description: The allowed request headers. The default is all. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              corsMaxAge:
+                description: How long a browser may cache the preflight response. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 0ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 2147483647)'
+              corsMethods:
+                description: The allowed methods. The default is all. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              corsOriginPattern:
+                description: Allows the origins that match this expression instead. The value is a regular expression of at most 512 characters.
+                maxLength: 512
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                type: string
+              corsOrigins:
+                description: The allowed origins. The default is `*`, which browsers accept only for requests without credentials. The entries are `*`, or origins such as `https://app.example` or `https://*.example`.
+                items:
+                  pattern: ^\s*(?:(?i:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?))\s*$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              defaultAuth:
+                description: '`false` exempts the route from the `auth-url` in `default_annotations`. `true` closes it if there is none.'
+                nullable: true
+                type: boolean
+              denyList:
+                description: Rejects these clients with 403. The entries are IP addresses or networks.
+                items:
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              errorStatuses:
+                description: Replaces backend responses that have these statuses with a page from `fallbackService`.
+                items:
+                  format: int32
+                  maximum: 599
+                  minimum: 400
+                  type: integer
+                maxItems: 200
+                type: array
+                x-kubernetes-list-type: atomic
+              fallbackService:
+                description: Serves the requests while a backend has no ready endpoints, and the pages of `errorStatuses`. The value is a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`.
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9-]{1,63}(?::[a-z0-9-]{1,15})?|)\s*$
+                type: string
+              hashBy:
+                description: Selects the server by a consistent hash of this text, such as `$request_uri` or `$cookie_user`. The value is one line of text with known variables.
+                maxLength: 4096
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              hostAliases:
+                description: Serves the rules of the first host under these names too. The entries are DNS names. Only for Ingresses.
+                items:
+                  pattern: ^\s*(?:(?:\*\.)?[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*)\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              hsts:
+                description: Sets `Strict-Transport-Security` on HTTPS responses. The default is the setting `hsts`. The value is the string `"false"`, or a header value such as max-age=31536000.
+                pattern: ^\s*(?:false|max-age=[0-9]{1,10}(?:; ?includeSubDomains)?(?:; ?preload)?|)\s*$
+                type: string
+              httpsRedirect:
+                description: Redirects HTTP requests to HTTPS. The default is the setting `https_redirect`.
+                type: boolean
+              httpsRedirectCode:
+                description: The status of the HTTPS redirect. The default is 308.
+                enum:
+                - 301
+                - 302
+                - 303
+                - 307
+                - 308
+                format: int32
+                type: integer
+              httpsRedirectPort:
+                description: The port in the HTTPS redirect. The default is the setting `public_https_port`.
+                format: int32
+                maximum: 65535
+                minimum: 1
+                type: integer
+              limitExempt:
+                description: The clients to which the rate and connection limits do not apply. The entries are IP addresses or networks.
+                items:
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
+              limitStatus:
+                description: The status for requests over a limit. The default is 429.
+                format: int32
+                maximum: 599
+                minimum: 400
+                type: integer
+              loadBalance:
+                description: Selects the balancing algorithm. The default is `roundrobin`. `source` and `uri` use consistent hashing. The value is roundrobin, leastconn, random, first, source or uri.
+                pattern: ^\s*(?:roundrobin|leastconn|random|first|source|uri|)\s*$
+                type: string
+              maxBodySize:
+                description: Rejects larger request bodies with 413. `0` is unlimited. The value is a number of bytes with an optional k, m or g, such as 8m.
+                minimum: 0
+                pattern: ^\s*(?:[0-9]{1,15}[kmgKMG]?|)\s*$
+                x-kubernetes-int-or-string: true
+              mirrorBody:
+                description: '`false` sends the copies without a body.'
+                type: boolean
+              mirrorHost:
+                description: The `Host` header of the copies. The default is the host of `mirrorUrl`. The value is one line of text with known variables.
+                maxLength: 4096
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              mirrorUrl:
+                description: Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response. The value is an http or https URL, which may have variables.
+                maxLength: 4096
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|)\s*$
+                type: string
+              outlierEjectionTime:
+                description: How long `outlierErrors` ejects an endpoint. The default is 30 s. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1s to 1h
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1000 && ms <= 3600000)'
+              outlierErrors:
+                description: Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects.
+                format: int32
+                maximum: 1000
+                minimum: 0
+                type: integer
+              pathType:
+                description: 'Selects how `ImplementationSpecific` paths match: by whole elements (`prefix`, the default), exactly, as a string prefix (`begin`), or as a regular expression. Only for Ingresses.'
+                enum:
+                - begin
+                - exact
+                - prefix
+                - regex
+                type: string
+              proxyProtocol:
+                description: Sends a PROXY protocol header to the backend.
+                enum:
+                - 'off'
+                - v1
+                - v2
+                - v2-ssl
+                - v2-ssl-cn
+                type: string
+              queueTimeout:
+                description: How long a request may wait for a server that is at `serverMaxConnections`. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
+              rateLimit:
+                description: Limits the requests of each client address, per route and HAProxy pod. By default, a period's requests may all come at once. The entries are rates such as `10/1s` or `100/1m burst 20`.
+                items:
+                  pattern: '^\s*(?:[1-9][0-9]{0,5}/[1-9][0-9]{0,3}[smh](?: burst [1-9][0-9]{0,5})?)\s*$'
+                  type: string
+                maxItems: 4
+                type: array
+                x-kubernetes-list-type: atomic
+              redirect:
+                description: Redirects every request. The value is a URL or a path, which may have variables.
+                maxLength: 4096
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$
+                type: string
+              redirectCode:
+                description: The status of `redirect`. The default is 302.
+                enum:
+                - 301
+                - 302
+                - 303
+                - 307
+                - 308
+                format: int32
+                type: integer
+              redirectFrom:
+                description: Redirects these hosts to the first host of the Ingress. The entries are DNS names. Only for Ingresses.
+                items:
+                  pattern: ^\s*(?:(?:\*\.)?[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?(?:\.[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*)\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              redirectFromCode:
+                description: The status of `wwwRedirect` and `redirectFrom`. The default is 308. Only for Ingresses.
+                enum:
+                - 301
+                - 302
+                - 303
+                - 307
+                - 308
+                format: int32
+                type: integer
+              removeRequestHeaders:
+                description: Removes request headers. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              removeResponseHeaders:
+                description: Removes response headers. The entries are header or method names.
+                items:
+                  pattern: ^\s*(?:[A-Za-z0-9*._-]{1,128})\s*$
+                  type: string
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              replaceCookieDomain:
+                description: Rewrites the `Domain` of the backend's cookies.
+                items:
+                  properties:
+                    pattern:
+                      description: A regular expression without spaces.
+                      maxLength: 512
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                    replacement:
+                      description: The new text, with `$1` for a group.
+                      maxLength: 4096
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                  required:
+                  - pattern
+                  - replacement
+                  type: object
+                maxItems: 20
+                type: array
+                x-kubernetes-list-type: atomic
+              replaceCookiePath:
+                description: Rewrites the `Path` of the backend's cookies.
+                items:
+                  properties:
+                    pattern:
+                      description: A regular expression without spaces.
+                      maxLength: 512
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                    replacement:
+                      description: The new text, with `$1` for a group.
+                      maxLength: 4096
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                  required:
+                  - pattern
+                  - replacement
+                  type: object
+                maxItems: 20
+                type: array
+                x-kubernetes-list-type: atomic
+              replaceLocation:
+                description: Rewrites the backend's `Location` and `Refresh` headers.
+                items:
+                  properties:
+                    pattern:
+                      description: A regular expression without spaces.
+                      maxLength: 512
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                    replacement:
+                      description: The new text, with `$1` for a group.
+                      maxLength: 4096
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                  required:
+                  - pattern
+                  - replacement
+                  type: object
+                maxItems: 20
+                type: array
+                x-kubernetes-list-type: atomic
+              replacePath:
+                description: Replaces the whole path if the regular expression matches it. The entries apply one after the other.
+                items:
+                  properties:
+                    pattern:
+                      description: A regular expression without spaces.
+                      maxLength: 512
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                    replacement:
+                      description: The new text, with `$1` for a group.
+                      maxLength: 4096
+                      pattern: ^\s*(?:\S+)\s*$
+                      type: string
+                  required:
+                  - pattern
+                  - replacement
+                  type: object
+                maxItems: 20
+                type: array
+                x-kubernetes-list-type: atomic
+              replacePrefix:
+                description: Replaces the part of the path that the rule matched. The value is a path.
+                pattern: ^\s*(?:/[A-Za-z0-9._~!()*+,=:@/%-]{0,1000}[A-Za-z0-9._~!()*+,=:@/%-]{0,23}|)\s*$
+                type: string
+              requestHeader:
+                description: Sets the request header `X-Haptic-Note`. The value is one line of at most 1024 characters.
+                maxLength: 1024
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              requestHeaders:
+                description: Sets request headers.
+                items:
+                  properties:
+                    name:
+                      description: The name of the header.
+                      maxLength: 128
+                      pattern: ^\s*(?:[A-Za-z0-9._-]+)\s*$
+                      type: string
+                    value:
+                      description: The value, which may have variables such as `$host`.
+                      maxLength: 4096
+                      pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                      type: string
+                  required:
+                  - name
+                  - value
+                  type: object
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              responseHeaders:
+                description: Sets response headers.
+                items:
+                  properties:
+                    name:
+                      description: The name of the header.
+                      maxLength: 128
+                      pattern: ^\s*(?:[A-Za-z0-9._-]+)\s*$
+                      type: string
+                    value:
+                      description: The value, which may have variables such as `$host`.
+                      maxLength: 4096
+                      pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                      type: string
+                  required:
+                  - name
+                  - value
+                  type: object
+                maxItems: 100
+                type: array
+                x-kubernetes-list-type: atomic
+              responseTimeout:
+                description: How long the backend may be silent during a request. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
+              retries:
+                description: How often a failed request is repeated. The default is 3.
+                format: int32
+                maximum: 100
+                minimum: 0
+                type: integer
+              retryOn:
+                description: The failures after which an idempotent request is repeated.
+                items:
+                  enum:
+                  - none
+                  - conn-failure
+                  - empty-response
+                  - response-timeout
+                  - junk-response
+                  - '403'
+                  - '404'
+                  - '429'
+                  - '500'
+                  - '502'
+                  - '503'
+                  - '504'
+                  type: string
+                type: array
+                x-kubernetes-list-type: atomic
+              rewriteTarget:
+                description: Replaces the whole path. `$1` to `$9` are the groups of a regex path. A URL redirects with 302. The value is a URL or a path, which may have variables.
+                maxLength: 4096
+                pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$
+                type: string
+              satisfy:
+                description: With `any`, one of an allowed address, a password and `authUrl` is enough.
+                enum:
+                - all
+                - any
+                nullable: true
+                type: string
+              serverMaxConnections:
+                description: Limits the requests in progress on each server, per HAProxy pod. Further requests wait.
+                format: int32
+                maximum: 1000000
+                minimum: 0
+                type: integer
+              serverMaxQueue:
+                description: Limits the requests that wait for one particular server.
+                format: int32
+                maximum: 1000000
+                minimum: 0
+                type: integer
+              serviceUpstream:
+                description: Sends requests to the Service's cluster IP instead of its endpoints.
+                type: boolean
+              slowStart:
+                description: Raises a new endpoint's share of the requests from nothing to all of it over this time. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 0ms to 1h
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 0 && ms <= 3600000)'
+              targetRefs:
+                description: The objects in this namespace to which the policy applies. A policy that routes name in an `ExtensionRef` filter needs none.
+                items:
+                  properties:
+                    group:
+                      description: The API group of the target.
+                      enum:
+                      - gateway.networking.k8s.io
+                      - networking.k8s.io
+                      type: string
+                    kind:
+                      description: The kind of the target.
+                      enum:
+                      - Gateway
+                      - ListenerSet
+                      - HTTPRoute
+                      - GRPCRoute
+                      - TLSRoute
+                      - TCPRoute
+                      - Ingress
+                      type: string
+                    name:
+                      description: The name of the target.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    sectionName:
+                      description: Limits the policy to the listener or the rule of this name.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                  required:
+                  - group
+                  - kind
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: the group of an Ingress is networking.k8s.io, and that of the other kinds is gateway.networking.k8s.io
+                    rule: 'self.group == (self.kind == ''Ingress'' ? ''networking.k8s.io'' : ''gateway.networking.k8s.io'')'
+                  - message: an Ingress has no sections
+                    rule: self.kind != 'Ingress' || !has(self.sectionName)
+                maxItems: 16
+                type: array
+                x-kubernetes-list-type: atomic
+              timeoutConnect:
+                description: Sets `timeout connect` in the backend. Prefer `connectTimeout`, which needs no reload. The value is an integer with the unit us, ms, s, m, h or d.
+                pattern: ^\s*(?:[0-9]{1,9}(?:us|ms|s|m|h|d)?|)\s*$
+                type: string
+              timeoutServer:
+                description: Sets `timeout server` in the backend. Prefer `responseTimeout`, which needs no reload. The value is an integer with the unit us, ms, s, m, h or d.
+                pattern: ^\s*(?:[0-9]{1,9}(?:us|ms|s|m|h|d)?|)\s*$
+                type: string
+              tlsPassthrough:
+                description: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. Only for Ingresses.
+                type: boolean
+              tunnelTimeout:
+                description: How long a WebSocket may be idle. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d)|)\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1ms to 2147483647ms
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1 && ms <= 2147483647)'
+              upstreamHost:
+                description: Replaces the `Host` header for the backend. The value is one line of text with known variables.
+                maxLength: 4096
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              useRegex:
+                description: Reads every path of the Ingress as a case-insensitive regular expression, anchored at its start. Only for Ingresses.
+                type: boolean
+              wwwRedirect:
+                description: Redirects each host's counterpart with or without `www.` to the host. Only for Ingresses.
+                type: boolean
+            type: object
+          status:
+            description: The state of the policy, as Gateway API's `PolicyStatus`.
+            properties:
+              ancestors:
+                description: One entry for each target, and for each route that names the policy in an `ExtensionRef` filter.
+                items:
+                  properties:
+                    ancestorRef:
+                      description: The object that this entry is about.
+                      properties:
+                        group:
+                          description: The API group of the object.
+                          type: string
+                        kind:
+                          description: The kind of the object.
+                          type: string
+                        name:
+                          description: The name of the object.
+                          type: string
+                        namespace:
+                          description: The namespace of the object.
+                          type: string
+                        port:
+                          description: The port of the listener.
+                          format: int32
+                          type: integer
+                        sectionName:
+                          description: The name of the listener or the rule.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    conditions:
+                      description: The conditions `Accepted` and `ResolvedRefs`.
+                      items:
+                        properties:
+                          lastTransitionTime:
+                            description: When the status last changed.
+                            format: date-time
+                            type: string
+                          message:
+                            description: The cause in a sentence.
+                            type: string
+                          observedGeneration:
+                            description: The generation of the policy.
+                            format: int64
+                            type: integer
+                          reason:
+                            description: The cause in one word.
+                            type: string
+                          status:
+                            description: Whether the condition holds.
+                            enum:
+                            - 'True'
+                            - 'False'
+                            - Unknown
+                            type: string
+                          type:
+                            description: The type of the condition.
+                            type: string
+                        required:
+                        - type
+                        - status
+                        - reason
+                        - message
+                        - lastTransitionTime
+                        type: object
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - type
+                      x-kubernetes-list-type: map
+                    controllerName:
+                      description: The controller that wrote this entry.
+                      type: string
+                  required:
+                  - ancestorRef
+                  - controllerName
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

@@ -1,0 +1,284 @@
+//! Derives the schema and the description of a field from the row of its annotation.
+//!
+//! The plugin `routes` parses the values. A pattern here accepts at least what its parser accepts, including
+//! surrounding white space, and uses only syntax that Go's `regexp` has too.
+
+use std::collections::BTreeMap;
+
+use regex::{Captures, Regex};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+/// The table of the `haptic.rs/` annotations.
+pub(super) struct Table<'a> {
+    rows: BTreeMap<String, Row>,
+    /// The setting `annotation_forms`.
+    forms: &'a Value,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Row {
+    text: String,
+    form: String,
+    values: Option<Map<String, Value>>,
+    pattern: Option<String>,
+    expected: Option<String>,
+    min: u64,
+    max: Option<u64>,
+    /// Whether the option can restrict access.
+    access: bool,
+}
+
+/// The options that Gateway API expresses in other ways, besides those for canaries.
+const INGRESS_ONLY: [&str; 7] = [
+    "path-type",
+    "use-regex",
+    "host-aliases",
+    "www-redirect",
+    "redirect-from",
+    "redirect-from-code",
+    "tls-passthrough",
+];
+
+/// The parser's limit for a row without `max`.
+const MAX_NUMBER: u64 = (1 << 31) - 1;
+/// The parser's limit for any value.
+const MAX_CHARACTERS: u64 = 32_768;
+const MAX_TEMPLATE_CHARACTERS: u64 = 4096;
+const MAX_REGEX_CHARACTERS: u64 = 512;
+/// The largest count that Go's `regexp` accepts in a repetition.
+const MAX_REPETITIONS: u64 = 1000;
+
+const LINE: &str = r"[^\x00-\x1f\x7f]*";
+const URL: &str = r"(?:https?|\$scheme)://[^/\s]\S*";
+const NAMESPACE: &str = "(?:[a-z0-9-]{1,63}/)?";
+const OCTET: &str = "(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])";
+const IPV6_NETWORK: &str = "[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?";
+const LABEL: &str = "[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
+const ORIGIN: &str = r"(?i:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)";
+const RATE: &str = "[1-9][0-9]{0,5}/[1-9][0-9]{0,3}[smh](?: burst [1-9][0-9]{0,5})?";
+const CONDITIONS: &str = "none conn-failure empty-response response-timeout junk-response 403 404 429 500 502 503 504";
+
+/// CEL for the milliseconds of a duration and the bytes of a size.
+const MILLISECONDS: &str =
+    "int(self.find('[0-9]+')) * {'ms': 1, 's': 1000, 'm': 60000, 'h': 3600000, 'd': 86400000}[self.find('[a-z]+')]";
+const BYTES: &str =
+    "int(self.find('[0-9]+')) * {'k': 1024, 'm': 1048576, 'g': 1073741824, '': 1}[self.find('[kmgKMG]').lowerAscii()]";
+
+// === impl Table ===
+
+impl<'a> Table<'a> {
+    /// Reads the table from the `extraContext` of the library `annotations`.
+    pub(super) fn new(context: &'a Value) -> Self {
+        let rows = Deserialize::deserialize(&context["annotation_vocabularies"]["haptic"]["keys"]);
+        Self { rows: rows.expect("the bundled table is valid"), forms: &context["annotation_forms"] }
+    }
+
+    /// Returns the name and the schema of each field.
+    pub(super) fn fields(&self) -> impl Iterator<Item = (String, Value)> {
+        self.rows.iter().map(|(option, row)| {
+            let mut schema = row.schema();
+            schema["description"] = self.describe(option, row, &schema).into();
+            if row.access {
+                // The API server would drop an empty field, and the routes would be open without a finding.
+                schema["nullable"] = true.into();
+            }
+            (camel_case(option), schema)
+        })
+    }
+
+    fn describe(&self, option: &str, row: &Row, schema: &Value) -> String {
+        // The setting `default_annotations` has annotations, not fields.
+        let is_field = |part: &str| self.rows.contains_key(part) && !row.text.contains("`default_annotations`");
+        let rename = |part: &str| if is_field(part) { camel_case(part) } else { part.to_owned() };
+        let mut text =
+            row.text.split('`').map(rename).collect::<Vec<_>>().join("`").replace("The lines", "The entries");
+        let is_for_ingresses = INGRESS_ONLY.contains(&option) || option.starts_with("canary");
+        if !is_for_ingresses {
+            text = text.replace("Ingress", "route");
+        }
+        let expected = row.expected.as_deref().or(self.forms[&row.form]["expected"].as_str());
+        match expected.filter(|_| schema["enum"].is_null() && row.form != "lines") {
+            Some(expected) if schema["type"] == "string" || row.form == "size" => {
+                text += &format!(" The value is {expected}.").replace(" false,", " the string `\"false\"`,");
+            }
+            Some(expected) if schema["items"]["pattern"].is_string() => {
+                text += &format!(" The entries are {}.", expected.trim_end_matches(", separated by commas"));
+            }
+            _ => {}
+        }
+        if is_for_ingresses {
+            text += " Only for Ingresses.";
+        } else if option == "client-ca-secret" {
+            text += " Only for Ingresses: it closes other routes, whose Gateway has `spec.tls.frontend` for this.";
+        }
+        text
+    }
+}
+
+// === impl Row ===
+
+impl Row {
+    fn schema(&self) -> Value {
+        if let Some(values) = &self.values {
+            return choice(values);
+        }
+        if let Some(pattern) = &self.pattern {
+            return self.text(&with_short_repetitions(pattern), MAX_CHARACTERS);
+        }
+        match self.form.as_str() {
+            "boolean" => json!({ "type": "boolean" }),
+            "integer" => integer(self.min, self.max.unwrap_or(MAX_NUMBER)),
+            "duration" => self.duration(),
+            "size" => self.size(),
+            "name" => self.text("[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}", MAX_CHARACTERS),
+            "text" => self.text(LINE, 1024),
+            "template" => self.text(LINE, MAX_TEMPLATE_CHARACTERS),
+            "regex" => self.text(LINE, MAX_REGEX_CHARACTERS),
+            "url" => self.text(URL, MAX_TEMPLATE_CHARACTERS),
+            "location" => self.text(&format!(r"{URL}|[/$]\S*"), MAX_TEMPLATE_CHARACTERS),
+            "secret" => self.text(&format!("{NAMESPACE}[a-z0-9][a-z0-9.-]{{0,252}}"), MAX_CHARACTERS),
+            "service" => self.text(&format!("{NAMESPACE}[a-z0-9-]{{1,63}}(?::[a-z0-9-]{{1,15}})?"), MAX_CHARACTERS),
+            "names" => self.list(matching("[A-Za-z0-9*._-]{1,128}"), Some(100)),
+            "networks" => {
+                let pattern = format!(r"{OCTET}(?:\.{OCTET}){{3}}(?:/(?:3[0-2]|[12]?[0-9]))?|{IPV6_NETWORK}");
+                self.list(matching(&pattern), None)
+            }
+            "hosts" => self.list(matching(&format!(r"(?:\*\.)?{LABEL}(?:\.{LABEL})*")), Some(100)),
+            "origins" => self.list(matching(ORIGIN), None),
+            "rates" => self.list(matching(RATE), Some(4)),
+            "statuses" => self.list(integer(400, 599), Some(200)),
+            "conditions" => {
+                self.list(json!({ "type": "string", "enum": CONDITIONS.split(' ').collect::<Value>() }), None)
+            }
+            "headers" => self.list(header(), Some(100)),
+            "replacements" => self.list(replacement(), Some(20)),
+            _ => json!({ "type": "string", "maxLength": MAX_CHARACTERS }),
+        }
+    }
+
+    /// An empty text sets nothing, but as a restriction it is an error.
+    fn text(&self, pattern: &str, max_length: u64) -> Value {
+        let mut schema = if self.access { matching(pattern) } else { matching(&format!("{pattern}|")) };
+        if max_length < MAX_CHARACTERS {
+            schema["maxLength"] = max_length.into();
+        }
+        if self.access {
+            schema["minLength"] = 1.into();
+        }
+        schema
+    }
+
+    fn list(&self, items: Value, max_items: Option<u64>) -> Value {
+        let mut schema = json!({ "type": "array", "x-kubernetes-list-type": "atomic" });
+        schema["items"] = items;
+        if let Some(max_items) = max_items {
+            schema["maxItems"] = max_items.into();
+        }
+        if self.access {
+            schema["minItems"] = 1.into();
+        }
+        schema
+    }
+
+    fn duration(&self) -> Value {
+        const PATTERN: &str = "[0-9]{1,10}(?:ms|s|m|h|d)";
+        let (min, max) = (self.min, self.max.unwrap_or(MAX_NUMBER));
+        let mut schema = self.text(PATTERN, 32);
+        schema["x-kubernetes-validations"] = json!([{
+            "rule": format!("!self.matches('^{PATTERN}$') || [{MILLISECONDS}].all(ms, ms >= {min} && ms <= {max})"),
+            "message": format!("must be from {} to {}", duration_text(min), duration_text(max)),
+        }]);
+        schema
+    }
+
+    fn size(&self) -> Value {
+        const PATTERN: &str = "[0-9]{1,15}[kmgKMG]?";
+        let pattern = self.text(PATTERN, MAX_CHARACTERS)["pattern"].take();
+        let mut schema = json!({ "x-kubernetes-int-or-string": true, "pattern": pattern, "minimum": self.min });
+        if let Some(max) = self.max {
+            schema["maximum"] = max.into();
+            schema["maxLength"] = 32.into();
+            schema["x-kubernetes-validations"] = json!([{
+                "rule": format!("type(self) == int || !self.matches('^{PATTERN}$') || {BYTES} <= {max}"),
+                "message": format!("must be at most {max} bytes"),
+            }]);
+        }
+        schema
+    }
+}
+
+/// Returns the schema for a row with `values`.
+fn choice(values: &Map<String, Value>) -> Value {
+    let mut names: Vec<&str> = values.keys().map(String::as_str).collect();
+    names.sort_unstable();
+    if names == ["false", "true"] {
+        return json!({ "type": "boolean" });
+    }
+    if let Ok(numbers) = names.iter().map(|name| name.parse()).collect::<Result<Vec<u32>, _>>() {
+        return json!({ "type": "integer", "format": "int32", "enum": numbers });
+    }
+    // The parser ignores case, and users write `GET` and `Lax` as HTTP does.
+    let spelling = |name: &&str| values[*name].as_str().filter(|it| it != name && it.eq_ignore_ascii_case(name));
+    let spellings: Vec<_> = names.iter().filter_map(spelling).collect();
+    names.extend(spellings);
+    json!({ "type": "string", "enum": names })
+}
+
+fn integer(min: u64, max: u64) -> Value {
+    json!({ "type": "integer", "format": "int32", "minimum": min, "maximum": max })
+}
+
+fn matching(pattern: &str) -> Value {
+    json!({ "type": "string", "pattern": format!(r"^\s*(?:{pattern})\s*$") })
+}
+
+fn header() -> Value {
+    pair([
+        ("name", "The name of the header.", "[A-Za-z0-9._-]+", 128),
+        ("value", "The value, which may have variables such as `$host`.", LINE, MAX_TEMPLATE_CHARACTERS),
+    ])
+}
+
+fn replacement() -> Value {
+    pair([
+        ("pattern", "A regular expression without spaces.", r"\S+", MAX_REGEX_CHARACTERS),
+        ("replacement", "The new text, with `$1` for a group.", r"\S+", MAX_TEMPLATE_CHARACTERS),
+    ])
+}
+
+/// Returns the schema of an object with two texts, each given by its name, description, pattern and maximum length.
+fn pair(fields: [(&str, &str, &str, u64); 2]) -> Value {
+    let mut schema = json!({ "type": "object", "required": fields.map(|(name, ..)| name) });
+    for (name, description, pattern, max_length) in fields {
+        let field = &mut schema["properties"][name];
+        *field = matching(pattern);
+        field["description"] = description.into();
+        field["maxLength"] = max_length.into();
+    }
+    schema
+}
+
+/// Splits each repetition of a character class that is too long for Go into two.
+fn with_short_repetitions(pattern: &str) -> String {
+    let long = Regex::new(r"(\[[^\]]+\])\{([0-9]+),(1[0-9]{3})\}").expect("the pattern is valid");
+    let split = |found: &Captures<'_>| {
+        let rest = found[3].parse::<u64>().expect("the group has four digits") - MAX_REPETITIONS;
+        format!("{0}{{{1},{MAX_REPETITIONS}}}{0}{{0,{rest}}}", &found[1], &found[2])
+    };
+    long.replace_all(pattern, split).into_owned()
+}
+
+fn duration_text(milliseconds: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)];
+    let exact = units.into_iter().find(|(_, factor)| milliseconds > 0 && milliseconds.is_multiple_of(*factor));
+    let (unit, factor) = exact.unwrap_or(("ms", 1));
+    format!("{}{unit}", milliseconds / factor)
+}
+
+fn camel_case(option: &str) -> String {
+    let mut words = option.split('-');
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |name, word| name + &word[..1].to_uppercase() + &word[1..])
+}
