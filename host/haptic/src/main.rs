@@ -12,6 +12,8 @@ mod diff;
 mod doctor;
 mod echo;
 mod explain;
+mod foreign_policies;
+mod gateway_api;
 mod init;
 mod library;
 mod logging;

@@ -4,7 +4,9 @@ mod analysis;
 mod backends;
 pub(crate) mod compare;
 mod controller;
+mod custom_resources;
 mod difference;
+mod gateways;
 mod haproxy;
 mod hosts;
 mod input;
@@ -23,10 +25,12 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{ArgGroup, Args, ValueEnum};
 use haptic_kubernetes::Access;
+use serde_json::json;
 
 use self::{
     analysis::Analysis,
     controller::Controller,
+    gateways::Gateways,
     haproxy::Installations,
     input::Input,
     protection::Protection,
@@ -43,11 +47,11 @@ use crate::{exit, offline, output};
 ///
 /// This renders the Ingresses with the bundled libraries and the settings from the controller's ConfigMap and flags, and
 /// names the requests that haptic would answer differently. It needs no configuration and no HAProxy, and writes nothing
-/// to the cluster.
+/// to the cluster. It also reports the policies and `ExtensionRef` filters of other Gateway API implementations.
 ///
 /// To use a dump instead of a cluster, run `kubectl get
 /// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and pass
-/// `--resources all.yaml`. Only the Ingresses are required.
+/// `--resources all.yaml`. Only the Ingresses are required. For Gateway API, add the Gateways, routes and policies.
 ///
 /// Exit codes: 0 = everything works or differs as reported, 1 = something is unsupported, closed or could not be
 /// checked, 2 = the command could not run.
@@ -63,7 +67,7 @@ pub(crate) struct MigrateOptions {
     /// Kubeconfig context [default: the current context]
     #[arg(long, requires = "kubeconfig", value_name = "NAME")]
     context: Option<String>,
-    /// Check only the Ingresses of this class; can be repeated [default: every class]
+    /// Check only the Ingresses and Gateways of this class; can be repeated [default: every class]
     #[arg(long = "class", value_name = "NAME")]
     classes: Vec<String>,
     /// ConfigMap of the controller [default: found by the controller's flags, or by its labels or name]
@@ -117,14 +121,23 @@ impl MigrateOptions {
         let access = Access::Kubeconfig { path, context: self.context.clone() };
         let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(Input::from_cluster(&access, CONNECT_TIMEOUT, namespace))
+        let mut input = runtime.block_on(Input::from_cluster(&access, CONNECT_TIMEOUT, namespace))?;
+        runtime.block_on(input.list_custom(&access, CONNECT_TIMEOUT))?;
+        Ok(input)
     }
 
     fn analyse(&self, input: &Input) -> anyhow::Result<Report> {
         let installations = Installations::find(input, &self.classes, self.configmap.as_deref());
         let config_map = self.configmap.as_deref().filter(|name| !installations.has_config_map(name));
         let mut controller = Controller::find(input, &self.classes, config_map)?;
-        let selection = Selection::new(input, &self.classes, &controller)?;
+        let gateways = Gateways::select(input, &self.classes);
+        let selection = Selection::new(input, &self.classes, &controller, &gateways)?;
+        if selection.ingresses.is_empty() {
+            let findings = [gateways.findings(&selection), input.findings.clone()].concat();
+            let values =
+                json!({ "libraries": ["base", "ssl", "ingress", "annotations"], "gateway": { "enabled": true } });
+            return Ok(Report::new(Controller::default(), vec![], vec![], vec![], &findings, gateways.notes(), values));
+        }
         let protection = Protection::new(input, &installations, &selection)?;
         let loader = crate::offline::plugin_loader()?;
         let library_of = |ingress| protection.library_of(ingress, &selection, &controller);
@@ -151,6 +164,8 @@ impl MigrateOptions {
             findings = preview.render(&settings.context(), &ingresses)?;
         }
         findings.extend(protection.findings(&selection, &settings, &vocabularies));
+        findings.extend(gateways.findings(&selection));
+        notes.extend(gateways.notes());
         let served = Served::all(input, &selection, &controller, &protection, &vocabularies);
         let Analysis { general, by_ingress } = Analysis::new(&served, &settings.reports, &mut findings);
 

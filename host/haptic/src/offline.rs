@@ -1,5 +1,7 @@
 //! Offline loading and rendering of manifest directories, shared by `validate`, `render`, `diff` and `explain`.
 
+pub(crate) mod route_policies;
+
 use std::{
     env,
     path::{Path, PathBuf},
@@ -28,7 +30,7 @@ use haptic_pipeline::{
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::PluginSet;
 use haptic_render::{Memo, Renderer};
-use haptic_store::{DirectorySource, RawChange, Store, WatchedResource};
+use haptic_store::{DirectorySource, RawChange, RawObject, Store, WatchedResource};
 
 pub(crate) use crate::diagnostics::print as print_findings;
 use crate::{builtin, exit, output, plugin};
@@ -63,6 +65,12 @@ pub(crate) struct Prepared {
     pub(crate) store: Store,
     check: CheckBudget,
     http_sources: Arc<HttpSources>,
+}
+
+/// The objects of the manifests, and the resources that the configuration watches.
+pub(crate) struct Objects<'a> {
+    changes: &'a [RawChange],
+    resources: &'a [WatchedResource],
 }
 
 // === impl Manifests ===
@@ -142,7 +150,12 @@ impl Loaded {
         let mut findings = prepared.store.locate(self.candidate.sources.all_in_manifests(findings));
         findings.extend(prepared.store.findings());
         findings.extend(self.candidate.warnings.iter().cloned());
+        route_policies::check(&self.objects_for(prepared), &mut findings);
         merged(self.findings.clone(), findings)
+    }
+
+    pub(crate) fn objects_for<'a>(&'a self, prepared: &'a Prepared) -> Objects<'a> {
+        Objects { changes: &self.objects, resources: &prepared.resources }
     }
 
     /// Renders the valid objects with every validator, but without `haproxy -c`.
@@ -158,6 +171,22 @@ impl Loaded {
             let rendered = Rendered { findings: self.complete_findings(&prepared, output.findings), ..output.rendered };
             Ok((rendered, prepared))
         }))
+    }
+}
+
+// === impl Objects ===
+
+impl<'a> Objects<'a> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &'a RawObject> + use<'a> {
+        self.changes.iter().filter_map(|change| match change {
+            RawChange::Upsert(object) => Some(&**object),
+            RawChange::Delete(_) => None,
+        })
+    }
+
+    /// Returns whether the object's kind is watched in any version. The store reports a wrong version.
+    pub(crate) fn is_watched(&self, object: &RawObject) -> bool {
+        self.resources.iter().any(|it| it.is_of(object.group(), &it.resources) && it.is_kind(&object.kind))
     }
 }
 

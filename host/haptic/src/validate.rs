@@ -1,5 +1,6 @@
 //! `haptic validate`, which runs the controller's validation offline.
 
+mod ignored;
 mod profile;
 mod report;
 
@@ -126,6 +127,9 @@ impl ValidateOptions {
             Ok(output) => {
                 let mut findings = output.findings;
                 findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
+                let (objects, settings) = (loaded.objects_for(&prepared), &loaded.candidate.templates.extra_context);
+                findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));
+                findings.extend(ignored::orphans(&objects, &output.rendered));
                 findings
             }
             Err(error) => error.findings,

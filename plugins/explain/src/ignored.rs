@@ -15,6 +15,9 @@ pub(crate) fn reason(object: Value) -> Option<String> {
         ("Gateway", _) => {
             format!("its class {} is not a GatewayClass of this controller", spec["gatewayClassName"].as_str()?)
         }
+        _ if spec["useDefaultGateways"] == "All" && spec["parentRefs"][0].is_null() => {
+            "it has no parentRefs, and haptic does not support useDefaultGateways".to_owned()
+        }
         _ if spec["parentRefs"].is_array() || spec["parentRef"].is_object() => {
             "no Gateway of this controller accepts it; its status has the reason if it names one".to_owned()
         }

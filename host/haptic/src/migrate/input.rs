@@ -9,12 +9,16 @@ use haptic_pipeline::config::BundledLibrary;
 use haptic_store::{DirectorySource, RawObject};
 use serde_json::Value;
 
+use super::custom_resources::CustomResources;
+use crate::{crds::route_policy, foreign_policies::is_foreign_group};
+
 /// The objects that the report is based on.
 #[derive(Default)]
 pub(super) struct Input {
     objects: Vec<Arc<RawObject>>,
     /// The kinds about which nothing is known, because the dump has none or the user may not list them.
     unread: Vec<&'static str>,
+    pub(super) custom: CustomResources,
     /// Findings about manifests that are invalid or declared twice.
     pub(super) findings: Vec<Finding>,
 }
@@ -48,7 +52,9 @@ impl Input {
         let objects: Vec<_> = scan.objects.values().filter(is_wanted).cloned().collect();
         let kinds = RESOURCES.iter().map(|resource| resource.kind);
         let unread = kinds.filter(|kind| objects.iter().all(|object| *object.kind != **kind)).collect();
-        Ok(Self { objects, unread, findings: scan.findings })
+        let custom = scan.objects.values().filter(|it| is_foreign_group(it.group()) || is_route_policy(it));
+        let custom = CustomResources { objects: custom.cloned().collect(), unread: Vec::new() };
+        Ok(Self { objects, unread, custom, findings: scan.findings })
     }
 
     /// Lists the objects of a cluster. A user who may not list ConfigMaps and workloads everywhere gets those of
@@ -77,6 +83,17 @@ impl Input {
             }
         }
         Ok(input)
+    }
+
+    pub(super) async fn list_custom(&mut self, access: &Access, timeout: Duration) -> anyhow::Result<()> {
+        let client = connect(access, timeout).await.context("connecting to the API server")?;
+        self.custom = CustomResources::list(&Api::new(client, Limits::default())).await;
+        Ok(())
+    }
+
+    /// Returns the objects of Gateway API, and those that may be policies or extensions.
+    pub(super) fn custom(&self) -> impl Iterator<Item = &RawObject> {
+        self.custom.objects.iter().map(Arc::as_ref)
     }
 
     pub(super) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Arc<RawObject>> {
@@ -117,6 +134,10 @@ impl Resource {
 pub(super) fn object(value: &Value) -> Option<Arc<RawObject>> {
     let namespace = value["metadata"]["namespace"].as_str().unwrap_or_default();
     RawObject::new(value, namespace, SourceLocation { file: "".into(), line: 0, column: 0 }).map(Arc::new)
+}
+
+pub(super) fn is_route_policy(object: &RawObject) -> bool {
+    *object.api_version == *route_policy::API_VERSION && *object.kind == *route_policy::KIND
 }
 
 /// Parses a table that is compiled into the binary.

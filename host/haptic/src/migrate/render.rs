@@ -11,7 +11,7 @@ use haptic_store::{RawChange, RawObject};
 use serde_json::{Value, json};
 
 use super::{
-    input::{Input, object},
+    input::{Input, is_route_policy, items, object},
     placeholders::Placeholders,
     selection::{DEFAULT_CLASS_ANNOTATION, Selection},
     text::printable,
@@ -52,7 +52,7 @@ impl Preview {
         Ok(Self {
             libraries: vocabularies.libraries(),
             plugins: vocabularies.nginx_prefix().map(|_| "nginx").into_iter().collect(),
-            objects: classes.chain(referenced).collect(),
+            objects: classes.chain(referenced).chain(route_policies(input, selection)).collect(),
             placeholders: Placeholders::new(input)?,
             loader,
         })
@@ -99,6 +99,24 @@ impl Preview {
         let plugins = self.plugins.iter().filter_map(plugin);
         ConfigObjects::select(plugins.chain(manifest("HAProxyTemplateConfig", "haptic", spec)))
     }
+}
+
+/// Returns the RoutePolicies of the selected Ingresses, without the targets that the preview lacks.
+fn route_policies<'a>(input: &'a Input, selection: &'a Selection) -> impl Iterator<Item = Arc<RawObject>> {
+    input.custom().filter(|object| is_route_policy(object)).filter_map(|policy| {
+        let is_selected = |target: &&Value| {
+            let mut ingresses = selection.ingresses.iter().map(|ingress| &ingress.object);
+            target["kind"] == "Ingress"
+                && ingresses.any(|it| it.namespace == policy.namespace && target["name"] == *it.name)
+        };
+        let mut value = policy.value();
+        let targets: Vec<_> = items(&value["spec"]["targetRefs"]).filter(is_selected).cloned().collect();
+        if targets.is_empty() {
+            return None;
+        }
+        value["spec"]["targetRefs"] = targets.into();
+        RawObject::new(&value, &policy.namespace, policy.source.clone()).map(Arc::new)
+    })
 }
 
 fn failed(findings: Vec<Finding>) -> anyhow::Error {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     controller::{Controller, DEFAULT_CONTROLLER_CLASS},
+    gateways::Gateways,
     input::{Input, is_name_character, items, texts},
 };
 
@@ -41,16 +42,27 @@ pub(super) const DEFAULT_CLASS_ANNOTATION: &str = "ingressclass.kubernetes.io/is
 // === impl Selection ===
 
 impl Selection {
-    /// Selects the Ingresses of the `wanted` classes, or all if there are none.
-    pub(super) fn new(input: &Input, wanted: &[String], controller: &Controller) -> anyhow::Result<Self> {
+    /// Selects the Ingresses of the `wanted` classes, or all if there are none. The selection is empty only if
+    /// `gateways` is not.
+    pub(super) fn new(
+        input: &Input,
+        wanted: &[String],
+        controller: &Controller,
+        gateways: &Gateways<'_>,
+    ) -> anyhow::Result<Self> {
         let classes = input.of_kind("IngressClass").map(|object| (object.name.to_string(), IngressClass::read(object)));
         let ingresses = input.of_kind("Ingress").map(Ingress::read).collect();
         let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
-        ensure!(!selection.ingresses.is_empty(), "found no Ingress; check --resources or --context");
+        ensure!(
+            !selection.ingresses.is_empty() || gateways.exist(),
+            "found no Ingress or Gateway; check --resources or --context"
+        );
         let used = selection.class_names();
         for class in wanted {
             ensure!(
-                used.contains(class.as_str()) || selection.classes.contains_key(class),
+                used.contains(class.as_str())
+                    || selection.classes.contains_key(class)
+                    || gateways.classes.contains(class),
                 "nothing has the class `{class}`; set --class to one of {used:?}"
             );
         }
@@ -64,7 +76,7 @@ impl Selection {
                 .retain(|it| selection.controller_of(it.class.as_deref()).is_some_and(|it| controllers.contains(&it)));
             (selection.ingresses, selection.also_served) = (selected, others);
             ensure!(
-                !selection.ingresses.is_empty(),
+                !selection.ingresses.is_empty() || !gateways.classes.is_empty(),
                 "no Ingress has the class {}; correct --class",
                 wanted.join(" or ")
             );

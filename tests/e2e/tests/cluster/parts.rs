@@ -5,3 +5,4 @@ mod discovery;
 #[allow(dead_code, reason = "shared with the agent tests, which use more of it")]
 mod pod;
 mod rbac;
+mod route_policies;

@@ -1,4 +1,4 @@
-//! Errors in a configuration that would otherwise have no effect, or a surprising one.
+//! Errors in a configuration or a manifest that would otherwise have no effect, or a surprising one.
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
@@ -25,6 +25,21 @@ pub(crate) fn findings(workspace: &Workspace) -> Result<(Option<i32>, Vec<String
         format!("{} {file}: {}: {}", text("/severity"), source.trim(), text("/message"))
     };
     Ok((code, report["findings"].as_array().into_iter().flatten().map(describe).collect()))
+}
+
+/// Returns a workspace with the Gateway API libraries, the GatewayClass `haptic` and its Gateway `edge`.
+pub(crate) fn gateway_workspace(settings: Value) -> Result<Workspace> {
+    const GATEWAY: &str = "
+{apiVersion: gateway.networking.k8s.io/v1, kind: GatewayClass, metadata: {name: haptic}, spec: {controllerName: haptic.rs/gateway}}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: {name: edge},
+ spec: {gatewayClassName: haptic, listeners: [{name: http, protocol: HTTP, port: 9080}]}}
+";
+    let libraries =
+        ["base", "ssl", "ingress", "annotations", "gateway"].map(|name| json!({ "name": name, "bundled": true }));
+    let workspace = with_config(json!({ "libraryRefs": libraries, "extraContext": settings }))?;
+    workspace.write_manifest("gateway.yaml", GATEWAY)?;
+    Ok(workspace)
 }
 
 fn libraries() -> Value {
@@ -68,6 +83,56 @@ fn two_frontends_cannot_share_a_port() -> Result<()> {
         let is_named =
             |key| found[0].starts_with(&format!("error config.json: {key}")) && found[0].contains("port 8080");
         assert!(expected.is_none_or(is_named), "{settings}: {found:#?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
+    const ROUTE: [&str; 2] = ["gateway.networking.k8s.io/v1", "HTTPRoute"];
+    const POLICY: [&str; 2] = ["haptic.rs/v1alpha1", "RoutePolicy"];
+    // The type, the only line of `spec`, and the start and another part of the finding.
+    let cases = [
+        (ROUTE, "parentRefs: [{name: egde}]", "warning parentRefs", "`egde`"),
+        (ROUTE, "parentRefs: [{name: edge, namespace: other}]", "warning parentRefs", "namespace other"),
+        (ROUTE, "useDefaultGateways: All", "warning apiVersion", "useDefaultGateways"),
+        (ROUTE, "hostnames: [a.example]", "warning apiVersion", "no parent"),
+        (ROUTE, "parentRefs: [{name: theirs}]", "", ""),
+        (ROUTE, "parentRefs: [{group: '', kind: Service, name: mesh}]", "", ""),
+        ([ROUTE[0], "Gateway"], "gatewayClassName: other", "", ""),
+        ([ROUTE[0], "ListenerSet"], "parentRef: {name: egde}", "warning parentRef", "`egde`"),
+        (ROUTE, "hostname: [a.example]", "error hostname", "`hostnames`"),
+        (ROUTE, "rules: [{filter: []}]", "error rules", "`filters`"),
+        (ROUTE, "rules: [{filters: [{externalAuth: {http: {allowHeaders: []}}}]}]", "error rules", "`allowedHeaders`"),
+        (ROUTE, "rules: [{sessionPersistence: {cookieConfig: {lifetime_type: a}}}]", "error rules", "`lifetimeType`"),
+        (POLICY, "allowList: [10.0.0.0/8, '2001:DB8::/32']", "", ""),
+        (POLICY, "authMethod: GET", "", ""),
+        (POLICY, "alowList: [10.0.0.0/8]", "error alowList", "alowList"),
+        (POLICY, "allowList: []", "error allowList", "allowList"),
+        (POLICY, "allowList:", "error allowList", "allowList"),
+        (POLICY, "cors: 'yes'", "error cors", "cors"),
+        (POLICY, "maxBodySize: lots", "error maxBodySize", "maxBodySize"),
+        (POLICY, "checkInterval: 1ms", "error checkInterval", "checkInterval"),
+        ([POLICY[0], "RoutePolcy"], "cors: true", "error apiVersion", "RoutePolcy"),
+        (["haptic.rs/v1", POLICY[1]], "cors: true", "error apiVersion", POLICY[0]),
+        (["haptic.io/v1alpha1", POLICY[1]], "cors: true", "error apiVersion", "haptic.io"),
+        ([ROUTE[0], POLICY[1]], "cors: true", "error apiVersion", "not applied"),
+    ];
+    let workspace = gateway_workspace(json!({}))?;
+    for (number, ([api_version, kind], spec, ..)) in cases.iter().enumerate() {
+        let name = if *kind == "Gateway" { "theirs".to_owned() } else { format!("case-{number}") };
+        let manifest =
+            format!("apiVersion: {api_version}\nkind: {kind}\nmetadata: {{name: {name}}}\nspec:\n  {spec}\n");
+        workspace.write_manifest(&format!("{number}.yaml"), &manifest)?;
+    }
+    let (code, found) = findings(&workspace)?;
+    assert_eq!(code, Some(1));
+    for (number, (_, spec, start, part)) in cases.iter().enumerate() {
+        let file = format!(" {number}.yaml: ");
+        let own: Vec<_> =
+            found.iter().filter(|line| line.contains(&file)).map(|line| line.replace(&file, " ")).collect();
+        let is_expected = |line: &String| line.starts_with(start) && line.contains(part);
+        assert!(own.len() == usize::from(!start.is_empty()) && own.iter().all(is_expected), "{spec}: {found:#?}");
     }
     Ok(())
 }

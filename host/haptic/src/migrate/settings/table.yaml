@@ -130,10 +130,13 @@
   same: ["false"]
   class: approximated
   note: All logs go to the pod's standard output.
-- {keys: [enable-opentracing], same: ["false"], class: unsupported, note: HAProxy creates no spans. It passes trace headers on.}
+- keys: [enable-opentracing]
+  same: ["false"]
+  class: unsupported
+  note: haptic exports spans over OTLP. Set the chart's `haproxy.tracing`.
 - keys: [opentelemetry-*, otlp-*, otel-*, opentracing-*, zipkin-*, jaeger-*, datadog-*]
   class: no-effect
-  note: It only configures tracing.
+  note: It only configures tracing. Set the chart's `haproxy.tracing` instead.
 
 # Access control and custom code
 - keys: [block-user-agents, block-referers]

@@ -1,0 +1,90 @@
+//! Finds the manifests that would have no effect. A controller cannot report them: it does not watch the policies of
+//! other implementations, and a route without a parent belongs to no controller.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use haptic_model::{Finding, FindingCode, ObjectRef, Rendered, Severity};
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use crate::{
+    foreign_policies::{ForeignPolicy, Targets},
+    gateway_api::{self, GROUP, finding_about},
+    offline::{Objects, route_policies::is_misplaced},
+};
+
+const NAME_A_GATEWAY: &str = "name a Gateway in spec.parentRefs";
+
+/// Reports the policies of other implementations whose targets are in the render. `settings` is the `extraContext`.
+pub(super) fn foreign_policies(objects: &Objects<'_>, rendered: &Rendered, settings: &Value) -> Vec<Finding> {
+    let served = served(rendered);
+    let is_served = |object: &&RawObject| served.contains(&object.reference()) && objects.is_watched(object);
+    let targets = Targets::new(objects.all().filter(is_served), objects.all());
+    let unwatched = objects.all().filter(|object| !objects.is_watched(object) && !is_misplaced(object));
+    let finding = |policy: &ForeignPolicy<'_>| match policy.finding() {
+        finding if !policy.purpose.may_restrict => finding,
+        finding if settings["unenforced_access_control"] == "serve" => {
+            Finding { severity: Severity::Warning, ..finding }
+        }
+        finding => {
+            finding.hint(format!("{}; or set extraContext.unenforced_access_control to serve", policy.purpose.advice()))
+        }
+    };
+    ForeignPolicy::find(unwatched, &targets).iter().map(finding).collect()
+}
+
+/// Reports the routes and ListenerSets that no controller would serve.
+pub(super) fn orphans(objects: &Objects<'_>, rendered: &Rendered) -> Vec<Finding> {
+    let is_parent = |object: &&RawObject| object.group() == GROUP && matches!(&*object.kind, "Gateway" | "ListenerSet");
+    let existing: BTreeMap<_, _> = objects.all().filter(is_parent).map(|it| (it.reference(), it.value())).collect();
+    let served = served(rendered);
+    let has_foreign_default =
+        existing.iter().any(|(gateway, value)| value["spec"]["defaultScope"] == "All" && !served.contains(gateway));
+    let check = |object: &RawObject| {
+        let spec = &object.value()["spec"];
+        let parents = gateway_api::parents(object, spec).into_iter();
+        let missing: Vec<_> =
+            parents.map(|parent| parent.filter(|it| !existing.contains_key(it))).collect::<Option<_>>()?;
+        let uses_defaults = spec["useDefaultGateways"] == "All";
+        let (message, hint) = match missing.first() {
+            _ if uses_defaults && has_foreign_default => return None,
+            Some(parent) => {
+                let ObjectRef { kind, namespace, name } = parent;
+                (
+                    format!("its parent {kind} `{name}` is not in the manifests of namespace {namespace}"),
+                    correction(parent, &existing),
+                )
+            }
+            None if uses_defaults => {
+                ("haptic does not support spec.useDefaultGateways".to_owned(), NAME_A_GATEWAY.to_owned())
+            }
+            None => ("it has no parent".to_owned(), NAME_A_GATEWAY.to_owned()),
+        };
+        let finding =
+            Finding::warning(FindingCode::UnresolvedReference, format!("nothing serves this object: {message}"));
+        // The store finds the line of the reference.
+        Some(Finding { location: None, ..finding_about(object, "NoParent", finding.hint(hint)) })
+    };
+    objects.all().filter(|it| gateway_api::has_parents(it) && objects.is_watched(it)).filter_map(check).collect()
+}
+
+/// Returns the objects for which the templates have declared a status or any output.
+fn served(rendered: &Rendered) -> BTreeSet<&ObjectRef> {
+    let mut served = rendered.owners.as_ref().map(|owners| owners.objects_with_output()).unwrap_or_default();
+    served.extend(rendered.declarations.statuses.values().map(|status| &status.subject.object));
+    served
+}
+
+fn correction(parent: &ObjectRef, existing: &BTreeMap<ObjectRef, Value>) -> String {
+    let neighbours = existing.keys().filter(|it| it.kind == parent.kind && it.namespace == parent.namespace);
+    let names: Vec<&str> = neighbours.map(|it| &*it.name).collect();
+    let name = haptic_api::nearest(&parent.name, &names);
+    match (existing.keys().find(|it| it.name == parent.name), name) {
+        (Some(other), _) if other.kind == parent.kind => {
+            format!("add `namespace: {}` to the reference", other.namespace)
+        }
+        (Some(other), _) => format!("refer to {other}"),
+        (None, Some(name)) => format!("write `{name}`"),
+        (None, None) => "correct the reference, or add the parent's manifest".to_owned(),
+    }
+}
