@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 21] = [
+const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -56,10 +56,11 @@ const HOST_CRATES: [(&str, &[&str], &str); 21] = [
     ),
     (
         "haptic-agent",
-        &["haptic-model", "haptic-haproxy", "haptic-agent-api"],
+        &["haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
     ),
     ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
+    ("haptic-otlp", &[], "both the controller and the agent export spans, so the exporter cannot depend on either"),
     ("haptic-util", &[], "the helpers have no domain knowledge, so that every crate can use them"),
     (
         "haptic-pipeline",
@@ -86,6 +87,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 21] = [
             "haptic-plugin-host",
             "haptic-plugin-fetch",
             "haptic-haproxy",
+            "haptic-otlp",
             "haptic-pipeline",
         ],
         "the stages run in both modes, so they cannot depend on Kubernetes or on a mode",
@@ -154,6 +156,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 21] = [
             "haptic-certificates",
             "haptic-controller",
             "haptic-compare",
+            "haptic-otlp",
         ],
         "the binary wires all crates together and nothing depends on it",
     ),

@@ -90,7 +90,7 @@ async fn a_change_is_a_trace(haproxy: HaproxyBuild) -> Result<()> {
         all.iter().any(|span| span.name == "check").then_some((root, all))
     });
     let (root, all) = trace.await;
-    assert_eq!((root.name.as_str(), &root.parent), ("change", &None));
+    assert_eq!((root.service.as_str(), root.name.as_str(), &root.parent), ("haptic", "change", &None));
     assert_eq!(root.attribute("haptic.outcome"), Some("acknowledged"));
     assert!(root.attribute("haptic.cause").is_some_and(|cause| cause.contains("EndpointSlice")), "{root:?}");
     let named = |name: &str| all.iter().find(|span| span.name == name).with_context(|| format!("{name} in {all:#?}"));

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use haptic_otlp::{Attribute, Span, SpanId, SpanKind, TraceId, TraceState};
 use haptic_pipeline::{clock::WallClock, execute::PipelineError};
 use tokio::time::Instant;
 
@@ -15,7 +16,7 @@ use crate::{
     pod::{ApplyTiming, PodOutcome, PodReport},
     telemetry::traces::{
         Traces,
-        span::{Attribute, Span, SpanId, SpanKind, TraceId},
+        ids::{span_id, trace_id},
     },
 };
 
@@ -74,7 +75,7 @@ impl TraceObserver {
 
     fn handle(&mut self, event: Event) {
         let now = ClockReading { instant: Instant::now(), nanos: unix_nanos(&self.clock) };
-        let trace = TraceId::of(&self.traces.process, self.iteration, event.correlation());
+        let trace = trace_id(&self.traces.process, self.iteration, event.correlation());
         match event {
             Event::TemplateRendered { correlation, render } => {
                 if self.open.len() == MAX_IN_FLIGHT
@@ -118,7 +119,7 @@ impl TraceObserver {
 
     fn close(&self, correlation: Correlation, open: OpenTrace, outcome: &'static str, end: Instant) {
         let now = open.reference;
-        let trace = TraceId::of(&self.traces.process, self.iteration, correlation);
+        let trace = trace_id(&self.traces.process, self.iteration, correlation);
         let mut root = Span {
             parent: None,
             id: root_span_id(trace),
@@ -204,11 +205,11 @@ fn deployment_spans(trace: TraceId, report: &PodReport, attempt: u64, now: Clock
     if let Some(verdict) = report.verdict {
         attributes.push(("haptic.verdict", Attribute::text(verdict)));
     }
-    let id = trace.span("deploy", &report.pod, attempt);
+    let id = span_id(trace, "deploy", &report.pod, attempt);
     let diff_end = start + whole_nanos(report.diff);
     let diff = Span {
         parent: Some(id),
-        id: trace.span("diff", &report.pod, attempt),
+        id: span_id(trace, "diff", &report.pod, attempt),
         ..span(trace, "diff", start, diff_end, Vec::new())
     };
     let mut spans = vec![diff];
@@ -228,7 +229,7 @@ fn deployment_spans(trace: TraceId, report: &PodReport, attempt: u64, now: Clock
         }
         spans.push(Span {
             parent: Some(id),
-            id: trace.span("apply", &report.pod, attempt),
+            id: span_id(trace, "apply", &report.pod, attempt),
             kind: SpanKind::Client,
             ..span(trace, "apply", now.at(sent), end, apply_attributes)
         });
@@ -250,7 +251,7 @@ fn check_span(trace: TraceId, outcome: &GateOutcome, now: ClockReading) -> Span 
     let start = now.nanos.saturating_sub(whole_nanos(outcome.duration));
     let rejected = matches!(outcome.verdict, GateVerdict::Rejected { .. });
     Span {
-        id: trace.span("check", "", outcome.seq),
+        id: span_id(trace, "check", "", outcome.seq),
         error: rejected.then(|| "HAProxy rejected the render".to_owned()),
         ..span(trace, "check", start, now.nanos, attributes)
     }
@@ -264,8 +265,9 @@ fn common_attributes(correlation: Correlation, trigger: &Trigger) -> Vec<(&'stat
 fn span(trace: TraceId, name: &'static str, start: u64, end: u64, attributes: Vec<(&'static str, Attribute)>) -> Span {
     Span {
         trace,
-        id: trace.span(name, "", 0),
+        id: span_id(trace, name, "", 0),
         parent: Some(root_span_id(trace)),
+        state: TraceState::NONE,
         name,
         kind: SpanKind::Internal,
         start,
@@ -276,7 +278,7 @@ fn span(trace: TraceId, name: &'static str, start: u64, end: u64, attributes: Ve
 }
 
 fn root_span_id(trace: TraceId) -> SpanId {
-    trace.span("change", "", 0)
+    span_id(trace, "change", "", 0)
 }
 
 pub(super) fn unix_nanos(clock: &WallClock) -> u64 {

@@ -7,12 +7,12 @@ use std::{
 
 use haptic_agent_api::Timing;
 use haptic_model::{Finding, FindingCode, MinorVersion, Mode, Verdict};
+use haptic_otlp::{Attribute, Span, SpanQueue};
 use haptic_pipeline::{
     clock::WallClock,
     execute::{Phase, PipelineError},
 };
 use prometheus_client::{encoding::text, registry::Registry};
-use serde_json::Value;
 use tokio::{
     sync::mpsc,
     time::{Instant, advance},
@@ -22,22 +22,17 @@ use crate::{
     bus::EventBus,
     events::{Event, GateOutcome, GateVerdict, Render},
     pod::{ApplyTiming, PodOutcome, PodReport},
-    telemetry::traces::{
-        QUEUE_CAPACITY, Traces,
-        exporter::{InvalidEndpoint, TraceExporter},
-        register,
-        span::{Span, export_request},
-    },
+    telemetry::traces::{QUEUE_CAPACITY, Traces, register},
     testing::{pod_report, render_of, trigger},
 };
 
 fn receiver(registry: &mut Registry) -> (Traces, mpsc::Receiver<Vec<Span>>) {
-    let (queue, receiver) = mpsc::channel(QUEUE_CAPACITY);
-    (Traces { queue: Some(queue), spans: register(registry), process: "test".into() }, receiver)
+    let (queue, receiver) = SpanQueue::new(QUEUE_CAPACITY, register(registry));
+    (Traces { queue: Some(queue), process: "test".into() }, receiver)
 }
 
-/// Publishes these events and returns the resulting spans as exported JSON.
-async fn spans_of(events: impl IntoIterator<Item = Event>) -> Vec<Value> {
+/// Publishes these events and returns the resulting spans.
+async fn spans_of(events: impl IntoIterator<Item = Event>) -> Vec<Span> {
     let (traces, mut receiver) = receiver(&mut Registry::default());
     let bus = EventBus::new();
     let observer = traces.observe(&bus, 3, WallClock::fixed(1_800_000_000)).unwrap();
@@ -50,22 +45,19 @@ async fn spans_of(events: impl IntoIterator<Item = Event>) -> Vec<Value> {
     while let Some(spans) = receiver.recv().await {
         all.extend(spans);
     }
-    let request = export_request("haptic-0", &all);
-    request["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap().clone()
+    all
 }
 
-fn named<'a>(spans: &'a [Value], name: &str) -> &'a Value {
-    spans.iter().find(|span| span["name"] == name).unwrap_or_else(|| panic!("no span `{name}` in {spans:#?}"))
+fn named<'a>(spans: &'a [Span], name: &str) -> &'a Span {
+    spans.iter().find(|span| span.name == name).unwrap_or_else(|| panic!("no span `{name}` in {spans:#?}"))
 }
 
-fn attribute(span: &Value, key: &str) -> String {
-    let found = span["attributes"].as_array().unwrap().iter().find(|attribute| attribute["key"] == key);
-    let value = &found.unwrap_or_else(|| panic!("no `{key}` in {span}"))["value"];
-    value["stringValue"].as_str().or(value["intValue"].as_str()).unwrap().to_owned()
-}
-
-fn nanos(span: &Value, key: &str) -> u64 {
-    span[key].as_str().unwrap().parse().unwrap()
+fn attribute(span: &Span, key: &str) -> String {
+    match span.attributes.iter().find(|(name, _)| *name == key) {
+        Some((_, Attribute::Text(text))) => text.clone(),
+        Some((_, Attribute::Number(number))) => number.to_string(),
+        None => panic!("no `{key}` in {span:?}"),
+    }
 }
 
 fn report(render: &Render, timing: ApplyTiming) -> PodReport {
@@ -118,10 +110,10 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
     .await;
 
     let change = named(&spans, "change");
-    assert!(change["parentSpanId"].is_null());
+    assert_eq!(change.parent, None);
     assert_eq!(attribute(change, "haptic.correlation"), correlation.to_string());
     assert_eq!(attribute(change, "haptic.outcome"), "acknowledged");
-    let length = |span: &Value| nanos(span, "endTimeUnixNano") - nanos(span, "startTimeUnixNano");
+    let length = |span: &Span| span.end - span.start;
     for (name, parent, millis) in [
         ("watch", "change", 100),
         ("render", "change", 2),
@@ -132,20 +124,18 @@ async fn change_is_one_trace_from_cause_to_acknowledgement() {
         ("check", "change", 1),
     ] {
         let span = named(&spans, name);
-        assert_eq!(span["parentSpanId"], named(&spans, parent)["spanId"], "{name}");
-        assert_eq!(span["traceId"], change["traceId"], "{name}");
-        assert_eq!(length(span), millis * 1_000_000, "{name}: {span}");
+        assert_eq!(span.parent, Some(named(&spans, parent).id), "{name}");
+        assert_eq!(span.trace, change.trace, "{name}");
+        assert_eq!(length(span), millis * 1_000_000, "{name}: {span:?}");
     }
     assert_eq!(length(change), 110_000_000);
-    assert_eq!(nanos(change, "endTimeUnixNano"), 1_800_000_000 * 1_000_000_000, "both clocks agree");
-    assert_eq!(nanos(named(&spans, "render"), "startTimeUnixNano"), nanos(named(&spans, "watch"), "endTimeUnixNano"));
+    assert_eq!(change.end, 1_800_000_000 * 1_000_000_000, "both clocks agree");
+    assert_eq!(named(&spans, "render").start, named(&spans, "watch").end);
     let apply = named(&spans, "apply");
     assert_eq!(
         (attribute(apply, "haptic.agent.ops_us"), attribute(apply, "haptic.mode")),
         ("900".into(), "runtime".into())
     );
-    assert!(change["traceId"].as_str().is_some_and(|id| id.len() == 32 && id.bytes().all(|b| b.is_ascii_hexdigit())));
-    assert!(change["spanId"].as_str().is_some_and(|id| id.len() == 16));
 }
 
 #[tokio::test]
@@ -166,17 +156,14 @@ async fn traces_superseded_and_failed_changes() {
     .await;
     let outcomes: Vec<_> = spans
         .iter()
-        .filter(|span| span["name"] == "change")
+        .filter(|span| span.name == "change")
         .map(|span| (attribute(span, "haptic.correlation"), attribute(span, "haptic.outcome")))
         .collect();
     let expected = [("r1", "superseded"), ("r2", "acknowledged"), ("r3", "failed")];
     assert_eq!(outcomes, expected.map(|(a, b)| (a.to_owned(), b.to_owned())));
     let failed = spans.last().unwrap();
-    assert_eq!(
-        (failed["status"]["code"].as_u64(), attribute(failed, "haptic.phase")),
-        (Some(2), "external".to_owned())
-    );
-    assert!(failed["status"]["message"].as_str().unwrap().contains("no TLS 1.0"));
+    assert_eq!(attribute(failed, "haptic.phase"), "external");
+    assert!(failed.error.as_ref().unwrap().contains("no TLS 1.0"));
 }
 
 #[tokio::test]
@@ -204,20 +191,4 @@ async fn full_queue_drops_and_counts_spans() {
 fn no_observer_without_endpoint() {
     let traces = Traces::disabled(&mut Registry::default());
     assert!(traces.observe(&EventBus::new(), 1, WallClock::fixed(0)).is_none());
-}
-
-#[test]
-fn invalid_endpoint_error_omits_password() {
-    let error_for = |endpoint| {
-        let (_, receiver) = mpsc::channel(1);
-        let spans = register(&mut Registry::default());
-        TraceExporter::new(endpoint, "haptic-0", receiver, spans).err().map(|error| error.to_string())
-    };
-    assert_eq!(error_for("http://collector:4318"), None);
-    let text = error_for("grpc://user:hunter2@collector:4317").unwrap();
-    assert!(text.contains("collector:4317") && !text.contains("hunter2"), "{text}");
-    assert!(matches!(
-        Traces::with_endpoint("collector", "haptic-0", &WallClock::fixed(0), &mut Registry::default()),
-        Err(InvalidEndpoint::Url { .. })
-    ));
 }
