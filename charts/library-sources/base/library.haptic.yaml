@@ -31,6 +31,10 @@ spec:
         queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service, server, request_id]
       request_headers: [User-Agent]
       log_format: ""
+    request_tracing:
+      enabled: false
+      sample_percent: 100
+      trusted_sources: []
     https_redirect: false
     public_https_port: 443
     hsts: ""
@@ -129,7 +133,7 @@ spec:
             type: string
             enum: [time, client, method, scheme, host, path, query, protocol, tls_version, status, bytes_sent, bytes_received,
               duration_ms, request_ms, queue_ms, connect_ms, response_ms, termination_state, retries, namespace, ingress, service,
-              backend, server, server_address, request_id, route]
+              backend, server, server_address, request_id, route, trace_id, span_id]
         request_headers:
           description: Up to four request headers to add as fields.
           type: array
@@ -140,6 +144,22 @@ spec:
           type: string
           maxLength: 4096
           pattern: "^[^\\x00-\\x1f]*$"
+    request_tracing:
+      description: Request tracing with W3C Trace Context.
+      type: object
+      properties:
+        enabled:
+          description: Sends `traceparent` to backends. The agent exports the spans to its `OTEL_EXPORTER_OTLP_ENDPOINT`.
+          type: boolean
+        sample_percent:
+          description: The percentage of requests that get a span, such as `0.5`, unless a trusted source has decided.
+          type: number
+          minimum: 0
+          maximum: 100
+        trusted_sources:
+          description: The networks of clients whose `traceparent` decides whether a request gets a span.
+          type: array
+          items: {type: string, format: network}
     https_redirect: {description: Redirects HTTP requests to HTTPS with 308., type: boolean}
     public_https_port:
       description: The port on which clients reach HTTPS, for redirects and `Alt-Svc`.

@@ -41,6 +41,7 @@ use std::{
 use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, Conflict, Serving};
 use haptic_haproxy::{process::StartError, version::HaproxyBinary};
 use haptic_model::PlanId;
+use haptic_otlp::SpanQueue;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -98,6 +99,8 @@ pub struct AgentConfig {
     pub verify_passwords: bool,
     /// The destination of HAProxy's standard output. Without it, requests are counted but not logged.
     pub console: Option<Console>,
+    /// The destination of the spans of sampled requests.
+    pub spans: Option<SpanQueue>,
     /// The metrics that the agent updates.
     pub metrics: AgentMetrics,
     /// Called at every named step of an apply.
@@ -189,6 +192,7 @@ impl AgentConfig {
             own_ports: BTreeSet::new(),
             verify_passwords: true,
             console: None,
+            spans: None,
             metrics: AgentMetrics::default(),
             #[cfg(debug_assertions)]
             fault_hook: None,

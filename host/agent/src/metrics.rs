@@ -8,6 +8,7 @@ use std::sync::{Arc, atomic::AtomicU64};
 use haptic_agent_api::{ApplyManifest, ApplyResult, ConflictReason, MAX_BODY_BYTES, MAX_FILES, MAX_OPS};
 use haptic_haproxy::runtime::RuntimeError;
 use haptic_model::{Mode, Op};
+use haptic_otlp::SpanCounts;
 use parking_lot::{MutexGuard, RwLock};
 use prometheus_client::{
     encoding::{EncodeLabelSet, text},
@@ -70,6 +71,7 @@ struct Families {
     files: IntegerGauge,
     file_bytes: IntegerGauge,
     traffic: Traffic,
+    request_spans: SpanCounts,
     dropped_lines: Family<ReasonLabel, Counter>,
     old_workers: IntegerGauge,
     old_workers_stopped: Family<ReasonLabel, Counter>,
@@ -179,6 +181,11 @@ impl AgentMetrics {
     /// Adds the metrics about requests, log lines and old workers to another registry.
     pub fn register_traffic(&self, registry: &mut Registry) {
         self.families.register_traffic(registry);
+    }
+
+    /// Returns the counters for the exporter of request spans.
+    pub fn request_spans(&self) -> SpanCounts {
+        self.families.request_spans.clone()
     }
 
     /// Encodes the metrics in the OpenMetrics text format.
@@ -333,6 +340,7 @@ impl Families {
             dropped_lines: Family::default(),
             old_workers: Gauge::default(),
             old_workers_stopped: Family::default(),
+            request_spans: SpanCounts::default(),
         }
     }
 
@@ -396,6 +404,7 @@ impl Families {
 
     fn register_traffic(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.traffic.clone()));
+        self.request_spans.register(registry, "haptic_request_spans", "Spans of sampled requests, by export result");
         registry.register("haptic_agent_log_lines_dropped", "Log lines lost, by reason", self.dropped_lines.clone());
         registry.register(
             "haptic_agent_old_workers",

@@ -1,13 +1,14 @@
 //! Reads HAProxy's standard output and error on a thread of its own, which waits for nothing but HAProxy.
 //!
 //! ```text
-//! stdout pipe → records  → traffic metrics, and the agent's standard output
+//! stdout pipe → records  → traffic metrics, spans, and the agent's standard output
 //! stderr pipe → messages → the agent's log
 //! ```
 
 mod log_file;
 mod messages;
 mod records;
+mod spans;
 
 use std::{
     fs::File,
@@ -18,6 +19,7 @@ use std::{
 };
 
 use haptic_haproxy::process::{OutputPipes, PIPE_BYTES};
+use haptic_otlp::SpanQueue;
 use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -60,12 +62,13 @@ impl OutputReader {
         pipes: OutputPipes,
         log_file: Option<&Path>,
         stdout: Option<LineQueue>,
+        spans: Option<SpanQueue>,
         metrics: AgentMetrics,
         sensitive: SensitiveFiles,
     ) -> io::Result<Self> {
         let parsers = Parsers {
             buffer: vec![0; PIPE_BYTES],
-            records: Records::new(stdout, metrics),
+            records: Records::new(stdout, spans, metrics),
             messages: Messages::new(sensitive),
             log_file: log_file.and_then(LogFile::open),
         };

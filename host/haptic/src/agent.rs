@@ -3,6 +3,7 @@
 mod init;
 mod listeners;
 mod query;
+mod span_export;
 
 use std::{
     fs::DirBuilder,
@@ -29,6 +30,8 @@ use crate::{
     offline::HaproxyChoice,
     process_metrics, stop,
 };
+
+pub(crate) use span_export::SpanExport;
 
 /// Time that in-flight requests get to finish on shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
@@ -126,6 +129,7 @@ impl AgentOptions {
         let mut registry = Registry::default();
         process_metrics::register(&mut registry);
         config.metrics = AgentMetrics::new(registry);
+        let spans = SpanExport::start(&mut config);
         let (agent, task) = Agent::open(config).await.context("starting the agent")?;
         let (stop_api, shutdown) = (CancellationToken::new(), CancellationToken::new());
         let mut work = tokio::spawn(task.run(shutdown.clone()));
@@ -162,6 +166,7 @@ impl AgentOptions {
         agent.stop_haproxy(Duration::from_secs(self.drain)).await.context("stopping HAProxy")?;
         shutdown.cancel();
         work.await??;
+        spans.stop().await;
         Ok(ExitCode::SUCCESS)
     }
 }

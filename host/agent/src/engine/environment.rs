@@ -107,6 +107,7 @@ fn read_output(
     sensitive: &SensitiveFiles,
 ) -> Result<OutputReader, AgentError> {
     let stdout = config.console.as_ref().map(|console| console.stdout.clone());
-    OutputReader::spawn(launch.open_pipes()?, log_file, stdout, config.metrics.clone(), sensitive.clone())
+    let (spans, metrics) = (config.spans.clone(), config.metrics.clone());
+    OutputReader::spawn(launch.open_pipes()?, log_file, stdout, spans, metrics, sensitive.clone())
         .map_err(file_error("start a reader for the pipes in", &config.run_dir))
 }

@@ -2,23 +2,29 @@
 //!
 //! A record is the byte 0x1E, `STATUS MILLISECONDS LABELS`, optionally a space and the access log line, and a newline.
 //! HAProxy abandons a write that only partly fits into the pipe, so a 0x1E within a line ends a truncated record.
+//!
+//! A span record starts with `- span`. An agent that does not know it sees a TCP connection without a line, which it
+//! neither counts nor prints.
 
 use std::time::Instant;
 
+use haptic_otlp::SpanQueue;
 use memchr::{memchr_iter, memrchr};
 
 use crate::{
     AgentMetrics, LineQueue,
     metrics::{DropReason, RouteTable},
-    output::messages::is_proxy_stop,
+    output::{messages::is_proxy_stop, spans::Spans},
 };
 
 const RECORD_START: u8 = 0x1E;
+const SPAN_START: &[u8] = b"\x1e- span ";
 /// Maximum length of an unfinished line. HAProxy's log lines have at most 65,535 bytes.
 const MAX_LINE_BYTES: usize = 128 << 10;
 
 pub(super) struct Records {
     stdout: Option<LineQueue>,
+    spans: Spans,
     metrics: AgentMetrics,
     /// The start of a line whose newline has not arrived.
     unfinished: Vec<u8>,
@@ -29,8 +35,8 @@ pub(super) struct Records {
 // === impl Records ===
 
 impl Records {
-    pub(super) fn new(stdout: Option<LineQueue>, metrics: AgentMetrics) -> Self {
-        Self { stdout, metrics, unfinished: Vec::new(), overlong: false }
+    pub(super) fn new(stdout: Option<LineQueue>, spans: Option<SpanQueue>, metrics: AgentMetrics) -> Self {
+        Self { stdout, spans: Spans::new(spans), metrics, unfinished: Vec::new(), overlong: false }
     }
 
     pub(super) fn feed(&mut self, bytes: &[u8]) {
@@ -54,6 +60,11 @@ impl Records {
             start = end + 1;
             let overlong = std::mem::take(&mut self.overlong);
             let text = match memrchr(RECORD_START, line) {
+                // Only at the start of a line, because a custom log format may print a client's text unescaped.
+                Some(0) if !overlong && line.starts_with(SPAN_START) => {
+                    self.spans.submit(&line[SPAN_START.len()..]);
+                    None
+                }
                 Some(at) => {
                     truncated += fragments(&line[..at]);
                     count(&line[at + 1..], &mut routes, now)
@@ -114,7 +125,7 @@ mod tests {
             \x1e503 1 a=b\nProxy p stopped (cumulated conns: FE: 0, BE: 0).\n\x1eno valid prefix\n";
         for size in 1..=stream.len() {
             let metrics = AgentMetrics::default();
-            let mut records = Records::new(None, metrics.clone());
+            let mut records = Records::new(None, None, metrics.clone());
             let printed: Vec<u8> = stream.chunks(size).flat_map(|chunk| records.parse(chunk)).collect();
             assert_eq!(String::from_utf8_lossy(&printed), "one two\nplain\nthree\ntcp\nno valid prefix\n");
             assert_eq!(metrics.dropped_lines(DropReason::Truncated).get(), 2);
@@ -127,9 +138,17 @@ mod tests {
     }
 
     #[test]
+    fn span_record_is_invisible_to_the_parser_of_access_log_records() {
+        let metrics = AgentMetrics::default();
+        let record = [&SPAN_START[1..], b"trace=1,status=200"].concat();
+        assert_eq!(count(&record, &mut metrics.routes(), Instant::now()), None);
+        assert!(!metrics.text().expect("metrics").contains("haptic_http_requests_total{"));
+    }
+
+    #[test]
     fn drops_all_of_an_overlong_line() {
         let metrics = AgentMetrics::default();
-        let mut records = Records::new(None, metrics.clone());
+        let mut records = Records::new(None, None, metrics.clone());
         assert_eq!(records.parse(&vec![b'x'; MAX_LINE_BYTES + 1]), b"");
         assert_eq!(records.parse(b"end\nnext\n"), b"next\n");
         assert_eq!(metrics.dropped_lines(DropReason::Truncated).get(), 1);

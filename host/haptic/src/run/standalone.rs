@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    agent::SpanExport,
     builtin, exit, logging,
     offline::{self, HaproxyChoice},
     output, plugin, process_metrics,
@@ -97,6 +98,7 @@ impl StandaloneArgs {
         if let Some(exporter) = exporter {
             servers.spawn(exporter.run(exited.clone()));
         }
+        let spans = SpanExport::start(&mut config);
         // The agent may start HAProxy at once, which needs the ports of the servers.
         let mut local = LocalAgent::start(config, options.agent_socket.clone()).await?;
         let outcome = tokio::select! {
@@ -125,6 +127,7 @@ impl StandaloneArgs {
             }
         };
         local.stop().await?;
+        spans.stop().await;
         Ok(code)
     }
 

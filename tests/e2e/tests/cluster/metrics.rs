@@ -30,7 +30,7 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 ";
 /// Metrics that may stay at zero, because their event must not occur, is not part of this scenario, or needs another
 /// setup.
-const MAY_BE_ZERO: [&str; 24] = [
+const MAY_BE_ZERO: [&str; 25] = [
     // These templates fetch nothing. Tested in `fetch`.
     "haptic_http_fetches_total",
     "haptic_http_urls",
@@ -47,6 +47,8 @@ const MAY_BE_ZERO: [&str; 24] = [
     "haptic_admission_queue_depth",
     // These controllers issue no certificates. Tested in `certificates`.
     "haptic_certificate_expiry_timestamp_seconds",
+    // Request tracing is off. Tested in standalone mode.
+    "haptic_request_spans_total",
     "haptic_agent_log_lines_dropped_total",
     "haptic_agent_old_workers",
     "haptic_agent_old_workers_stopped_total",

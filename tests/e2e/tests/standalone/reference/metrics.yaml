@@ -192,3 +192,5 @@
     - name: haptic_http_request_duration_seconds
       labels: [ingress, namespace, service]
       note: Upgraded connections, such as WebSockets, are excluded.
+    - name: haptic_request_spans_total
+      note: The results are `sent`, `failed` (the receiver did not accept them) and `dropped` (the queue was full). See [Request traces](../operations/observability.md#request-traces).
