@@ -176,6 +176,41 @@ cases:
       - {path: /failing, headers: {Cookie: session=alice}, wait: true, expect: 503}
       - {path: /passing, wait: true}
 
+  # The test `resilience` adds an endpoint beside an older one.
+  - name: slow-start
+    service: pool
+    annotations: {slow-start: 1h}
+    requests:
+      - {repeat: 12, expect: {distinct: 3}}
+
+  - name: outlier-errors
+    once: true
+    service: pool
+    annotations: {outlier-errors: 2, outlier-ejection-time: 1h}
+    ingresses:
+      - {paths: [/last], annotations: {outlier-errors: 1, affinity-cookie: route}}
+      - {paths: [/refused], service: flaky, annotations: {outlier-errors: 1, retries: 0}}
+      - {paths: [/off], service: pool, annotations: {outlier-errors: 0}}
+    requests:
+      - {repeat: 12, headers: {Mock-Status: 500, Mock-Only: pool-1}, expect: {status: {500: 2, 200: 10}}}
+      - {repeat: 6, expect: {distinct: 2}}
+      - {repeat: 6, headers: {Mock-Status: 500}, expect: 500}
+      - {repeat: 9, expect: {distinct: 3}}
+      - {path: /last, cookies: true, repeat: 3, headers: {Mock-Status: 500}, expect: 500}
+      - {path: /last, cookies: true, expect: {backend: app}}
+      - {path: /refused, repeat: 4, wait: true, expect: {backend: app}}
+      - {path: /off, repeat: 9, headers: {Mock-Status: 500, Mock-Only: pool-1}, expect: {status: {500: 3, 200: 6}}}
+
+  - name: outlier-ejection-time
+    once: true
+    service: pool
+    annotations: {outlier-errors: 1, outlier-ejection-time: 1s}
+    ingresses:
+      - {paths: [/checked], service: pool, annotations: {outlier-errors: 1, outlier-ejection-time: 1s, check-interval: 200ms}}
+    requests:
+      - {path: [/, /checked], repeat: 3, headers: {Mock-Status: 500, Mock-Only: pool-1}, expect: {status: {500: 1, 200: 2}}}
+      - {path: [/, /checked], repeat: 6, wait: true, expect: {distinct: 3}}
+
   - name: fallback-service
     service: empty
     annotations: {fallback-service: "other:http"}

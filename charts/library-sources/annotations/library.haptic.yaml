@@ -144,6 +144,9 @@ spec:
           check-port: {form: integer, min: 1, max: 65535, text: Enables health checks on this port.}
           check-rise: {form: integer, min: 1, max: 1000, text: The passed checks after which a server is up. The default is 2.}
           check-fall: {form: integer, min: 1, max: 1000, text: The failed checks after which a server is down. The default is 3.}
+          slow-start: {form: duration, max: 3600000, text: Raises a new endpoint's share of the requests from nothing to all of it over this time.}
+          outlier-errors: {form: integer, max: 1000, text: "Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects."}
+          outlier-ejection-time: {form: duration, min: 1000, max: 3600000, text: How long `outlier-errors` ejects an endpoint. The default is 30 s.}
           fallback-service: {form: service, text: "Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`."}
           error-statuses: {form: statuses, text: Replaces backend responses that have these statuses with a page from `fallback-service`.}
           mirror-url: {form: url, text: "Sends a copy of each request to this URL, such as `http://test.shop.svc$request_uri`, and ignores the response."}

@@ -1,5 +1,8 @@
 //! The settings of a backend.
 
+pub(crate) mod nearby;
+pub(crate) mod resilience;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, without_nulls};
@@ -22,7 +25,7 @@ const HASHED: [&str; 6] = ["source", "uri", "hash", "hdr", "url_param", "rdp-coo
 
 /// The settings in which a backend differs from a plain one.
 #[derive(PartialEq, Serialize)]
-pub(super) struct Variant {
+pub(crate) struct Variant {
     balance: String,
     /// The protocol and its Secrets, for the snippet `ingress-protocol`.
     policy: Value,
@@ -36,7 +39,7 @@ pub(super) struct Variant {
 
 /// The algorithm of the snippet `ingress-annotations`.
 #[derive(Clone, Copy)]
-pub(super) enum Balance<'a> {
+pub(crate) enum Balance<'a> {
     Default(&'a str),
     /// An override has set it, which wins over every annotation.
     Fixed(&'a str),
@@ -75,7 +78,7 @@ struct SecretFile {
 }
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
-pub(super) fn variant(
+pub(crate) fn variant(
     options: &Options,
     given: &OptionMap,
     directives: Option<&str>,
@@ -98,6 +101,7 @@ pub(super) fn variant(
         Some("v1") => keywords["send_proxy"] = true.into(),
         Some(version) => keywords[format!("send_proxy_{}", version.replace('-', "_"))] = true.into(),
     }
+    resilience::add_keywords(options, &mut keywords);
     let protocol = json!({
         "protocol": options.backend_protocol,
         "ca": options.backend_ca_secret,
@@ -123,32 +127,40 @@ pub(super) fn variant(
     if HASHED.iter().any(|start| balance.starts_with(start)) {
         keywords["hash_key"] = "addr-port".into();
     }
-    let rules = given
+    let mut rules: OptionMap = given
         .iter()
         .filter(|(name, _)| RULE_OPTIONS.contains(&name.as_str()))
-        .map(|(name, it)| (name.clone(), it.clone()));
+        .map(|(name, it)| (name.clone(), it.clone()))
+        .collect();
+    rules.extend(keywords.get("error_limit").map(|errors| ("outlier-errors".to_owned(), errors.clone())));
     let (directives, is_upstream) = (directives.map(str::to_owned), is_on(options.service_upstream));
-    Some(Variant { balance, policy, keywords, rules: rules.collect(), directives, is_upstream })
+    Some(Variant { balance, policy, keywords, rules, directives, is_upstream })
 }
 
 /// Selects the protocol of a Service port.
 pub(crate) fn protocol(input: ProtocolInput) -> Protocol {
     let given = |field: &str| input.policy.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
-    let protocol =
-        given("protocol").unwrap_or(match &*input.app_protocol.as_deref().unwrap_or_default().to_lowercase() {
-            "https" | "wss" | "kubernetes.io/wss" => "https",
-            "h2c" | "kubernetes.io/h2c" | "http2" | "grpc" => "h2c",
-            "grpcs" => "h2",
-            _ => "http",
-        });
+    let declared = input.app_protocol.as_deref().unwrap_or_default().to_lowercase();
+    let protocol = given("protocol").unwrap_or(match &*declared {
+        "https" | "wss" | "kubernetes.io/wss" => "https",
+        "h2c" | "kubernetes.io/h2c" | "http2" | "grpc" => "h2c",
+        "grpcs" => "h2",
+        _ => "http",
+    });
     if !["https", "h2", "grpcs"].contains(&protocol) {
         if ["ca", "client", "server_name"].iter().all(|field| !input.policy.contains_key(*field)) {
-            let keywords = if protocol == "http" { json!({}) } else { json!({ "proto": "h2" }) };
+            let keywords = match protocol {
+                "http" => json!({}),
+                // Few servers accept WebSockets over HTTP/2, and a port that declares h2c usually speaks HTTP/1.1 too.
+                _ => {
+                    json!({ "proto": "h2", "ws": (given("protocol").is_none() && declared != "grpc").then_some("h1") })
+                }
+            };
             return Protocol { keywords: Some(keywords), ..Protocol::default() };
         }
         let service = format!("Service {}/{}", input.namespace, input.service);
         let message =
-            format!("the Ingress has TLS settings for its backends, but the protocol of {service} is {protocol}");
+            format!("the route has TLS settings for its backends, but the protocol of {service} is {protocol}");
         let hint = "set haptic.rs/backend-protocol to https, h2 or grpcs; until then clients get 503";
         return Protocol { problem: Some(Finding::invalid(message, hint)), ..Protocol::default() };
     }

@@ -1,0 +1,146 @@
+//! Groups the endpoints of a Service by the zones and nodes whose HAProxy pods prefer them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// The zones that get a backend where HAProxy cannot add one at run time.
+const ZONE_SLOTS: usize = 6;
+/// Limits the backends of one Service port, for zones and for nodes. The other places use the next wider group.
+const MAX_PLACES: usize = 256;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NearbyInput {
+    /// The Service's `spec.trafficDistribution`.
+    distribution: Option<String>,
+    slices: Vec<Value>,
+    /// Whether HAProxy can add backends at run time.
+    adds_backends: bool,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Group {
+    /// The end of the backend's name.
+    name: String,
+    /// `zone:NAME` or `node:NAME`, or `None` for an unused slot.
+    place: Option<String>,
+    /// EndpointSlices with only the endpoints of the group.
+    slices: Vec<Value>,
+}
+
+/// A kind of place, and the fields of an endpoint that name its places.
+struct Scope {
+    name: &'static str,
+    hint: &'static str,
+    location: &'static str,
+    /// The values of `trafficDistribution` with which the location replaces a missing hint.
+    distributions: &'static [&'static str],
+}
+
+const ZONE: Scope = Scope {
+    name: "zone",
+    hint: "forZones",
+    location: "zone",
+    distributions: &["PreferClose", "PreferSameZone", "PreferSameNode"],
+};
+const NODE: Scope = Scope { name: "node", hint: "forNodes", location: "nodeName", distributions: &["PreferSameNode"] };
+
+/// Returns the additional backends. Unless HAProxy can add them at run time, their names do not depend on the endpoints.
+pub(crate) fn groups(input: NearbyInput) -> Vec<Group> {
+    let mut groups = ZONE.groups(&input);
+    if input.adds_backends {
+        groups.extend(NODE.groups(&input));
+        return groups;
+    }
+    let mut zones = groups.into_iter();
+    let slot = |number| {
+        let (place, slices) = zones.next().map(|group| (group.place, group.slices)).unwrap_or_default();
+        Group { name: format!("zone:{number}"), place, slices }
+    };
+    (1..=ZONE_SLOTS).map(slot).collect()
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+// === impl Scope ===
+
+impl Scope {
+    fn groups(&self, input: &NearbyInput) -> Vec<Group> {
+        let (mut places, mut ready) = (BTreeMap::<&str, BTreeMap<usize, Vec<&Value>>>::new(), 0);
+        for (index, slice) in input.slices.iter().enumerate() {
+            for endpoint in items(&slice["endpoints"]).iter().filter(|it| it["conditions"]["ready"] != false) {
+                let names = self.places(endpoint, input.distribution.as_deref());
+                // Such an endpoint would get no requests. kube-proxy also ignores all hints then.
+                if names.is_empty() {
+                    return Vec::new();
+                }
+                ready += 1;
+                for name in names {
+                    places.entry(name).or_default().entry(index).or_default().push(endpoint);
+                }
+            }
+        }
+        places.retain(|_, slices| slices.values().map(Vec::len).sum::<usize>() < ready);
+        let slice = |(index, endpoints): (usize, Vec<&Value>)| {
+            let whole = &input.slices[index];
+            json!({ "addressType": whole["addressType"], "ports": items(&whole["ports"]), "endpoints": endpoints })
+        };
+        let group = |(place, slices): (&str, BTreeMap<_, _>)| {
+            let name = format!("{}:{place}", self.name);
+            Group { place: Some(name.clone()), name, slices: slices.into_iter().map(slice).collect() }
+        };
+        places.into_iter().take(MAX_PLACES).map(group).collect()
+    }
+
+    /// Returns the places that prefer an endpoint.
+    fn places<'a>(&self, endpoint: &'a Value, distribution: Option<&str>) -> Vec<&'a str> {
+        let mut names: Vec<_> = items(&endpoint["hints"][self.hint]).iter().map(|hint| &hint["name"]).collect();
+        if names.is_empty() && distribution.is_some_and(|it| self.distributions.contains(&it)) {
+            names.push(&endpoint[self.location]);
+        }
+        let is_name = |name: &&str| {
+            (1..=253).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-".contains(&it))
+        };
+        let mut names: Vec<_> = names.into_iter().filter_map(Value::as_str).filter(is_name).collect();
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn places(distribution: Option<&str>, endpoints: Value, adds_backends: bool) -> Vec<String> {
+        let slices = vec![json!({ "addressType": "IPv4", "endpoints": endpoints })];
+        let groups = groups(NearbyInput { distribution: distribution.map(str::to_owned), slices, adds_backends });
+        groups.into_iter().map(|group| group.place.unwrap_or(group.name)).collect()
+    }
+
+    #[test]
+    fn hints_win_over_the_location_and_every_ready_endpoint_needs_a_place() {
+        let hinted = |zone| json!({ "zone": "x", "hints": { "forZones": [{ "name": zone }] } });
+        let unready = json!({ "zone": "c", "conditions": { "ready": false } });
+        assert_eq!(places(None, json!([hinted("a"), hinted("b"), unready]), true), ["zone:a", "zone:b"]);
+        assert_eq!(places(Some("PreferClose"), json!([hinted("a"), { "zone": "b" }]), true), ["zone:a", "zone:b"]);
+        for other in [json!({ "zone": "b" }), hinted("b c"), hinted("a")] {
+            assert!(places(None, json!([hinted("a"), other]), true).is_empty());
+        }
+    }
+
+    #[test]
+    fn older_versions_get_a_fixed_number_of_zones_and_no_nodes() {
+        let endpoints = json!([{ "zone": "a", "nodeName": "m" }, { "zone": "b", "nodeName": "n" }]);
+        let distribution = Some("PreferSameNode");
+        assert_eq!(places(distribution, endpoints.clone(), true), ["zone:a", "zone:b", "node:m", "node:n"]);
+        assert_eq!(
+            places(distribution, endpoints, false),
+            ["zone:a", "zone:b", "zone:3", "zone:4", "zone:5", "zone:6"]
+        );
+    }
+}

@@ -1,0 +1,100 @@
+//! The server keywords for slow start and outlier detection.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::without_nulls;
+
+use crate::options::{Options, is_on, positive};
+
+const HOUR: u64 = 3_600_000;
+const DEFAULT_EJECTION_TIME: u64 = 30_000;
+/// HAProxy's defaults for `inter` and `rise`.
+const DEFAULT_CHECK_INTERVAL: u64 = 2000;
+const DEFAULT_CHECK_RISE: u64 = 2;
+
+/// The options of `declare_backend`, with times in milliseconds.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Resilience {
+    slow_start: Option<u64>,
+    outlier_errors: Option<u64>,
+    outlier_ejection_time: Option<u64>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Checked {
+    Keywords(Value),
+    Error(String),
+}
+
+/// Validates the options of `declare_backend`, and returns their server keywords.
+pub(crate) fn check(given: Resilience) -> Checked {
+    let limits: [(&str, Option<u64>, RangeInclusive<u64>, &str); 3] = [
+        ("slow-start", given.slow_start, 0..=HOUR, "at most 1h"),
+        ("outlier-errors", given.outlier_errors, 0..=1000, "at most 1000"),
+        ("outlier-ejection-time", given.outlier_ejection_time, 1000..=HOUR, "from 1s to 1h"),
+    ];
+    if let Some((name, .., expected)) =
+        limits.iter().find(|(_, it, range, _)| it.is_some_and(|it| !range.contains(&it)))
+    {
+        return Checked::Error(format!("the option {name} must be {expected}"));
+    }
+    let Resilience { slow_start, outlier_errors, outlier_ejection_time } = given;
+    let mut keywords = json!({});
+    add_keywords(&Options { slow_start, outlier_errors, outlier_ejection_time, ..Options::default() }, &mut keywords);
+    Checked::Keywords(without_nulls(keywords))
+}
+
+/// Adds to the keywords of a server, which already have those of its health checks.
+pub(super) fn add_keywords(options: &Options, keywords: &mut Value) {
+    keywords["slowstart"] = json!(positive(options.slow_start));
+    // The Service's own address is the only server, so it is also the last one.
+    let Some(errors) = positive(options.outlier_errors).filter(|_| !is_on(options.service_upstream)) else { return };
+    let time = options.outlier_ejection_time.unwrap_or(DEFAULT_EJECTION_TIME);
+    keywords["observe"] = "layer7".into();
+    keywords["error_limit"] = errors.into();
+    keywords["on_error"] = "mark-down".into();
+    // Only health checks end an ejection.
+    if keywords["check"] == true {
+        // The first of them may follow at once.
+        let checks = time.div_ceil(positive(options.check_interval).unwrap_or(DEFAULT_CHECK_INTERVAL)) + 1;
+        keywords["rise"] = checks.max(options.check_rise.unwrap_or(DEFAULT_CHECK_RISE)).into();
+    } else {
+        // A passed check resets the count of errors, so a server that is up gets almost none. With `fastinter`, an ejection
+        // reschedules the next one.
+        keywords["check"] = true.into();
+        for (keyword, value) in [("inter", 24 * HOUR), ("downinter", time), ("fastinter", time), ("rise", 1)] {
+            keywords[keyword] = value.into();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn health_checks_end_an_ejection_no_earlier_than_its_time() {
+        let options = Options { outlier_errors: Some(5), check_interval: Some(7000), ..Options::default() };
+        let mut keywords = json!({ "check": true, "inter": 7000 });
+        add_keywords(&options, &mut keywords);
+        assert_eq!((&keywords["inter"], &keywords["rise"]), (&json!(7000), &json!(6)));
+    }
+
+    #[test]
+    fn the_address_of_a_service_is_never_ejected() {
+        let options = Options { outlier_errors: Some(5), service_upstream: Some(true), ..Options::default() };
+        let mut keywords = json!({});
+        add_keywords(&options, &mut keywords);
+        assert_eq!(without_nulls(keywords), json!({}));
+    }
+
+    #[test]
+    fn rejects_an_ejection_time_below_a_second() {
+        let given = Resilience { outlier_ejection_time: Some(30), ..Resilience::default() };
+        assert!(matches!(check(given), Checked::Error(_)));
+    }
+}
