@@ -267,6 +267,8 @@ fn unsupported_server_changes_need_a_reload() {
     for (change, code, words) in table {
         reload(&after_on(MinorVersion::new(3, 0), change), *code, words);
     }
+    let with_system_ca = after_on(MinorVersion::new(3, 0), |b| b.add_server_with(0, "ca-file", Some("@system-ca")));
+    assert_eq!(with_system_ca.verdict, Verdict::Runtime);
     assert_eq!(
         after_on(MinorVersion::new(3, 2), |b| b.add_server_with(0, "init-state", Some("down"))).verdict,
         Verdict::Runtime

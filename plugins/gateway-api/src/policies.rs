@@ -20,8 +20,12 @@ const MAX_ANCESTORS: usize = 16;
 #[derive(Serialize, Deserialize)]
 struct Policy {
     name: String,
+    /// The name that is sent as SNI and verified.
     hostname: String,
     authorities: Vec<Source>,
+    uses_system_authorities: bool,
+    /// How the use of `subjectAltNames` differs from the specification.
+    limitation: Option<String>,
     problem: Option<Problem>,
     unresolved: Option<Problem>,
 }
@@ -41,19 +45,36 @@ pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
     let authorities = check_authorities(translation, referrer, &references, Reason::InvalidKind)?;
     let hostname = validation.get("hostname").filter(|it| !it.is_null()).map(text_of).unwrap_or_default();
     let invalid = |message| Some(Problem::new(Reason::Invalid, message));
-    let problem = if is_set(&validation["subjectAltNames"]) {
-        invalid("HAProxy cannot validate subjectAltNames; remove them and use hostname")
-    } else if is_set(&validation["wellKnownCACertificates"]) {
-        invalid("wellKnownCACertificates is not supported; use caCertificateRefs")
-    } else if !text::is_lower_word(&hostname, 1..=253, ".-") || hostname.starts_with(['.', '-']) {
+    let (well_known, alternatives) = (&validation["wellKnownCACertificates"], &validation["subjectAltNames"]);
+    let verified = verified_name(&hostname, alternatives);
+    let problem = if !is_dns_name(&hostname) {
         invalid("validation.hostname must be a lower-case DNS name")
+    } else if verified.is_none() {
+        invalid("HAProxy cannot verify URIs or wildcards; add a full Hostname to subjectAltNames")
+    } else if is_set(well_known) && *well_known != "System" {
+        invalid("wellKnownCACertificates must be System")
+    } else if is_set(well_known) {
+        invalid("set either wellKnownCACertificates or caCertificateRefs")
+            .filter(|_| is_set(&validation["caCertificateRefs"]))
     } else {
         let message = "the policy has no usable CA certificate; fix caCertificateRefs";
         authorities.certificates.is_empty().then(|| Problem::new(Reason::NoValidCACertificate, message))
     };
-    let name = metadata.name.clone();
-    let policy =
-        Policy { name, hostname, authorities: authorities.certificates, problem, unresolved: authorities.problem };
+    let verified = verified.unwrap_or(&hostname);
+    let limitation = if verified == hostname {
+        (items(alternatives).len() > 1).then(|| format!("of the subjectAltNames, only {verified} is accepted"))
+    } else {
+        Some(format!("only {verified} is accepted, and it replaces {hostname} as the SNI name"))
+    };
+    let policy = Policy {
+        name: metadata.name.clone(),
+        hostname: verified.to_owned(),
+        authorities: authorities.certificates,
+        uses_system_authorities: is_set(well_known),
+        limitation: limitation.filter(|_| problem.is_none()),
+        problem,
+        unresolved: authorities.problem,
+    };
     for (service, section) in targets(&input) {
         translation.emit("gateway-policies", json!([metadata.namespace, service, section]), json!(policy));
     }
@@ -85,7 +106,15 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
     }
     let Some(policy) = own.filter(|_| !gateways.is_empty()) else { return Ok(()) };
     let mut conditions = Conditions::default();
-    conditions.report(translation, ACCEPTED, problem.or(policy.problem).as_ref(), "");
+    match (problem.or(policy.problem), policy.limitation) {
+        (None, Some(limitation)) => {
+            let message = format!("HAProxy verifies only the name that it sends: {limitation}");
+            conditions.push(ACCEPTED, "True", json!(ACCEPTED), &message);
+            let hint = "set hostname to a name in the certificate, and remove subjectAltNames";
+            translation.warn(&Finding::warning(Reason::UnsupportedValue, message, hint));
+        }
+        (problem, _) => conditions.report(translation, ACCEPTED, problem.as_ref(), ""),
+    }
     conditions.report(translation, RESOLVED_REFS, policy.unresolved.as_ref(), "");
     if is_set(&input.item["spec"]["options"]) {
         translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.options has no effect", "remove it"));
@@ -99,6 +128,19 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
     Ok(())
 }
 
+/// Selects the one name that HAProxy can verify. With `subjectAltNames`, only they may authenticate a backend.
+fn verified_name<'a>(hostname: &'a str, alternatives: &'a Value) -> Option<&'a str> {
+    if !is_set(alternatives) {
+        return Some(hostname);
+    }
+    let names = items(alternatives).iter().filter(|it| it["type"] == "Hostname");
+    names.filter_map(|it| it["hostname"].as_str()).filter(|name| is_dns_name(name)).min_by_key(|name| *name != hostname)
+}
+
+fn is_dns_name(name: &str) -> bool {
+    text::is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
+}
+
 /// Returns the name of each Service that the policy targets, with that of its port or nothing.
 fn targets(input: &Input) -> impl Iterator<Item = (&str, &str)> {
     let services =
@@ -109,4 +151,24 @@ fn targets(input: &Input) -> impl Iterator<Item = (&str, &str)> {
 
 fn is_set(field: &Value) -> bool {
     ![Value::Null, json!(""), json!([]), json!({})].contains(field)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_listed_name_authenticates_a_backend() {
+        let dns = |name| json!({ "type": "Hostname", "hostname": name });
+        let uri = json!({ "type": "URI", "uri": "spiffe://test/a", "hostname": "a.test" });
+        for (alternatives, expected) in [
+            (json!([]), Some("a.test")),
+            (json!([dns("b.test"), dns("a.test")]), Some("a.test")),
+            (json!([uri, dns("b.test"), dns("c.test")]), Some("b.test")),
+            (json!([uri, dns("*.test")]), None),
+            (json!("a.test"), None),
+        ] {
+            assert_eq!(verified_name("a.test", &alternatives), expected, "{alternatives}");
+        }
+    }
 }

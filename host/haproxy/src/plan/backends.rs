@@ -14,6 +14,10 @@ use crate::{
     version::DYNAMIC_BACKENDS,
 };
 
+/// HAProxy loads these CAs at every start, for its HTTP client. If the `httpclient.ssl` settings prevent that,
+/// `add server` fails and the agent reloads.
+const SYSTEM_CA: &str = "@system-ca";
+
 /// The client certificates of the servers that this diff adds and removes.
 #[derive(Default)]
 pub(super) struct Referenced {
@@ -310,6 +314,7 @@ impl BackendDiffer<'_, '_> {
         for (keyword, loaded) in [("ca-file", &inventory.ca_files), ("crl-file", &inventory.crl_files)] {
             if let Some(file) = keywords::value(server_keywords, keyword)
                 && !loaded.contains(file)
+                && (keyword, file) != ("ca-file", SYSTEM_CA)
             {
                 return Err(format!("`{keyword} {file}` is not loaded"));
             }
