@@ -48,6 +48,7 @@ cases:
     findings: [InvalidValue did you mean haptic.rs/allow-list]
     requests: [{expect: 403}]
   - name: misspelt-foreign-key
+    annotations_only: It has keys of ingress-nginx.
     annotations: {nginx.ingress.kubernetes.io/whitelist-source-ranges: <net>.7}
     findings: [InvalidValue did you mean nginx.ingress.kubernetes.io/whitelist-source-range]
     requests: [{expect: 403}]
@@ -73,9 +74,11 @@ cases:
       - {path: [/files../admin, /docs../admin, /files..%2Fadmin], expect: {status: 400, backend: none}}
       - {path: /files/a..b, expect: {saw: {path: /public/a..b}}}
   - name: lower-case-method
+    annotations_only: It has keys of ingress-nginx.
     annotations: {nginx.ingress.kubernetes.io/configuration-snippet: "if ($request_method = DELETE) { return 403; }"}
     requests: [{method: DELETE, expect: 403}, {method: delete, expect: {status: 400, backend: none}}]
   - name: location-with-unresolved-dots
+    annotations_only: It has keys of ingress-nginx.
     annotations: {nginx.ingress.kubernetes.io/server-snippet: "location /admin { deny all; }"}
     requests: [{path: /admin/x%2F..%2F..%2Fhome, expect: {status: 400, backend: none}}]
   - name: header-spellings
@@ -85,6 +88,7 @@ cases:
       - headers: {X-User_Role: admin, X_User-Role: admin, X-Real_IP: 192.0.2.1, X-Other_Name: kept}
         expect: {saw: {headers: {x-user-role: guest, x-user_role: null, x_user-role: null, x-real_ip: null, x-other_name: kept}}}
   - name: two-deny-lists
+    annotations_only: It has keys of ingress-nginx.
     annotations: {deny-list: <net>.8, nginx.ingress.kubernetes.io/denylist-source-range: <net>.7}
     requests: [{source: 7, expect: 403}, {source: 8, expect: 403}, {source: 9, expect: 200}]
   - name: address-from-a-replaced-header
@@ -110,6 +114,7 @@ cases:
       - {headers: {X-Out: <x8000>}, expect: 500}
       - {headers: {X-In: a, X-Out: b}, expect: {headers: {x-copy: bbbbbbb}, saw: {headers: {x-copy: aaaaaaa}}}}
   - name: quadratic-patterns
+    annotations_only: It has keys of ingress-nginx.
     annotations:
       nginx.ingress.kubernetes.io/server-snippet: |
         location ~* [a-z0-9_-]+\.(bak|old)$ { deny all; }
@@ -138,16 +143,22 @@ cases:
     ingresses:
       - {host: b.<host>, annotations: {auth-url: "http://other.<host>:8080/", auth-request-headers: "Host: open.<host>"}}
       - {host: c.<host>, annotations: {auth-url: "http://open.<host>:8080/"}}
-      - {host: d.<host>, annotations: {auth-url: "http://0.0.0.0:8080/"}}
-      - {host: e.<host>, annotations: {auth-url: "http://[::ffff:0:0]:8080/"}}
       - {host: open.<host>, service: other}
     requests:
       - {host: a.<host>, expect: {status: 500, backend: none}}
       - {host: b.<host>, expect: {status: 500, backend: none}}
+      - {host: c.<host>, expect: 200}
+  - name: unspecified-addresses
+    annotations_only: The check does not depend on the kind of route, and `own-listeners` covers the ports of Gateways.
+    host: d.<host>
+    annotations: {auth-url: "http://0.0.0.0:8080/"}
+    ingresses:
+      - {host: e.<host>, annotations: {auth-url: "http://[::ffff:0:0]:8080/"}}
+    requests:
       - {host: d.<host>, expect: {status: 500, backend: none}}
       - {host: e.<host>, expect: {status: 500, backend: none}}
-      - {host: c.<host>, expect: 200}
   - name: shared-host
+    annotations_only: It is about a finding for Ingresses, and not about an option.
     paths: [/, /login]
     annotations: {cors: true}
     ingresses: [{paths: [/login], path_type: Exact, namespace: <other_namespace>, service: other}]
@@ -176,6 +187,7 @@ cases:
       - {host: y.w.<host>, expect: {backend: app}}
       - {host: r.<host>, expect: {backend: other}}
   - name: untrusted-newer-wildcard
+    annotations_only: It is about the hosts of Ingresses, and not about an option.
     settings: *untrusted
     host: a.<host>
     paths: [/app]

@@ -153,7 +153,7 @@ cases:
     annotations: {default-auth: true}
     ingresses:
       - {paths: [/public], annotations: {default-auth: false}}
-    findings: [RouteClosed ingress-1, UnresolvedReference default authentication]
+    findings: [RouteClosed ingress-1, UnresolvedReference auth-url ... default_annotations]
     requests:
       - {scheme: both, expect: 403}
       - {path: /public}
@@ -232,6 +232,7 @@ cases:
       - {scheme: https, expect: {status: 302, headers: {location: "https://help.test/certificates"}, backend: none}}
 
   - name: client-certificate-without-a-ca
+    annotations_only: A route gets its CA from the listener. See `client-certificates-without-validation` in gateway/filters.yaml.
     ingresses:
       - {paths: [/required], tls: true, annotations: {client-certificate: required}}
       - {paths: [/subject], tls: true, annotations: {client-subject-pattern: CN=alice}}

@@ -6,11 +6,8 @@ defaults:
 cases:
   - name: skipped-keys
     annotations:
-      use-regex: maybe
-      path-type: glob
       replace-prefix: relative
       replace-path: "( /a"
-      host-aliases: not a host
       redirect: https://example.test/$unknown
       app-root: /
       https-redirect-port: 70000
@@ -31,11 +28,8 @@ cases:
       mirror-url: ftp://example.test/
       response-headers: "X-Valid: applied"
     findings:
-      - InvalidValue haptic.rs/use-regex ... maybe ... true or false
-      - InvalidValue haptic.rs/path-type ... glob ... prefix
       - InvalidValue haptic.rs/replace-prefix ... relative ... a path
       - InvalidValue haptic.rs/replace-path
-      - InvalidValue haptic.rs/host-aliases
       - InvalidValue haptic.rs/redirect ... unknown
       - InvalidValue haptic.rs/app-root
       - InvalidValue haptic.rs/https-redirect-port ... 65535
@@ -58,14 +52,25 @@ cases:
     requests:
       - {path: [/, /a], scheme: both, expect: {saw: {headers: {host: "~^<host>"}}, headers: {x-valid: applied}}}
 
+  - name: skipped-keys-of-ingresses
+    annotations: {use-regex: maybe, path-type: glob, host-aliases: not a host}
+    findings:
+      - InvalidValue haptic.rs/use-regex ... maybe ... true or false
+      - InvalidValue haptic.rs/path-type ... glob ... prefix
+      - InvalidValue haptic.rs/host-aliases
+    forbidden_findings: [RouteClosed]
+    requests:
+      - {path: [/, /a], scheme: both}
+
   - name: unknown-key
+    annotations_only: Every unknown field of a policy closes its routes.
     annotations: {max-body-sise: 1}
     findings: [InvalidValue warning ... haptic.rs/max-body-sise]
     requests:
       - {body: 100}
 
   - name: access-keys-close-their-routes
-    secrets: {users: {auth: "alice:<apr1>"}, ca: {ca.crt: <client_ca>}}
+    secrets: {users: {auth: "alice:<apr1>"}}
     ingresses:
       - {paths: [/a], annotations: {allow-list: "<client>, 10.0.0.256"}}
       - {paths: [/b], annotations: {allow-list: ""}}
@@ -78,13 +83,9 @@ cases:
       - {paths: [/i], annotations: {auth-url: *url, auth-response-headers: "X-User: root"}}
       - {paths: [/j], annotations: {default-auth: perhaps}}
       - {paths: [/k], annotations: {allow-list: <client>, satisfy: some}}
-      - {paths: [/l], annotations: {client-ca-secret: a/b/c}}
-      - {paths: [/m], annotations: {client-ca-secret: ca, client-certificate: never}}
-      - {paths: [/n], annotations: {client-ca-secret: ca, client-subject-pattern: (}}
       - {paths: [/o], annotations: {client-address-header: X Client}}
       - {paths: [/p], annotations: {cors: true, cors-origins: app.example}}
       - {paths: [/q], annotations: {cors: true, cors-origin-pattern: "["}}
-      - {paths: ["/r[0-9]"], annotations: {use-regex: true, allow-list: nonsense}}
       - {namespace: <other_namespace>, service: other}
     findings:
       - RouteClosed
@@ -98,22 +99,38 @@ cases:
       - InvalidValue haptic.rs/auth-response-headers
       - InvalidValue haptic.rs/default-auth
       - InvalidValue haptic.rs/satisfy
-      - InvalidValue haptic.rs/client-ca-secret
-      - InvalidValue haptic.rs/client-certificate
-      - InvalidValue haptic.rs/client-subject-pattern
       - InvalidValue haptic.rs/client-address-header
       - InvalidValue haptic.rs/cors-origins
       - InvalidValue haptic.rs/cors-origin-pattern
     requests:
-      - path: [/a, /b, /c, /d, /e, /f, /g, /h, /i, /j, /k, /l, /m, /n, /o, /p, /q, /r1]
+      - path: [/a, /b, /c, /d, /e, /f, /g, /h, /i, /j, /k, /o, /p, /q]
         scheme: both
         user: alice:secret
         headers: {Cookie: session=alice}
         expect: 403
       - {path: /z, scheme: both, expect: {backend: other}}
 
+  - name: access-keys-of-ingresses-close-their-routes
+    secrets: {ca: {ca.crt: <client_ca>}}
+    ingresses:
+      - {paths: [/a], annotations: {client-ca-secret: a/b/c}}
+      - {paths: [/b], annotations: {client-ca-secret: ca, client-certificate: never}}
+      - {paths: [/c], annotations: {client-ca-secret: ca, client-subject-pattern: (}}
+      - {paths: ["/d[0-9]"], annotations: {use-regex: true, allow-list: nonsense}}
+      - {namespace: <other_namespace>, service: other}
+    findings:
+      - RouteClosed
+      - InvalidValue haptic.rs/client-ca-secret
+      - InvalidValue haptic.rs/client-certificate
+      - InvalidValue haptic.rs/client-subject-pattern
+      - InvalidValue haptic.rs/allow-list
+    requests:
+      - {path: [/a, /b, /c, /d1], scheme: both, expect: 403}
+      - {path: /z, scheme: both, expect: {backend: other}}
+
   # Such a value fails the whole Ingress. Its paths must not fall through to the unprotected one.
   - name: basic-keys-on-protected-routes
+    annotations_only: A policy skips such a field, so that the Ingress does not fail.
     ingresses:
       - {paths: [/a], annotations: {allow-list: <net>.7, load-balance: heavy}}
       - {paths: [/b], annotations: {auth-url: *url, timeout-server: soon}}

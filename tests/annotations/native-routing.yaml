@@ -69,14 +69,18 @@ cases:
     annotations: {use-regex: true, rewrite-target: /new/$2}
     paths: ["/old(/|$)(.*)"]
     ingresses:
-      - {paths: [/fixed], annotations: {rewrite-target: /}}
       - {paths: ["/away/(.*)"], annotations: {use-regex: true, rewrite-target: "https://example.test/$1"}}
     requests:
       - {path: "/old/a/b?x=1", scheme: both, expect: {saw: {path: "/new/a/b?x=1"}}}
       - {path: /old, expect: {saw: {path: /new/}}}
       - {path: /old/a%0D%0AX-Injected:%201, expect: {saw: {headers: {x-injected: null}}}}
-      - {path: "/fixed/a?x=1", expect: {saw: {path: "/?x=1"}}}
       - {path: /away/a, scheme: both, expect: {status: 302, headers: {location: "https://example.test/a"}, backend: none}}
+
+  - name: fixed-rewrite-target
+    annotations: {rewrite-target: /}
+    paths: [/fixed]
+    requests:
+      - {path: "/fixed/a?x=1", expect: {saw: {path: "/?x=1"}}}
 
   - name: replace-prefix
     annotations: {replace-prefix: /v2}

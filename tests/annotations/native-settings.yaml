@@ -41,6 +41,7 @@ cases:
       - {path: /public, expect: {auth: {count: 0}, headers: {x-default: applied}}}
 
   - name: invalid-value-keeps-the-default
+    annotations_only: A Gateway API route gets only the access control of `default_annotations`.
     annotations: {max-body-size: huge}
     findings: [InvalidValue haptic.rs/max-body-size]
     requests:

@@ -4,6 +4,7 @@ mod case;
 mod client;
 mod dns;
 mod expect;
+mod gateways;
 pub(crate) mod http2;
 mod manifests;
 mod matrix;
@@ -12,6 +13,8 @@ pub(crate) mod mock;
 mod resumption;
 mod run;
 mod stage;
+mod statuses;
+mod translation;
 mod verdicts;
 mod vocabulary;
 
@@ -26,12 +29,16 @@ use anyhow::{Result, ensure};
 use futures_util::{StreamExt as _, stream};
 use haptic_e2e::{HaproxyBuild, on_haproxy};
 
-use self::{case::Source, matrix::Variant};
+use self::{
+    case::{ANNOTATION_CASES, GATEWAY_CASES, Source},
+    matrix::Variant,
+};
 
 /// The number of haptic processes that one test runs at a time.
 const PARALLEL_GROUPS: usize = 2;
 
 on_haproxy!(cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
+on_haproxy!(cases_pass_as_policies: cases_pass_as_policies_on_3_0 = "3.0", cases_pass_as_policies_on_3_4 = "3.4");
 
 mod oauth2_proxy {
     use super::oauth2_proxy_signs_in;
@@ -42,7 +49,7 @@ mod oauth2_proxy {
 mod http3 {
     use haptic_e2e::{builds, is_long_run};
 
-    use super::{Result, Source, matrix, run_cases};
+    use super::{ANNOTATION_CASES, Result, Source, matrix, run_cases};
 
     const FILES: [&str; 3] = ["native-access", "native-policies", "native-routing"];
 
@@ -52,23 +59,33 @@ mod http3 {
             source.case.has_default_configuration() && FILES.iter().any(|file| source.label.starts_with(file))
         };
         for haproxy in builds(if is_long_run() { &["3.0", "3.4"] } else { &["3.4"] }) {
-            run_cases(&haproxy, &matrix::HTTP3, is_sampled).await?;
+            run_cases(&haproxy, ANNOTATION_CASES, &matrix::HTTP3, is_sampled).await?;
         }
         Ok(())
     }
 }
 
 async fn cases_pass(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, matrix::variants(&haproxy), |source| !source.case.oauth2_proxy).await
+    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| !source.case.oauth2_proxy).await
+}
+
+async fn cases_pass_as_policies(haproxy: HaproxyBuild) -> Result<()> {
+    let sources = translation::load(&selection(), &vocabulary::keys()?)?;
+    ensure!(!sources.is_empty(), "HAPTIC_CASES={} selects no case", selection());
+    run_sources(&haproxy, sources, matrix::first_variants(1)).await
+}
+
+pub(crate) async fn gateway_cases_pass(haproxy: HaproxyBuild) -> Result<()> {
+    run_cases(&haproxy, GATEWAY_CASES, matrix::first_variants(2), |_| true).await
 }
 
 async fn oauth2_proxy_signs_in(haproxy: HaproxyBuild) -> Result<()> {
-    run_cases(&haproxy, matrix::variants(&haproxy), |source| source.case.oauth2_proxy).await
+    run_cases(&haproxy, ANNOTATION_CASES, matrix::variants(&haproxy), |source| source.case.oauth2_proxy).await
 }
 
 #[test]
 fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
-    let sources = case::load("")?;
+    let sources = case::load(ANNOTATION_CASES, "")?;
     let cases = sources.iter().map(|source| &source.case).filter(|case| !case.requests.is_empty());
     let tested: BTreeSet<_> = cases.flat_map(case::Case::keys).collect();
     let keys = vocabulary::keys()?;
@@ -79,13 +96,44 @@ fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
     Ok(())
 }
 
-async fn run_cases(haproxy: &HaproxyBuild, variants: &[Variant], filter: fn(&Source) -> bool) -> Result<()> {
-    let selection = env::var("HAPTIC_CASES").unwrap_or_default();
-    let sources = case::load(&selection)?;
-    ensure!(!sources.is_empty(), "HAPTIC_CASES={selection} selects no case");
+#[test]
+fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
+    let keys = vocabulary::keys()?;
+    let (translated, written) = (translation::load("", &keys)?, case::load(GATEWAY_CASES, "")?);
+    let mut untested = Vec::new();
+    for key in keys.iter().map(|key| &key.names[0]) {
+        let Some(field) = vocabulary::field_name(key) else { continue };
+        let sets = |it: &&Source| !it.case.requests.is_empty() && it.case.policy_fields().any(|set| *set == field);
+        let is_on_a_route = translated.iter().chain(&written).filter(sets).any(|it| !it.case.routes.is_empty());
+        if translated.iter().find(sets).is_none() {
+            untested.push(format!("{key} in a native case without `annotations_only`"));
+        } else if !is_on_a_route && !translation::is_ingress_only(key) {
+            untested.push(format!("{key} in a case that has no option for Ingresses only"));
+        }
+    }
+    ensure!(untested.is_empty(), "set each of:\n{}", untested.join("\n"));
+    Ok(())
+}
+
+fn selection() -> String {
+    env::var("HAPTIC_CASES").unwrap_or_default()
+}
+
+async fn run_cases(
+    haproxy: &HaproxyBuild,
+    directory: &str,
+    variants: &[Variant],
+    filter: fn(&Source) -> bool,
+) -> Result<()> {
+    let sources = case::load(directory, &selection())?;
+    ensure!(!sources.is_empty(), "HAPTIC_CASES={} selects no case", selection());
+    run_sources(haproxy, sources.into_iter().filter(filter).collect(), variants).await
+}
+
+async fn run_sources(haproxy: &HaproxyBuild, sources: Vec<Source>, variants: &[Variant]) -> Result<()> {
     let keys = vocabulary::keys()?;
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for source in sources.into_iter().filter(filter) {
+    for source in sources {
         groups.entry(source.group()).or_default().push(source);
     }
     let mut groups: Vec<_> = groups.into_values().collect();

@@ -6,7 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::{client::Request, repository};
+use super::{
+    client::Request,
+    gateways::{Policy, Route},
+    repository,
+};
 
 /// A case before its addresses and certificates are known.
 pub(super) struct Source {
@@ -15,7 +19,7 @@ pub(super) struct Source {
     pub(super) namespace: String,
     /// The case with its placeholders still in it.
     pub(super) case: Case,
-    document: Value,
+    pub(super) document: Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -24,6 +28,12 @@ pub(super) struct Source {
 pub(super) struct Case {
     name: String,
     pub(super) ingresses: Vec<Ingress>,
+    /// Why the case does not also run with RoutePolicies.
+    pub(super) annotations_only: Option<String>,
+    pub(super) gateway: Option<Map<String, Value>>,
+    pub(super) routes: Vec<Route>,
+    pub(super) policies: Vec<Policy>,
+    pub(super) statuses: BTreeMap<String, Texts>,
     pub(super) service_annotations: BTreeMap<String, Texts>,
     pub(super) secrets: BTreeMap<String, Texts>,
     pub(super) objects: Vec<Value>,
@@ -46,7 +56,7 @@ pub(super) struct Case {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Ingress {
-    pub(super) name: Option<String>,
+    name: Option<String>,
     pub(super) namespace: Option<String>,
     pub(super) host: Option<OneOrMore>,
     pub(super) annotations: Texts,
@@ -99,6 +109,8 @@ struct CaseFile {
     cases: Vec<Value>,
 }
 
+pub(super) const ANNOTATION_CASES: &str = "tests/annotations";
+pub(super) const GATEWAY_CASES: &str = "tests/annotations/gateway";
 /// The fields of a case that describe its first Ingress.
 const INGRESS_FIELDS: [&str; 9] =
     ["namespace", "host", "annotations", "paths", "path_type", "service", "tls", "age", "spec"];
@@ -106,10 +118,10 @@ const INGRESS_FIELDS: [&str; 9] =
 const MAX_NAME_LENGTH: usize = 50;
 
 /// Reads the cases that match `FILE` or `FILE:CASE`, where each part is the start of a name.
-pub(super) fn load(selection: &str) -> Result<Vec<Source>> {
+pub(super) fn load(directory: &str, selection: &str) -> Result<Vec<Source>> {
     let (file_start, case_start) = selection.split_once(':').unwrap_or((selection, ""));
     let mut sources: Vec<Source> = Vec::new();
-    for (number, path) in yaml_files("tests/annotations")?.iter().enumerate() {
+    for (number, path) in yaml_files(directory)?.iter().enumerate() {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if !name.starts_with(file_start) {
             continue;
@@ -170,8 +182,9 @@ fn normalize(file: &CaseFile, written: &Value) -> Result<Value> {
     let fields = document.as_object_mut().context("the case is not a mapping")?;
     let first: Map<_, _> =
         INGRESS_FIELDS.iter().filter_map(|name| Some(((*name).to_owned(), fields.remove(*name)?))).collect();
+    let has_routes = fields.contains_key("routes");
     let ingresses = fields.entry("ingresses").or_insert(json!([])).as_array_mut().context("ingresses is not a list")?;
-    if ingresses.is_empty() || !first.is_empty() {
+    if (ingresses.is_empty() && !has_routes) || !first.is_empty() {
         ingresses.insert(0, first.into());
     }
     let qualify = |annotations: &mut Value| {
@@ -189,6 +202,12 @@ fn normalize(file: &CaseFile, written: &Value) -> Result<Value> {
 // === impl Source ===
 
 impl Source {
+    /// Returns another case in the same namespace.
+    pub(super) fn with_document(&self, label: &str, document: Value) -> Result<Self> {
+        let case = Case::deserialize(&document)?;
+        Ok(Self { label: label.to_owned(), namespace: self.namespace.clone(), case, document })
+    }
+
     pub(super) fn host(&self) -> String {
         format!("{}.test", self.namespace)
     }
@@ -237,6 +256,18 @@ impl Case {
     pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
         let annotations = self.ingresses.iter().map(|ingress| &ingress.annotations);
         annotations.chain(self.service_annotations.values()).flat_map(Texts::keys).map(String::as_str)
+    }
+
+    pub(super) fn policy_fields(&self) -> impl Iterator<Item = &String> {
+        self.policies.iter().flat_map(|policy| policy.spec.keys())
+    }
+}
+
+// === impl Ingress ===
+
+impl Ingress {
+    pub(super) fn name(&self, index: usize) -> String {
+        self.name.clone().unwrap_or_else(|| format!("ingress-{}", index + 1))
     }
 }
 

@@ -43,6 +43,7 @@ pub(super) struct Request {
     pub(super) path: Option<OneOrMore>,
     pub(super) host: Option<String>,
     sni: Option<String>,
+    port: Option<u16>,
     pub(super) headers: Map<String, Value>,
     header_copies: Option<usize>,
     /// Replaces the request line and the `Host` header.
@@ -235,7 +236,8 @@ impl Call<'_> {
     }
 
     async fn try_send(&self, stage: &Stage, client: &Client, proxy: Proxy, headers: Vec<String>) -> Result<Message> {
-        let address = if self.variant.scheme == "https" { proxy.https } else { proxy.http };
+        let mut address = if self.variant.scheme == "https" { proxy.https } else { proxy.http };
+        address.set_port(self.request.port.unwrap_or(address.port()));
         if self.variant.version == Version::Http3 {
             return self.send_http3(stage, address, headers).await;
         }

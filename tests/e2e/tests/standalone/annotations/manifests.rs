@@ -8,12 +8,15 @@ use serde_json::{Value, json};
 
 use super::{
     case::{Case, Ingress, IngressPath, Source, Texts, merge},
+    gateways,
     stage::{ServiceFixture, Stage},
 };
 
-/// Returns the objects of a case, with their annotations.
+/// Returns the objects of a case, with their annotations and policies.
 pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec<Value>> {
     let mut objects: Vec<_> = case.ingresses.iter().enumerate().map(|(index, it)| ingress(source, index, it)).collect();
+    objects.extend(case.routes.iter().enumerate().map(|(index, route)| route.manifest(stage, source, index)));
+    objects.extend(case.policies.iter().enumerate().map(|(index, policy)| policy.manifest(source, index)));
     let mut namespaces = BTreeSet::from([source.namespace.clone()]);
     namespaces.extend(case.ingresses.iter().filter_map(|ingress| ingress.namespace.clone()));
     namespaces.extend(source.mentions("<other_namespace>").then(|| source.other_namespace()));
@@ -23,7 +26,7 @@ pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec
         for (name, fixture) in &services {
             objects.extend(service(stage, namespace, name, fixture, case.service_annotations.get(*name)));
         }
-        if case.ingresses.iter().any(|ingress| ingress.tls) {
+        if case.gateway.is_some() || case.ingresses.iter().any(|ingress| ingress.tls) {
             objects.push(tls_secret(stage, namespace, "tls", &source.host())?);
         }
         if source.mentions("wildcard-tls") {
@@ -43,11 +46,12 @@ pub(super) fn objects(stage: &Stage, source: &Source, case: &Case) -> Result<Vec
     Ok(objects)
 }
 
-pub(super) fn without_annotations(mut object: Value) -> Value {
+/// Removes the annotations of an object. Returns `None` for a policy.
+pub(super) fn without_options(mut object: Value) -> Option<Value> {
     if object["kind"] == "Ingress" || object["kind"] == "Service" {
         object["metadata"]["annotations"] = json!({});
     }
-    object
+    (object["kind"] != "RoutePolicy").then_some(object)
 }
 
 /// Returns an Ingress that changes the plan and causes a warning with `name` in it. Both show when a change has arrived.
@@ -95,12 +99,9 @@ fn ingress(source: &Source, index: usize, ingress: &Ingress) -> Value {
         spec["tls"] = json!([{ "hosts": hosts, "secretName": "tls" }]);
     }
     merge(&mut spec, &ingress.spec);
-    let metadata = json!({
-        "name": ingress.name.clone().unwrap_or_else(|| format!("ingress-{}", index + 1)),
-        "namespace": ingress.namespace.as_ref().unwrap_or(&source.namespace),
-        "creationTimestamp": format!("{}-01-01T00:{index:02}:00Z", 2026 - u16::from(ingress.age)),
-        "annotations": annotations(&ingress.annotations),
-    });
+    let namespace = ingress.namespace.as_ref().unwrap_or(&source.namespace);
+    let mut metadata = gateways::metadata(&ingress.name(index), namespace, ingress.age, index);
+    metadata["annotations"] = json!(annotations(&ingress.annotations));
     json!({ "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec })
 }
 

@@ -57,16 +57,21 @@ pub(super) fn variants(haproxy: &HaproxyBuild) -> &'static [Variant] {
     if haproxy.has_dynamic_backends() || is_long_run() { &TCP } else { &TCP[..3] }
 }
 
+/// Returns this many variants over TCP, or all of them in a long run.
+pub(super) fn first_variants(count: usize) -> &'static [Variant] {
+    if is_long_run() { &TCP } else { &TCP[..count] }
+}
+
 /// Returns the variant of each request, for each run through a case.
 pub(super) fn runs(source: &Source, case: &Case, variants: &[Variant]) -> Vec<Vec<Variant>> {
     let count = case.requests.len();
     // A second run would find the allowance used up, so the requests take turns.
-    if case.once || ["rate-limit", "limit-rp"].iter().any(|key| source.mentions(key)) {
+    if case.once || ["rate-limit", "rateLimit", "limit-rp"].iter().any(|key| source.mentions(key)) {
         let small = variants.iter().filter(|variant| variant.bodies == Bodies::AsWritten);
         return vec![small.cycle().take(count).copied().collect()];
     }
     let limits_bodies =
-        ["body-size", "body_size", "bandwidth-limit", "limit-rate"].iter().any(|key| source.mentions(key));
+        ["body-size", "body_size", "BodySize", "bandwidth", "limit-rate"].iter().any(|key| source.mentions(key));
     let is_wanted = |(index, variant): &(usize, &Variant)| match variant.bodies {
         Bodies::Large => !limits_bodies,
         Bodies::AsWritten => *index < 2 || !is_timed(source) || is_long_run(),

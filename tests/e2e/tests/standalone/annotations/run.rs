@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     env, fs,
+    ops::Range,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -17,10 +18,11 @@ use super::{
     case::{Case, OneOrMore, Source, text},
     client::{Call, Client, Exchange, Proxy},
     expect::{Expectation, differences, is_match, violations},
-    manifests,
+    gateways, manifests,
     matrix::{self, Bodies, Variant, Version},
     stage::Stage,
-    vocabulary::Key,
+    statuses,
+    vocabulary::{Key, field_name},
 };
 
 struct Run<'a> {
@@ -36,11 +38,12 @@ struct Prepared<'a> {
     source: &'a Source,
     case: Case,
     objects: Vec<Value>,
+    proxy: Proxy,
     /// The first step in which the objects have their annotations.
     step: Step,
 }
 
-/// The cases that have their annotations. Each step includes those of the earlier ones.
+/// The cases that have their annotations and policies. Each step includes those of the earlier ones.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     Plain,
@@ -62,6 +65,8 @@ type Files = BTreeMap<PathBuf, Vec<u8>>;
 const PARALLEL_CASES: usize = 16;
 /// haptic reloads if a change replaces more than 100 backends.
 const INGRESSES_PER_BATCH: usize = 70;
+/// The last octets of the addresses of the cases' own Gateways.
+const GATEWAY_ADDRESSES: Range<u8> = 101..254;
 const DEPLOY_TIMEOUT: Duration = Duration::from_mins(2);
 /// Limits the wait for a mirrored request, and the retries of a request with `wait`.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -98,14 +103,27 @@ async fn try_group(
         stage.shop.configure(&json!({ "http3": { "enabled": true } }))?;
     }
     stage.start_programs(&expanded).await?;
-    let reloading: BTreeSet<_> =
-        keys.iter().filter(|key| key.reload).flat_map(|key| &key.names).map(String::as_str).collect();
-    let (mut cases, mut ingresses) = (Vec::new(), 0);
+    let has_routes = sources.iter().any(|source| !source.case.routes.is_empty());
+    let ingress_proxy = if has_routes { stage.add_gateways()? } else { stage.haptic() };
+    let names = keys.iter().filter(|key| key.row["reload"] == true).flat_map(|key| &key.names);
+    let reloading: BTreeSet<_> = names.flat_map(|name| field_name(name).into_iter().chain([name.clone()])).collect();
+    let (mut cases, mut ingresses, mut addresses) = (Vec::new(), 0, GATEWAY_ADDRESSES);
     for (source, case) in expanded {
-        let reloads = !haproxy.has_dynamic_backends() || case.reload || case.keys().any(|key| reloading.contains(key));
+        let is_marked = case.keys().chain(case.policy_fields().map(String::as_str)).any(|key| reloading.contains(key));
+        let reloads = !haproxy.has_dynamic_backends() || case.reload || is_marked;
         let step = if reloads { Step::All } else { Step::WithoutReload(ingresses / INGRESSES_PER_BATCH) };
-        ingresses += if reloads { 0 } else { case.ingresses.len() };
-        cases.push(Prepared { objects: manifests::objects(&stage, source, &case)?, source, case, step });
+        ingresses += if reloads { 0 } else { case.ingresses.len() + case.routes.len() };
+        let mut objects = manifests::objects(&stage, source, &case)?;
+        let proxy = match &case.gateway {
+            Some(written) => {
+                let proxy = stage.proxy_at(addresses.next().context("too many cases have a Gateway")?)?;
+                objects.push(gateways::gateway(&stage, &source.namespace, proxy.http, "tls", written));
+                proxy
+            }
+            None if case.routes.is_empty() => ingress_proxy,
+            None => stage.haptic(),
+        };
+        cases.push(Prepared { source, case, objects, proxy, step });
     }
     let first = if haproxy.has_dynamic_backends() { Step::Plain } else { Step::All };
     write_manifests(&stage, &cases, first)?;
@@ -139,8 +157,8 @@ async fn try_group(
 fn write_manifests(stage: &Stage, cases: &[Prepared], step: Step) -> Result<()> {
     let mut objects = manifests::marker(stage, &step.marker());
     for case in cases {
-        let prepare = if case.step <= step { std::convert::identity } else { manifests::without_annotations };
-        objects.extend(case.objects.iter().cloned().map(prepare));
+        let prepare = if case.step <= step { Some } else { manifests::without_options };
+        objects.extend(case.objects.iter().cloned().filter_map(prepare));
     }
     stage.shop.apply("cases", &objects)
 }
@@ -227,6 +245,7 @@ impl Run<'_> {
         let check = async |prepared: &Prepared<'_>| {
             let label = prepared.source.label.as_str();
             let mut problems = check_findings(&prepared.case, findings.get(label).map_or(&[], Vec::as_slice));
+            problems.extend(self.check_statuses(prepared).await);
             match self.check_requests(prepared).await {
                 Ok(more) => problems.extend(more),
                 Err(error) => problems.push(format!("{error:#}")),
@@ -240,6 +259,17 @@ impl Run<'_> {
                 .extend(stream::iter(batch.into_iter().map(&check)).buffer_unordered(PARALLEL_CASES).concat().await);
         }
         Ok(failures)
+    }
+
+    async fn check_statuses(&self, prepared: &Prepared<'_>) -> Vec<String> {
+        let (start, mut ticks) = (Instant::now(), interval(POLL));
+        loop {
+            ticks.tick().await;
+            let problems = statuses::problems(&self.haptic, &prepared.source.namespace, &prepared.case);
+            if problems.is_empty() || start.elapsed() > SETTLE_TIMEOUT {
+                return problems;
+            }
+        }
     }
 
     async fn check_requests(&self, prepared: &Prepared<'_>) -> Result<Vec<String>> {
@@ -279,7 +309,7 @@ impl Run<'_> {
                         continue;
                     }
                     let call = Call { request, variant, host, path, namespace: &prepared.source.namespace };
-                    let found = self.check_call(case, &call, &mut session).await?.join("; ");
+                    let found = self.check_call(prepared, &call, &mut session).await?.join("; ");
                     if !found.is_empty() {
                         problems.push(format!("request {number} ({variant} {} {path:.200}): {found}", call.method()));
                     }
@@ -303,12 +333,13 @@ impl Run<'_> {
         }
     }
 
-    async fn check_call(&self, case: &Case, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {
+    async fn check_call(&self, prepared: &Prepared<'_>, call: &Call<'_>, session: &mut Session) -> Result<Vec<String>> {
+        let (case, proxy) = (&prepared.case, prepared.proxy);
         let (stage, request, default) = (&self.stage, call.request, Expectation::default());
         let expectation = request.expect.as_ref().or(case.nginx.is_none().then_some(&default));
         let (start, mut ticks) = (Instant::now(), interval(POLL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut exchanges = self.send(call, stage.haptic(), &mut session.client).await;
+        let mut exchanges = self.send(call, proxy, &mut session.client).await;
         let mut problems = loop {
             let Some(expectation) = expectation else { break Vec::new() };
             let problems = expectation.check(stage, call, &exchanges, &session.previous_backend);
@@ -318,7 +349,7 @@ impl Run<'_> {
             }
             ticks.tick().await;
             if request.wait {
-                exchanges = self.send(call, stage.haptic(), &mut session.client).await;
+                exchanges = self.send(call, proxy, &mut session.client).await;
             }
         };
         session.previous_backend = exchanges.last().context("`repeat` is 0")?.served_by();
@@ -368,7 +399,7 @@ impl Run<'_> {
 }
 
 struct Finding {
-    reason: String,
+    reasons: Vec<String>,
     is_error: bool,
     /// The severity, reason, object, message and next step.
     line: String,
@@ -381,13 +412,17 @@ impl Finding {
         let field = |name: &str| finding[name].as_str().unwrap_or_default();
         let reason = finding["reason"].as_str().unwrap_or(field("code")).to_owned();
         let line = format!("{} {reason} on {object}: {} ({})", field("severity"), field("message"), field("nextStep"));
-        Self { reason, is_error: field("severity") == "error", line }
+        // A Gateway API route reports this under the reason of a condition.
+        if field("message").contains("is closed, because") && object.contains("Route ") {
+            return Self { reasons: vec![reason, "RouteClosed".to_owned()], is_error: false, line };
+        }
+        Self { reasons: vec![reason], is_error: field("severity") == "error", line }
     }
 
     /// Matches `REASON` or `REASON TEXT`. ` ... ` separates several texts.
     fn matches(&self, pattern: &str) -> bool {
         let (reason, texts) = pattern.split_once(' ').unwrap_or((pattern, ""));
-        self.reason == reason && texts.split(" ... ").all(|text| self.line.contains(text))
+        self.reasons.iter().any(|own| own == reason) && texts.split(" ... ").all(|text| self.line.contains(text))
     }
 }
 

@@ -22,6 +22,7 @@ use tokio::{
 use super::{
     case::{Case, Placeholders, Source, merge},
     client::{Proxy, Request},
+    gateways,
     mock::Mocks,
     repository,
 };
@@ -67,6 +68,8 @@ const MOCK_PORT: u16 = 9000;
 /// The last octet of nginx's address.
 const NGINX: u8 = 2;
 const NGINX_WITH_PROXY_PROTOCOL: u8 = 65;
+/// The HTTP and HTTPS ports of the Ingresses while Gateways have the usual ones.
+const MOVED_PORTS: (u16, u16) = (8180, 8543);
 const BACKEND_NAME: &str = "backend.test";
 
 // === impl Stage ===
@@ -156,6 +159,17 @@ impl Stage {
         shop.apply("fixtures", &objects)
     }
 
+    /// Adds the library and the shared Gateway, and returns the listeners to which it has moved the Ingresses.
+    pub(super) fn add_gateways(&self) -> Result<Proxy> {
+        let (mut ingresses, (http, https)) = (self.haptic(), MOVED_PORTS);
+        ingresses.http.set_port(http);
+        ingresses.https.set_port(https);
+        self.shop.configure(&json!({ "http_port": http, "https_port": https }))?;
+        self.shop.add_libraries(&["gateway"])?;
+        self.shop.apply("gateways", &gateways::shared(self))?;
+        Ok(ingresses)
+    }
+
     /// Starts the programs that these cases need.
     pub(super) async fn start_programs(&mut self, cases: &[(&Source, Case)]) -> Result<()> {
         let mut servers = String::new();
@@ -200,6 +214,11 @@ impl Stage {
 
     pub(super) fn nginx(&self, request: &Request) -> Result<Proxy> {
         let last = if request.proxy_protocol.is_some() { NGINX_WITH_PROXY_PROTOCOL } else { NGINX };
+        self.proxy_at(last)
+    }
+
+    /// Returns the usual ports on the address with this last octet.
+    pub(super) fn proxy_at(&self, last: u8) -> Result<Proxy> {
         let (mut proxy, address) = (self.haptic(), self.shop.address(last).parse()?);
         proxy.http.set_ip(address);
         proxy.https.set_ip(address);

@@ -23,7 +23,7 @@ const DEFAULT_CONTROLLER: &str = "k8s.io/ingress-nginx";
 /// `cases_pass` fails for a request that nginx answers differently unless it has `differs`, so these are all of them.
 #[tokio::test]
 async fn no_ingress_works_where_a_response_differs() -> Result<()> {
-    let mut sources = case::load("")?;
+    let mut sources = case::load(case::ANNOTATION_CASES, "")?;
     sources.retain(|source| source.case.requests.iter().any(|request| request.differs.is_some()));
     ensure!(!sources.is_empty(), "no request has `differs`");
     let stage = Stage::open(&builds(&["3.4"]).remove(0)).await?;

@@ -11,7 +11,16 @@ use super::case::{text, yaml_files};
 pub(super) struct Key {
     /// The full key under each of the vocabulary's prefixes, the main one first.
     pub(super) names: Vec<String>,
-    pub(super) reload: bool,
+    pub(super) row: Value,
+}
+
+pub(super) const NATIVE_PREFIX: &str = "haptic.rs/";
+
+/// Returns the field of a RoutePolicy for a native key.
+pub(super) fn field_name(key: &str) -> Option<String> {
+    let mut words = key.strip_prefix(NATIVE_PREFIX)?.split('-');
+    let first = words.next()?.to_owned();
+    words.try_fold(first, |field, word| Some(field + &word.get(..1)?.to_uppercase() + word.get(1..)?))
 }
 
 pub(super) fn keys() -> Result<Vec<Key>> {
@@ -29,7 +38,7 @@ pub(super) fn keys() -> Result<Vec<Key>> {
             ensure!(!prefixes.is_empty(), "the vocabulary {vocabulary} in {} has no prefix", path.display());
             for (name, row) in table["keys"].as_object().into_iter().flatten() {
                 let names = prefixes.iter().map(|prefix| format!("{prefix}{name}")).collect();
-                keys.push(Key { names, reload: row["reload"] == true });
+                keys.push(Key { names, row: row.clone() });
             }
         }
     }

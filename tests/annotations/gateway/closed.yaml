@@ -1,0 +1,212 @@
+# A route whose policy cannot be enforced is closed, and its requests never reach a wider route.
+defaults:
+  without: [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+anchors:
+  open: &open {name: open, rules: [{service: other}], age: 1}
+  invalid: &invalid Accepted=False/Invalid
+  unresolved: &unresolved ResolvedRefs=False
+  streams: &streams
+    listeners:
+      - {name: tcp, protocol: TCP, port: 8090}
+      - {name: tcp-2, protocol: TCP, port: 8091}
+      - {name: tls, protocol: TLS, port: 8092, tls: {mode: Passthrough}}
+  stream-routes: &stream-routes
+    - {name: tcp, kind: TCPRoute, listener: tcp}
+    - {name: tcp-2, kind: TCPRoute, listener: tcp-2}
+    - {name: tls, kind: TLSRoute, listener: tls, rules: [{service: secure}]}
+  tcp: &tcp {scheme: http, http2: false, port: 8090}
+  tls: &tls {scheme: https, http2: false, port: 8092}
+  refused: &refused {status: 0, backend: none}
+cases:
+  - name: missing-policy
+    routes:
+      - rules:
+          - {path: /rule, policy: absent}
+          - {path: /backend, backendRefs: [{name: app, port: 9000, filters: [{type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: absent}}]}]}
+          - {path: /kind, filters: [{type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicies, name: present}}]}
+          - {path: /group, filters: [{type: ExtensionRef, extensionRef: {group: example.test, kind: RoutePolicy, name: present}}]}
+          - {path: /served}
+      - *open
+    policies: [{name: present, cors: true}]
+    findings: [UnresolvedReference absent, UnsupportedValue]
+    statuses: {httproutes/route-1: {Gateway/edge: ResolvedRefs=False}}
+    requests:
+      - {path: [/rule, /backend, /kind, /group], expect: {status: 500, backend: none}}
+      - {path: [/x/..%2Frule, "/rule;a"], expect: {status: {400: [0, 1], 500: [0, 1]}, backend: none}}
+      - {path: /served, expect: {backend: app}}
+
+  - name: invalid-policies
+    routes:
+      - rules:
+          - {name: value, path: /value}
+          - {name: misspelt, path: /misspelt}
+          - {name: unknown, path: /unknown}
+          - {name: annotation, path: /annotation}
+          - {name: secret, path: /secret}
+          - {name: service, path: /service}
+          - {name: ca, path: /ca}
+          - {path: /filter, policy: value}
+          - {name: skipped, path: /skipped}
+      - *open
+    secrets: {ca: {ca.crt: <client_ca>}}
+    policies:
+      - {name: value, targets: [HTTPRoute/route-1/value], allowList: [<client>, 10.0.0.256]}
+      - {name: misspelt, targets: [HTTPRoute/route-1/misspelt], allowlist: [<client>]}
+      - {name: unknown, targets: [HTTPRoute/route-1/unknown], jwt: {issuer: example.test}}
+      - {name: annotation, targets: [HTTPRoute/route-1/annotation], allow-list: [<client>]}
+      - {name: secret, targets: [HTTPRoute/route-1/secret], basicAuthSecret: absent}
+      - {name: service, targets: [HTTPRoute/route-1/service], authUrl: "http://absent.<namespace>.svc/"}
+      - {name: ca, targets: [HTTPRoute/route-1/ca], clientCaSecret: ca}
+      - {name: skipped, targets: [HTTPRoute/route-1/skipped], maxBodySize: huge, timeoutServer: soon, cors: "yes", allowList: [<client>]}
+    findings: [RouteClosed, InvalidValue allowList, InvalidValue allowlist, InvalidValue jwt, InvalidValue maxBodySize, InvalidValue timeoutServer, InvalidValue cors, InvalidValue, UnresolvedReference absent]
+    statuses:
+      haptic_routepolicies/value: {HTTPRoute/route-1/value: *invalid}
+      haptic_routepolicies/misspelt: {HTTPRoute/route-1/misspelt: *invalid}
+      haptic_routepolicies/unknown: {HTTPRoute/route-1/unknown: *invalid}
+      haptic_routepolicies/secret: {HTTPRoute/route-1/secret: *unresolved}
+      haptic_routepolicies/service: {HTTPRoute/route-1/service: *unresolved}
+      haptic_routepolicies/skipped: {HTTPRoute/route-1/skipped: *invalid}
+      httproutes/route-1: {Gateway/edge: PartiallyInvalid=True}
+    requests:
+      - {path: [/value, /misspelt, /unknown, /annotation, /secret, /ca, /filter, /x/..%2Fvalue], scheme: both, expect: 403}
+      - {path: /service, expect: {status: 500, backend: none}}
+      - {path: /skipped, expect: {backend: app}}
+      - {path: /skipped, source: 7, expect: 403}
+      - {path: /, expect: {backend: other}}
+
+  # Standalone mode has no API server that would reject these.
+  - name: wrong-types
+    routes:
+      - rules: [{path: /a, policy: a}, {path: /b, policy: b}, {path: /c, policy: c}, {path: /d, policy: d}, {path: /e, policy: e}, {path: /f, policy: f}, {path: /g, policy: g}]
+      - *open
+    policies:
+      - {name: a, allowList: 7}
+      - {name: b, allowList: {cidr: <client>}}
+      - {name: c, denyList: [[<net>.7]]}
+      - {name: d, basicAuthSecret: {name: users}}
+      - {name: e, authUrl: true}
+      - {name: f, authUrl: "http://<mirror>/", authRequestHeaders: [X-Name]}
+      - {name: g, allowList: []}
+    findings: [RouteClosed, InvalidValue]
+    requests:
+      - {path: [/a, /b, /c, /d, /e, /f, /g], expect: 403}
+
+  - name: invalid-policy-of-a-gateway
+    gateway: {}
+    routes: [{}, {namespace: <other_namespace>, rules: [{path: /tenant}]}]
+    policies:
+      - {targets: [Gateway/edge/http], allowList: [nonsense]}
+      - {namespace: <other_namespace>, targets: [HTTPRoute/route-2], allowList: [<client>]}
+    findings: [RouteClosed, InvalidValue allowList]
+    statuses: {haptic_routepolicies/policy-1: {Gateway/edge/http: *invalid}}
+    requests:
+      - {path: [/, /tenant], scheme: http, expect: 403}
+      - {path: [/, /tenant], scheme: https}
+
+  - name: invalid-policy-of-an-ingress
+    ingresses: [{paths: [/a]}, {paths: [/b]}, {paths: [/c]}, {service: other}]
+    policies:
+      - {targets: [Ingress/ingress-1], jwt: true}
+      - {targets: [Ingress/ingress-2], allowList: {cidr: <client>}}
+      - {targets: [Ingress/ingress-3/section], allowList: [<net>.7]}
+    findings: [RouteClosed, InvalidValue]
+    statuses:
+      haptic_routepolicies/policy-1: {Ingress/ingress-1: *invalid}
+      haptic_routepolicies/policy-2: {Ingress/ingress-2: *invalid}
+      haptic_routepolicies/policy-3: {Ingress/ingress-3/section: *invalid}
+    requests:
+      - {path: [/a, /b, /c], expect: 403}
+      - {path: /, expect: {backend: other}}
+
+  - name: one-invalid-target
+    routes: [{}]
+    policies:
+      - targetRefs: [{group: "", kind: Service, name: app}, {kind: HTTPRoute}, {group: gateway.networking.k8s.io, kind: HTTPRoute, name: route-1}]
+        allowList: [<net>.7]
+    findings: [InvalidValue, RouteClosed]
+    requests: [{expect: 403}]
+
+  - name: invalid-route
+    routes:
+      - {name: pattern, rules: [{matches: [{path: {type: RegularExpression, value: "/admin/{id}("}}]}, {path: /valid}]}
+      - {name: filter, rules: [{path: /filter, filters: [{type: Unknown}]}]}
+      - *open
+    policies: [{targets: [HTTPRoute/pattern, HTTPRoute/filter], allowList: [<net>.7]}]
+    findings: [InvalidValue, UnsupportedValue Unknown]
+    requests:
+      - {path: [/admin/1, /valid, /filter, /x/..%2Ffilter], expect: {status: {403: [0, 1], 500: [0, 1]}, backend: none}}
+
+  - name: readings-of-a-path
+    routes:
+      - rules:
+          - {name: admin, path: /admin}
+          - {path: /staff, policy: staff}
+          - {matches: [{path: {type: Exact, value: /@me}}], policy: staff}
+          - {matches: [{path: {value: /api}, method: DELETE}], policy: staff}
+          - {matches: [{path: {type: RegularExpression, value: "/v[0-9]/admin"}}], policy: staff}
+          - {service: other}
+    policies:
+      - {targets: [HTTPRoute/route-1/admin], allowList: [<net>.7]}
+      - {name: staff, allowList: [<net>.8]}
+    requests:
+      - {path: [//admin, /%61dmin, /x/../admin, /x/..%2Fadmin, "/admin;a", /admin%5Cx, /x/..%2Fstaff, /%40me, /v1/admin], expect: 403}
+      - {path: ["/v1;a/admin", /x/..%2Fv1/admin], expect: &stopped {status: {400: [0, 1], 403: [0, 1]}, backend: none}}
+      - {path: [/api/a, /x/..%2Fapi], method: DELETE, expect: *stopped}
+      - {path: /api/a, method: delete, expect: *stopped}
+      - {path: /admin/x%2F..%2F..%2Fstaff, source: 7, expect: {status: 400, backend: none}}
+      - {path: [/api/a, /home/a%2Fb, /administrator], expect: {backend: other}}
+
+  - name: streams-of-a-gateway
+    gateway: *streams
+    routes: *stream-routes
+    policies: [{targets: [Gateway/edge], allowList: [<net>.7]}]
+    findings: [RouteClosed]
+    requests:
+      - {<<: *tcp, expect: *refused}
+      - {<<: *tls, expect: *refused}
+
+  - name: streams
+    gateway: *streams
+    routes: *stream-routes
+    policies:
+      - {targets: [TCPRoute/tcp, TLSRoute/tls], denyList: [<client>]}
+      - {targets: [Gateway/edge], responseHeaders: [{name: X-From, value: gateway}]}
+    findings: [RouteClosed]
+    requests:
+      - {<<: *tcp, expect: *refused}
+      - {<<: *tls, expect: *refused}
+      - {<<: *tcp, port: 8091, expect: {backend: app}}
+
+  - name: access-annotation-on-a-route
+    routes: [{annotations: {haptic.rs/allow-list: 10.0.0.0/8}, rules: [{path: /admin}]}, *open]
+    policies: [{targets: [HTTPRoute/route-1], allowList: [<client>]}]
+    findings: [RouteClosed]
+    statuses: {httproutes/route-1: {Gateway/edge: Accepted=False}}
+    requests: [{path: /admin, expect: 403}]
+
+  - name: routes-without-the-library
+    without: &without [ingress-nginx, haproxytech, haproxy-ingress, nginx, annotations, annotation-routes, route-access, route-rules, route-policies]
+    gateway: {}
+    routes:
+      - {rules: [{name: admin, path: /admin}, {path: /filter, policy: policy-1}]}
+      - {rules: [{path: /external, filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: login, port: 9000}, http: {}}}]}]}
+      - *open
+    policies: [{targets: [HTTPRoute/route-1/admin, Gateway/edge/https], allowList: [<net>.7]}]
+    findings: [RouteClosed, InvalidValue annotations, UnsupportedValue ExternalAuth]
+    statuses: {haptic_routepolicies/policy-1: {HTTPRoute/route-1/admin: Accepted=False, Gateway/edge/https: Accepted=False}}
+    reload: true
+    requests:
+      - {path: [/admin, /x/..%2Fadmin, /filter], scheme: http, expect: 403}
+      - {path: /external, scheme: http, expect: {status: {401: [0, 1], 403: [0, 1], 500: [0, 1]}, backend: none}}
+      - {scheme: https, expect: 403}
+      - {scheme: http, expect: {backend: other}}
+
+  - name: ingress-without-the-library
+    without: *without
+    ingresses: [{paths: [/admin]}, {service: other}]
+    policies: [{targets: [Ingress/ingress-1], allowList: [<net>.7]}]
+    findings: [RouteClosed, InvalidValue]
+    reload: true
+    requests:
+      - {path: /admin, expect: 403}
+      - {path: /, expect: {backend: other}}
