@@ -39,7 +39,7 @@ impl Endpoint {
 
     /// Returns the receiver that the standard `OTEL_EXPORTER_OTLP_*` variables name, if any.
     ///
-    /// The exporter's own lookup would default to `localhost` and to JSON, ignore `grpc`, and quote passwords in errors.
+    /// The exporter's own lookup defaults to `localhost` and to JSON, ignores `grpc`, and quotes passwords in errors.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Self>, SetupError> {
         let first = |names: [&'static str; 2]| {
             names.into_iter().find_map(|name| Some((name, variable(name).filter(|value| !value.is_empty())?)))

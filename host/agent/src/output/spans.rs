@@ -136,6 +136,7 @@ impl<'a> Fields<'a> {
         self.raw("termination_state").filter(|state| state.starts_with(FAILED_STATES))
     }
 
+    /// Returns the key's first value.
     fn raw(&self, key: &str) -> Option<&'a str> {
         self.0.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
     }
@@ -144,7 +145,9 @@ impl<'a> Fields<'a> {
         Some(percent_decode(self.raw(key)?.as_bytes()).decode_utf8_lossy())
     }
 
+    /// Returns the sum of the key's values.
     fn number(&self, key: &str) -> Option<u64> {
-        self.raw(key)?.parse().ok()
+        let values = self.0.iter().filter(|(name, _)| *name == key);
+        values.filter_map(|(_, value)| value.parse::<u64>().ok()).reduce(u64::saturating_add)
     }
 }

@@ -21,12 +21,13 @@ pub(crate) struct SpanExport {
 // === impl SpanExport ===
 
 impl SpanExport {
-    /// Starts the exporter and adds its queue to `config`. Invalid variables are only logged, because they are no reason
-    /// to serve no traffic.
+    /// Starts the exporter and adds its queue to `config`. Invalid variables are only logged, because they must not
+    /// stop traffic.
     pub(crate) fn start(config: &mut AgentConfig) -> Self {
         let mut export = Self::default();
         if let Err(error) = export.spawn(config) {
-            tracing::error!(error = %ErrorChain(&error), "request spans cannot be exported; correct the OTEL_* variables");
+            let error = ErrorChain(&error);
+            tracing::error!(%error, "request spans cannot be exported; correct the OTEL_* variables");
         }
         export
     }

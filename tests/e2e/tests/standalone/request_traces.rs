@@ -80,10 +80,12 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, sink) = (Shop::open().await?, OtlpSink::start().await?);
     shop.add_libraries(&["gateway"])?;
     shop.add_gateway(GATEWAY_PORT)?;
+    // The timeout makes the request take a hop inside HAProxy, which must not show.
+    let rule = json!({ "backendRefs": [{ "name": "web", "port": 80 }], "timeouts": { "request": "30s" } });
     let route = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
         "metadata": { "name": "store", "namespace": "shop" },
-        "spec": { "parentRefs": [{ "name": "edge" }], "rules": [{ "backendRefs": [{ "name": "web", "port": 80 }] }] },
+        "spec": { "parentRefs": [{ "name": "edge" }], "rules": [rule] },
     });
     let down = service("down", SocketAddr::new(shop.address(60).parse()?, 9), None);
     let (site, broken) = (ingress("site", "a.test", "/", &[], "web"), ingress("broken", "b.test", "/", &[], "down"));
@@ -165,6 +167,7 @@ async fn traces(haproxy: HaproxyBuild) -> Result<()> {
     let span = span_for(&sink, "/gateway").await;
     assert_eq!((&span.trace, &span.id, &span.parent, &*context.flags), (&context.trace, &context.span, &None, "01"));
     assert_attributes(&span, &[("haptic.route", "HTTPRoute/shop/store"), ("network.protocol.version", "1.1")]);
+    assert_attributes(&span, &[("haproxy.backend", "shop__web_80"), ("haproxy.retries", "0")]);
 
     for (host, status, error) in [("b.test", "503", "503"), ("unknown.test", "404", "missing")] {
         shop.curl(host, &format!("/{status}")).send().await?;
