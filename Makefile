@@ -226,7 +226,7 @@ test-side: toolchain
 .PHONY: lint
 lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
-	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals core filter Map Regex -- charts/library-sources tests/tools
+	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources tests/tools
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
@@ -261,6 +261,8 @@ libraries: ## Pack charts/library-sources into charts/libraries
 
 .PHONY: generate
 generate: haproxies build-debug libraries ## Regenerate crds/, charts/libraries and the generated pages in docs/reference
+	@# The CRD of RoutePolicy comes from the libraries that the binary embeds.
+	$(MAKE) build-debug
 	$(DEBUG) crds --out crds
 	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: e2e/standalone
 
