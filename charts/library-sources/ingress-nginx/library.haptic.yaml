@@ -194,6 +194,6 @@ spec:
           # Logs and traces
           enable-access-log: {option: access-log, form: boolean, text: "`false` excludes the requests from the access log and the traffic metrics."}
           enable-rewrite-log: {class: no-effect, text: Rewrites are not logged.}
-          enable-opentelemetry: &tracing {class: unsupported, harmless: ["false"], text: HAProxy creates no spans. It passes trace headers on.}
+          enable-opentelemetry: &tracing {class: unsupported, harmless: ["false"], text: "Tracing applies to all routes. Use the setting `request_tracing`."}
           opentelemetry-trust-incoming-span: *tracing
           opentelemetry-operation-name: *tracing

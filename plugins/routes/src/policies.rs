@@ -10,7 +10,7 @@ mod tests;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use translation::{Finding, Metadata, Query, Result, Translation, parse, without_nulls};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, without_nulls};
 
 use crate::{
     annotations::{self, Origin, Settings, fields},
@@ -120,7 +120,14 @@ impl Reading {
     fn resolve(&mut self, translation: &mut Translation, namespace: &str) -> Result<Resolved> {
         for option in ["backend-ca-secret", "backend-client-secret"] {
             if let Some(Value::String(name)) = self.options.get_mut(option) {
+                let found =
+                    translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
                 *name = format!("{namespace}/{name}");
+                if found.is_null() {
+                    let (message, hint) =
+                        (format!("Secret {name} does not exist"), "create it; until then clients get 503");
+                    translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
+                }
             }
         }
         let mut given = self.options.clone();

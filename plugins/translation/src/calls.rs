@@ -16,6 +16,8 @@ pub enum Phase {
     Rendered,
     Deployed,
     Failed,
+    /// Some of the unit's joined map entries are dropped.
+    Partial,
 }
 
 impl Translation {

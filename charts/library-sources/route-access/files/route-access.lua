@@ -141,6 +141,7 @@ local function call_auth_service(request, auth)
     headers[name] = value ~= "" and { value } or nil
   end
   local method = auth.method or "GET"
+  if request.hidden_password then headers.authorization = { request.hidden_password } end
   if auth.only then method, headers = describe_request(request, auth.only, headers) end
   for name, text in pairs(auth.only and {} or AUTH_HEADERS) do set(name, text) end
   for _, block in ipairs(blocks) do
@@ -164,6 +165,14 @@ local function is_copied(auth, name, returned)
   return false
 end
 
+-- A header that an earlier authentication decides on stays as it is.
+local function may_copy(request, auth, name, returned)
+  for _, earlier in ipairs(request.authentications or {}) do
+    if is_copied(earlier.auth, name, earlier.headers[name:gsub("_", "-")]) then return false end
+  end
+  return is_copied(auth, name, returned)
+end
+
 local function check_external(request)
   local auth = request.policy.auth
   local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
@@ -179,7 +188,7 @@ local function check_external(request)
   end
   if status >= 200 and status < 300 then
     for name, values in pairs(headers) do
-      if is_copied(auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
+      if may_copy(request, auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
     end
     return 200
   end
@@ -209,7 +218,7 @@ end
 function access.enforce(request)
   local policy, innermost = request.policy, nil
   for name in pairs(policy.auth and policy.auth.copy and request.txn.http:req_get_headers() or {}) do
-    if is_copied(policy.auth, name) then request.txn.http:req_del_header(name) end
+    if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
   end
   if policy.auth or policy.certificate then
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
@@ -225,11 +234,17 @@ function access.enforce(request)
   local denied, challenge
   for _, check in ipairs({ check_addresses, check_password, check_external }) do
     local status, headers = check(request)
-    if status == 200 and policy.satisfy_any then return end
+    if status == 200 and policy.satisfy_any then
+      denied = nil
+      break
+    end
     if status and status ~= 200 then
       if not policy.satisfy_any then deny(request, status, headers) end
       if denied ~= 401 or headers and not challenge then denied, challenge = status, headers end
     end
   end
   if denied then deny(request, denied, challenge) end
+  if not policy.auth then return end
+  request.authentications = request.authentications or {}
+  table.insert(request.authentications, { auth = policy.auth, headers = request.auth_headers or {} })
 end

@@ -43,6 +43,18 @@ local function find_levels(request)
   return levels
 end
 
+-- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
+local function hide_password(request)
+  local header = request.txn.sf:req_fhdr("authorization")
+  for index, guard in ipairs(request.policy.guards or {}) do
+    if guard.basic and header:lower():find("^basic ") then
+      request.authorization = header
+      for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
+      return request:set_header("authorization")
+    end
+  end
+end
+
 local function forward_address(level)
   if not level.has_address then return end
   level:set_header("x-forwarded-for", level.client)
@@ -81,6 +93,7 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
   if policy.silent then txn:set_loglevel(-1) end
   request.levels = find_levels(request)
+  hide_password(request)
   forward_address(request.levels[1])
   for _, level in ipairs(request.levels) do
     if level.policy.certificate then
@@ -110,11 +123,6 @@ local function check_access(request)
     end
     if level.is_inner then forward_address(level) end
     access.enforce(level)
-    if level ~= request and level.policy.basic and request.user then
-      -- Later passwords need the header, but no other service may get it.
-      request.authorization = request.authorization or request:header("authorization")
-      request:set_header("authorization")
-    end
   end
   if request.policy.guards then request.txn:set_var("txn.guards_passed", 1) end
 end

@@ -205,7 +205,10 @@ local VARIABLES = {
     return Request.encode("-----BEGIN CERTIFICATE-----\n" .. lines .. "-----END CERTIFICATE-----\n", "[^%w._~-]")
   end),
 }
-function VARIABLES.ssl_client_verify(request) return request.verified and "SUCCESS" or "NONE" end
+function VARIABLES.ssl_client_verify(request)
+  local has_failed = request.txn:get_var("txn.listener") and request.txn.sf:ssl_c_used() == "1"
+  return request.verified and "SUCCESS" or has_failed and "FAILED" or "NONE"
+end
 function VARIABLES.https(request) return request.txn:get_var("txn.scheme") == "https" and "on" end
 function VARIABLES.server_protocol(request) return "HTTP/" .. request.txn.sf:req_ver() end
 function VARIABLES.request_uri(request) return request.target end
@@ -215,7 +218,7 @@ function VARIABLES.args(request) return request.query end
 function VARIABLES.is_args(request) return request.query ~= "" and "?" end
 function VARIABLES.remote_addr(request) return request.client end
 function VARIABLES.remote_user(request) return request.user end
-function VARIABLES.namespace(request) return request.txn:get_var("txn.route"):match("^[^/]*") end
+function VARIABLES.namespace(request) return checks.tenant(request.txn:get_var("txn.route")) end
 function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
 function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
 -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
@@ -392,7 +395,7 @@ function Request:subrequest(destination, method, headers, page)
   headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
   max_subrequests = max_subrequests or math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE)
   headers["x-haptic-internal"] = { table.concat({
-    token, destination.backend, method, page and "page=1" or "-", self.txn:get_var("txn.route"):match("^.*/"), max_subrequests,
+    token, destination.backend, method, page and "page=1" or "-", self:variable("namespace") .. "/", max_subrequests,
   }, "|") }
   if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
   local response = core.httpclient():get({

@@ -106,6 +106,8 @@ impl Route<'_> {
             let status = ParentStatus { entry, label, problem: None, unusable: None };
             let failed = json!({ "type": ACCEPTED, "status": "False", "reason": Reason::UnsupportedValue });
             translation.status(Phase::Failed, status.with(json!([failed])));
+            let partial = json!({ "type": "PartiallyInvalid", "status": "True", "reason": Reason::UnsupportedValue });
+            translation.status(Phase::Partial, status.with(json!([partial])));
             served.push((reference, parent, policies, status));
         }
         let (mut parents, mut attachments) = (Vec::new(), Vec::<Attachment>::new());

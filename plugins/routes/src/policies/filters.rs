@@ -61,13 +61,16 @@ impl ReservedHeaders {
             names.extend(of_side.into_iter().flat_map(listed).map(normalized));
         }
         self.0[0].extend(listed("auth-response-headers").filter(|name| *name != "*").map(normalized));
+        let has_hsts = options.get("hsts").is_some_and(|value| value != "false");
+        self.0[1].extend(has_hsts.then(|| "strict-transport-security".to_owned()));
         self.0[0].extend(options.contains_key("client-ca-secret").then(|| "ssl-client-*".to_owned()));
     }
 
     /// Removes the edits of these headers from some options, and returns their names.
     pub(super) fn remove_from_options(&self, options: &mut OptionMap) -> Vec<String> {
         let mut removed = Vec::new();
-        for (side, option) in HEADER_OPTIONS.iter().enumerate().flat_map(|(side, it)| it.map(|it| (side, it))) {
+        let edits = HEADER_OPTIONS.iter().enumerate().flat_map(|(side, it)| it.map(|it| (side, it)));
+        for (side, option) in edits.chain([(0, "auth-response-headers")]) {
             let Some(items) = options.get_mut(option).and_then(Value::as_array_mut) else { continue };
             let edits = items.extract_if(.., |item| self.has(side, name_of(item)));
             removed.extend(edits.map(|item| name_of(&item).to_owned()));

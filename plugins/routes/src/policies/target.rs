@@ -39,6 +39,8 @@ const INGRESS_OPTIONS: [(&str, &str); 7] = [
 
 /// The options of a rule, and the guards around them.
 struct Layers {
+    /// The access control of the setting `default_annotations`.
+    default: Policy,
     guards: Vec<Guard>,
     own: Reading,
     effect: Effect,
@@ -98,6 +100,30 @@ fn use_listener_ca(options: &mut OptionMap) {
     }
 }
 
+/// Returns the default access control. It keeps its authentication if any object wants that.
+fn take_default(readings: &[Reading], request: &mut Request) -> Policy {
+    let choices = readings.iter().filter_map(|reading| reading.options.get("default-auth")?.as_bool());
+    std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
+}
+
+/// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
+/// authentication copies their headers. Otherwise a client's own are removed.
+fn take_unused_auth(options: &mut OptionMap, default: &mut Policy) -> Result<Vec<String>> {
+    let mut unused: Vec<_> = options.keys().filter(|name| name.starts_with("auth-")).cloned().collect();
+    let mut headers = Options::read(options)?.auth_response_headers.unwrap_or_default();
+    options.retain(|name, _| !unused.contains(name));
+    if let Some(auth) = default.auth.as_mut().filter(|_| !headers.is_empty()) {
+        auth.copy.get_or_insert_default().append(&mut headers);
+        unused.retain(|name| name != "auth-response-headers");
+    }
+    headers.retain(|name| !name.ends_with('*'));
+    if !headers.is_empty() {
+        let removed = options.entry("remove-request-headers").or_insert(json!([]));
+        removed.as_array_mut().into_iter().for_each(|names| names.extend(headers.iter().map(|name| json!(name))));
+    }
+    Ok(unused)
+}
+
 /// Returns the match in the form that an Ingress has, in which a pattern is the path.
 fn as_path(matching: &Match) -> Match {
     let pattern = matching.tests.iter().find(|test| matches!(test, Test(Subject::Path, _, Operator::Matches, _)));
@@ -113,10 +139,18 @@ impl Layers {
         let (mut effect, mut guards, mut reserved, mut edits) =
             (Effect::default(), Vec::new(), ReservedHeaders::default(), Vec::new());
         let mut identity = Vec::new();
+        let mut default = take_default(&readings, request);
+        let mut has_outer_auth = default.auth.is_some();
         for reading in &mut readings {
             use_listener_ca(&mut reading.options);
             edits.extend(reserved.remove_from_options(&mut reading.options));
             reserved.add(&reading.options);
+            if reading.options.contains_key("auth-url") {
+                has_outer_auth = true;
+                continue;
+            }
+            let unused = take_unused_auth(&mut reading.options, &mut default)?.into_iter().filter(|_| has_outer_auth);
+            effect.limited.extend(unused.map(|it| format!("{} of a RoutePolicy, which has no authUrl", path_of(&it))));
         }
         edits.extend(reserved.remove_from_filters(&mut request.filters));
         let mut own = readings.pop().unwrap_or_default();
@@ -146,7 +180,7 @@ impl Layers {
         });
         filters::remove_overridden(&mut own.options, &request.filters);
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
-        Ok(Self { guards, own, effect })
+        Ok(Self { default, guards, own, effect })
     }
 
     fn add_backend(&mut self, translation: &mut Translation, request: &Request) -> Result<()> {
@@ -188,7 +222,7 @@ impl Layers {
 
     fn add_targets(&mut self, request: &Request, settings: &Settings) -> Result<()> {
         let (options, references) = (&Options::read(&self.own.options)?, &self.own.resolved);
-        let default = &request.defaults[usize::from(options.default_auth == Some(false))];
+        let default = &self.default;
         let has_blocks = [&default.server, &default.location] != [&Block::default(); 2];
         // The access rules of the default's blocks belong to the first guard.
         self.guards.splice(..0, Some(Guard::from(default.clone())).filter(|it| has_blocks || *it != Guard::default()));
