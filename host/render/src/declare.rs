@@ -11,8 +11,8 @@ use haptic_model::{Finding, ObjectKey, ObjectRef, StatusLayer, StatusPhase, Stat
 use minijinja::{Environment, Value, value::Kwargs};
 use serde_json::json;
 
-use crate::WriteAccess;
-pub(crate) use index::DeclarationIndex;
+use crate::{Installation, WriteAccess};
+pub(crate) use index::{DeclarationIndex, Losses};
 
 /// The declarations of one unit, or of the templates outside of units.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -37,6 +37,8 @@ struct StatusClaim {
     key: ObjectKey,
     subject: StatusSubject,
     layer: StatusLayer,
+    /// Whether the layer, whose phase is `Failed`, applies only while other joined entries of the unit remain.
+    is_partial: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -64,8 +66,8 @@ pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>
         env.add_function("keep_resources", object::keep_resources);
     }
     if is_free("installation") {
-        let installation = &access.installation;
-        let value = json!({ "namespace": &*installation.namespace, "standalone": installation.standalone });
+        let Installation { namespace, standalone, ingress_status } = &access.installation;
+        let value = json!({ "namespace": &**namespace, "standalone": standalone, "ingress_status": ingress_status });
         env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
     }
 }

@@ -74,8 +74,9 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "map_entry",
-        "map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false): adds a line to a \
-         map, or with `join` a part of a line; a key may be a list of parts; with `yields`, any other claim of the key wins",
+        "map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false, overflow=none, \
+         order_below_guards=none): adds a line to a map, or with `join` a part of a line; a key may be a list of parts; \
+         with `yields`, any other claim of the key wins",
     ),
     ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
     ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
@@ -102,7 +103,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ),
     (
         "status",
-        "status(object, fields, when=\"rendered\"): declares status fields for the phase rendered, deployed or failed",
+        "status(object, fields, when=\"rendered\"): declares status fields for the phase rendered, deployed, failed or partial",
     ),
     (
         "try_part",

@@ -21,6 +21,9 @@ pub(crate) struct MapClaim {
     /// The separator, if the claim shares the key with others.
     pub(crate) join: Option<char>,
     pub(crate) order: Box<[Part]>,
+    /// The order that applies instead if the claim would otherwise precede an older guard.
+    pub(crate) order_below_guards: Option<Box<[Part]>>,
+    pub(crate) overflow: Option<Arc<Overflow>>,
     pub(crate) backends: Option<BackendNames>,
     /// Whether the entry restricts access.
     pub(crate) guard: bool,
@@ -30,11 +33,22 @@ pub(crate) struct MapClaim {
     pub(crate) writer: Option<Arc<str>>,
 }
 
+/// How a joined line continues in other entries if it is too long.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Overflow {
+    /// The text before the key of each such entry.
+    pub(crate) prefix: String,
+    /// The last part of the line if claims are skipped.
+    pub(crate) skipped: String,
+}
+
 pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let key: Value = kwargs.get("key")?;
     let value: Value = kwargs.get("value")?;
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
+    let order_below_guards = kwargs.get::<Option<Value>>("order_below_guards")?.map(sort_key).transpose()?;
+    let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|it| overflow(&it, join)).transpose()?;
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
     let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
     let yields = kwargs.get::<Option<Value>>("yields")?.is_some_and(|yields| yields.is_true());
@@ -54,7 +68,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
         let plain = MapClaim::plain(map, key.into(), value.into());
-        let claim = MapClaim { join, order, backends, guard, yields, writer, ..plain };
+        let claim = MapClaim { join, order, order_below_guards, overflow, backends, guard, yields, writer, ..plain };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -71,6 +85,19 @@ fn separator(join: &str) -> Result<char, Cause> {
     }
 }
 
+fn overflow(fields: &Value, join: Option<char>) -> Result<Arc<Overflow>, Cause> {
+    let text = |name: &str| {
+        let text = fields.get_attr(name).ok()?.as_str()?.to_owned();
+        let separator = join?;
+        text.chars().all(|c| c.is_ascii_graphic() && c != separator).then_some(text)
+    };
+    match (text("prefix"), text("skipped")) {
+        (Some(prefix), Some(skipped)) => Ok(Arc::new(Overflow { prefix, skipped })),
+        _ => Err(Cause::usage("`overflow` needs `join`, and a map with the words `prefix` and `skipped`")
+            .hint("neither may contain white space or the separator")),
+    }
+}
+
 /// Returns the distinct names in order, or `None` if there are none.
 pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<BackendNames> {
     let mut names: Vec<_> = names.collect();
@@ -83,7 +110,7 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        let (join, order, backends, guard, yields, writer) = Default::default();
-        Self { map, key, value, join, order, backends, guard, yields, writer }
+        let (join, order, order_below_guards, overflow, backends, guard, yields, writer) = Default::default();
+        Self { map, key, value, join, order, order_below_guards, overflow, backends, guard, yields, writer }
     }
 }

@@ -2,6 +2,7 @@
 
 mod crt_lists;
 mod files;
+mod joined;
 mod keys;
 mod patch;
 mod text;
@@ -40,7 +41,7 @@ pub(super) struct SharedFiles {
     /// The maps that exist even without claims, and whether each is ordered.
     declared_maps: BTreeMap<FilePath, bool>,
     pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
-    /// The subset of `resolved_keys` with rejected claims.
+    /// The subset of `resolved_keys` with rejected or demoted claims.
     keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
@@ -146,7 +147,13 @@ fn merge_maps(
             let origin = unit.map_or(&outside, |unit| &unit.origin);
             Some(Line { key, value, backends: backends.as_ref(), guard: *guard, origin })
         });
-        let lines = if ordered { ordered_lines(&keys, &unit_order) } else { lines.collect() };
+        let lines = if ordered {
+            ordered_lines(&keys, &unit_order)
+        } else {
+            let mut lines: Vec<_> = lines.chain(keys.values().flat_map(|key| key.fragments())).collect();
+            lines.sort_by_key(|line| line.key);
+            lines
+        };
         merged.add_map(path, ordered, &lines, earlier);
     }
     Ok(())
@@ -221,10 +228,15 @@ impl SharedFiles {
         self.keys_with_findings.values().flat_map(|key| &key.rejected)
     }
 
+    /// Returns the map claims that rank lower than they asked for, each with the reason.
+    pub(super) fn demoted_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
+        self.keys_with_findings.values().flat_map(|key| &key.demoted)
+    }
+
     /// Remembers the claims of a map key, or forgets them.
     fn set_key(&mut self, map: &FilePath, key: &Arc<str>, resolved: Option<&Arc<ResolvedKey>>) {
         let name = (map.clone(), Arc::clone(key));
-        match resolved.filter(|resolved| !resolved.rejected.is_empty()) {
+        match resolved.filter(|resolved| resolved.has_findings()) {
             Some(resolved) => self.keys_with_findings.insert(name, Arc::clone(resolved)),
             None => self.keys_with_findings.remove(&name),
         };

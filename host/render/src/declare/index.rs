@@ -36,10 +36,22 @@ pub(crate) struct DeclarationIndex {
     protections: OrdMap<Arc<str>, usize>,
     /// The units that are skipped because they failed.
     failed_units: OrdSet<Arc<str>>,
-    /// The message for each unit whose `failed` statuses apply.
-    failures: BTreeMap<Arc<str>, String>,
+    /// The units whose `failed` or `partial` statuses apply.
+    failures: BTreeMap<Arc<str>, Failure>,
     conflicts: OrdMap<ObjectKey, Vec<Finding>>,
     declarations: Declarations,
+}
+
+/// The parts of joined map lines that the merge has changed, each with its unit and the reason.
+pub(crate) struct Losses<'a> {
+    pub(crate) dropped: Vec<(&'a Arc<str>, &'a Finding)>,
+    pub(crate) demoted: Vec<(&'a Arc<str>, &'a Finding)>,
+}
+
+#[derive(Clone, PartialEq)]
+struct Failure {
+    message: String,
+    is_partial: bool,
 }
 
 #[derive(Clone, PartialEq)]
@@ -60,12 +72,11 @@ struct Touched {
 
 impl DeclarationIndex {
     /// Returns the index for a new render. `steps` lead from this index's units to the new ones, if they are known.
-    /// `dropped` are the units that are not skipped but lost a part of their output in the merge.
-    pub(crate) fn update<'a>(
+    pub(crate) fn update(
         self,
         outcome: &SessionOutput,
         steps: Option<&[UnitChange]>,
-        dropped: impl Iterator<Item = (&'a Arc<str>, &'a Finding)>,
+        losses: &Losses<'_>,
         sensitive: &SensitivePaths,
     ) -> Self {
         let mut index = if steps.is_some() { self } else { Self::default() };
@@ -88,7 +99,7 @@ impl DeclarationIndex {
             top_level.map(|declared| Claimant { precedence: Precedence::default(), object: None, declared });
         index.set(&TOP_LEVEL.into(), top_level, &mut touched);
 
-        let failures = index.failure_messages(dropped, sensitive);
+        let failures = index.find_failures(losses, sensitive);
         let earlier = std::mem::replace(&mut index.failures, failures);
         let differs = |unit: &&Arc<str>| earlier.get(*unit) != index.failures.get(*unit);
         for unit in earlier.keys().chain(index.failures.keys()).filter(differs) {
@@ -120,23 +131,39 @@ impl DeclarationIndex {
         self.conflicts.values().flatten()
     }
 
-    /// Returns the message of each failed unit that declares a status, masked like the finding itself.
-    fn failure_messages<'a>(
-        &self,
-        dropped: impl Iterator<Item = (&'a Arc<str>, &'a Finding)>,
-        sensitive: &SensitivePaths,
-    ) -> BTreeMap<Arc<str>, String> {
-        let mut messages = BTreeMap::new();
-        let mut add = |unit: &Arc<str>, dropped: Option<&Finding>| {
+    /// Returns the failure of each unit that declares a status. Its message is masked like the finding itself.
+    fn find_failures(&self, losses: &Losses<'_>, sensitive: &SensitivePaths) -> BTreeMap<Arc<str>, Failure> {
+        let (mut failures, emptied) = (BTreeMap::new(), self.emptied_units(losses));
+        let failed = self.failed_units.iter().map(|unit| (unit, None, false));
+        let dropped = losses.dropped.iter().map(|(unit, finding)| (*unit, Some(*finding), false));
+        let demoted = losses.demoted.iter().map(|(unit, finding)| (*unit, Some(*finding), true));
+        for (unit, loss, is_demoted) in failed.chain(dropped).chain(demoted) {
             let declared = self.by_unit.get(unit).map(|claimant| &*claimant.declared);
-            let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else { return };
-            let Some(mut finding) = declared.failure.as_deref().or(dropped).cloned() else { return };
+            let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else { continue };
+            let remains = declared.failure.is_none() && !emptied.contains(unit);
+            let is_partial = remains && declared.statuses.iter().any(|claim| claim.is_partial);
+            if failures.contains_key(unit) || (is_demoted && !is_partial) {
+                continue;
+            }
+            let Some(mut finding) = declared.failure.as_deref().or(loss).cloned() else { continue };
             sensitive.mask(std::slice::from_mut(&mut finding));
-            messages.entry(Arc::clone(unit)).or_insert(finding.message);
-        };
-        self.failed_units.iter().for_each(|unit| add(unit, None));
-        dropped.for_each(|(unit, finding)| add(unit, Some(finding)));
-        messages
+            failures.insert(Arc::clone(unit), Failure { message: finding.message, is_partial });
+        }
+        failures
+    }
+
+    /// Returns the units that have lost all their parts of joined lines.
+    fn emptied_units(&self, losses: &Losses<'_>) -> BTreeSet<&Arc<str>> {
+        if losses.dropped.is_empty() {
+            return BTreeSet::new();
+        }
+        let mut dropped = BTreeMap::<&Arc<str>, usize>::new();
+        for (unit, _) in &losses.dropped {
+            *dropped.entry(unit).or_default() += 1;
+        }
+        let joined = |unit: &UnitOutput| unit.claims.map_entries.iter().filter(|claim| claim.join.is_some()).count();
+        let units = self.units.iter().filter_map(|unit| Some((unit.origin.unit.as_ref()?, unit)));
+        units.filter(|(key, unit)| dropped.get(key).is_some_and(|it| *it >= joined(unit))).map(|(key, _)| key).collect()
     }
 
     fn set_unit(&mut self, unit: &UnitOutput, touched: &mut Touched) {
@@ -204,8 +231,10 @@ impl DeclarationIndex {
             let failure = self.failures.get(unit);
             for claim in claimant.declared.statuses.iter().filter(|claim| claim.key == *key) {
                 layers.push(match (claim.layer.phase, failure) {
-                    (StatusPhase::Failed, None) => continue,
-                    (StatusPhase::Failed, Some(message)) => with_default_message(&claim.layer, message),
+                    (StatusPhase::Failed, Some(failure)) if failure.is_partial == claim.is_partial => {
+                        with_default_message(&claim.layer, &failure.message)
+                    }
+                    (StatusPhase::Failed, _) => continue,
                     _ => claim.layer.clone(),
                 });
                 subject.get_or_insert(&claim.subject);

@@ -22,12 +22,14 @@ use crate::{
 const MAX_MESSAGE_BYTES: usize = 32_768;
 
 pub(super) fn status(access: &WriteAccess, object: &Value, fields: &Value, kwargs: &Kwargs) -> Result<Value, Error> {
-    let phase = match kwargs.get::<Option<&str>>("when")? {
+    let when = kwargs.get::<Option<&str>>("when")?;
+    let phase = match when {
         None | Some("rendered") => StatusPhase::Rendered,
         Some("deployed") => StatusPhase::Deployed,
-        Some("failed") => StatusPhase::Failed,
+        Some("failed" | "partial") => StatusPhase::Failed,
         Some(other) => {
-            return Err(Cause::usage(format!("`{other}` is not a phase: use rendered, deployed or failed")).into());
+            let message = format!("`{other}` is not a phase: use rendered, deployed, failed or partial");
+            return Err(Cause::usage(message).into());
         }
     };
     kwargs.assert_all_used()?;
@@ -47,7 +49,8 @@ pub(super) fn status(access: &WriteAccess, object: &Value, fields: &Value, kwarg
     }
     for_each_condition(&mut fields, &mut |condition| complete(condition, subject.generation))?;
     let key = ObjectKey::new(&settings.resource.name, &subject.object);
-    let claim = StatusClaim { key, subject, layer: StatusLayer { phase, fields: Arc::new(fields) } };
+    let layer = StatusLayer { phase, fields: Arc::new(fields) };
+    let claim = StatusClaim { key, subject, layer, is_partial: when == Some("partial") };
     with(|session| session.records().declared.statuses.push(claim))?;
     Ok(safe(""))
 }

@@ -120,6 +120,25 @@ fn failed_status_applies_while_a_joined_claim_is_dropped() {
 }
 
 #[test]
+fn partial_status_replaces_the_failed_one_while_other_joined_claims_remain() {
+    let partial = r#"{{ status(item, {"partial": 1}, when="partial") }}"#;
+    let claims =
+        "{% for key in item.entries %}{{ map_entry('m.map', key=key, value='x' * 8000, join='^') }}{% endfor %}";
+    let fixture = fixture(&format!("{PHASES}{partial}{claims}"));
+    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    for (keys, expected) in
+        [(json!(["k", "l"]), &["partial"][..]), (json!(["k"]), &["conditions"]), (json!(["l"]), &[])]
+    {
+        let mut things = [thing("a", 0), thing("b", 0)];
+        (things[0]["entries"], things[1]["entries"]) = (json!(["k"]), keys);
+        let rendered = renderer.render(&inputs(&mut store, &things), &mut memo).unwrap();
+        let layers = &rendered.declarations.statuses.get_max().unwrap().1.layers;
+        let failed = layers.iter().filter(|layer| layer.phase == StatusPhase::Failed);
+        assert_eq!(failed.flat_map(|layer| layer.fields.keys()).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn failed_part_withdraws_its_declarations() {
     let rendered =
         fixture(&format!("{{% call try_part() %}}{PHASES}{CONFIG_MAP}{{{{ fail('x') }}}}{{% endcall %}}")).render(ONE);

@@ -1,5 +1,7 @@
 //! Tests map entries with `join`, `order` and `backends`.
 
+use std::collections::BTreeMap;
+
 use haptic_model::{Entries, FindingCode, Rendered, Severity};
 use serde_json::{Value, json};
 
@@ -160,4 +162,63 @@ fn a_yielding_claim_applies_only_while_it_is_the_oldest_and_no_other_kind_exists
         assert_eq!(text(rendered, "maps/m.map").trim(), expected);
         assert!(rendered.findings.is_empty(), "{:?}", findings(rendered));
     }
+}
+
+const OVERFLOWING: &str = "{% for value in item.parts %}{{ map_entry('m.map', key=item.key | default('k'), value=value, \
+                           join='^', guard=item.guard is true, overflow={'prefix': '?', 'skipped': 'full'}) }}{% endfor %}";
+
+/// Returns the parts of the line `k`, from its fragments if it has any.
+fn parts_of_line(rendered: &Rendered) -> Vec<String> {
+    let map = text(rendered, "maps/m.map");
+    let lines: BTreeMap<_, _> = map.lines().filter_map(|line| line.split_once(' ')).collect();
+    assert!(map.lines().is_sorted() && map.lines().all(|line| line.len() <= 15_000));
+    let pages = lines["k"].split('^').map(|part| part.strip_prefix('?').map_or(part, |key| lines[key]));
+    pages.flat_map(|page| page.split('^')).map(str::to_owned).collect()
+}
+
+#[test]
+fn a_line_overflows_into_fragments_that_leave_with_it() {
+    let parts = |name: &str, count: usize| (0..count).map(|it| format!("{name}{it:099}")).collect::<Vec<_>>();
+    let step = |young: usize, old: usize| {
+        let other = json!({ "key": "other", "parts": parts("a", old) });
+        things(&[json!({ "parts": parts("b", young) }), json!({ "parts": parts("a", old) }), other])
+    };
+    let sizes = [(1, 1), (400, 1), (400, 300), (401, 300), (0, 300), (1, 2)];
+    let steps = sizes.map(|(young, old)| step(young, old));
+    let fixture = Fixture::new(EACH, &[("unit", OVERFLOWING)]);
+    let rendered = history(&fixture, &steps.each_ref().map(Vec::as_slice));
+    for ((rendered, (young, old)), step) in rendered.iter().zip(sizes).zip(&steps) {
+        assert_eq!(parts_of_line(rendered), [parts("a", old), parts("b", young)].concat());
+        assert_eq!((&rendered.plan, rendered.findings.len()), (&history(&fixture, &[step])[0].plan, 0));
+    }
+    assert_eq!(text(&rendered[5], "maps/m.map").lines().count(), 2);
+}
+
+#[test]
+fn a_full_line_ends_with_the_replacement_of_its_skipped_claims() {
+    for (length, fitting) in [(10, 4096), (14_000, 128)] {
+        let old = json!({ "parts": vec!["a".repeat(length); fitting] });
+        let step = things(&[json!({ "parts": ["b".repeat(length)], "guard": true }), old]);
+        let rendered = history(&Fixture::new(EACH, &[("unit", OVERFLOWING)]), &[&step]).remove(0);
+        assert_eq!(parts_of_line(&rendered)[fitting..], ["full"]);
+        assert_eq!(errors(&rendered), [("t0", FindingCode::UnsafeValue)]);
+        let Entries::Map { entries, .. } = &rendered.plan.files["maps/m.map"].entries else { panic!("not a map") };
+        assert!(entries.iter().all(|entry| entry.guard == (&*entry.key == "k")));
+    }
+}
+
+#[test]
+fn only_the_older_guard_of_another_object_demotes_a_claim() {
+    let claim = "{% for value in item.parts %}{{ map_entry('m.map', key='k', value=value, join='^', guard=value == 'guard', \
+                 order=[value != 'first'], order_below_guards=[1] if value == 'first' else none) }}{% endfor %}";
+    let step = |young: &[&str], old: &[&str]| things(&[json!({ "parts": young }), json!({ "parts": old })]);
+    let steps = [
+        step(&["first"], &["open"]),
+        step(&["first"], &["guard"]),
+        step(&["guard"], &["first"]),
+        step(&["guard", "first"], &[]),
+    ];
+    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    let results = rendered.iter().map(|it| format!("{} {}", text(it, "maps/m.map").trim(), it.findings.len()));
+    assert!(results.eq(["k first^open 0", "k guard^first 1", "k first^guard 0", "k first^guard 0"]));
 }

@@ -5,9 +5,9 @@ use std::{cell::OnceCell, cmp::Ordering, collections::HashMap, sync::Arc};
 use haptic_model::{BackendNames, Finding, FindingCode, Origin};
 use imbl::{OrdMap, Vector};
 
-use super::{Line, TopLevel};
+use super::{Line, TopLevel, joined::JoinedLine};
 use crate::{
-    map_entry::{MapClaim, backend_names},
+    map_entry::{MapClaim, Overflow, backend_names},
     records::{Precedence, UnitOutput},
     sink,
 };
@@ -20,7 +20,7 @@ const MAX_JOINED_LINE: usize = 15_000;
 pub(in crate::assemble) type ResolvedKeys = OrdMap<Arc<str>, Arc<ResolvedKey>>;
 
 /// A claim and its claimant.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(in crate::assemble) struct KeyClaim {
     pub(in crate::assemble) claim: MapClaim,
     pub(in crate::assemble) origin: Arc<Origin>,
@@ -38,7 +38,9 @@ pub(in crate::assemble) struct ResolvedKey {
     pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
     /// The claims that lost, each with the reason.
     pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
-    value: Arc<str>,
+    /// The claims whose `order_below_guards` applies, each with the reason.
+    pub(super) demoted: Vec<(Arc<KeyClaim>, Finding)>,
+    line: JoinedLine,
     backends: Option<BackendNames>,
     guard: bool,
 }
@@ -59,15 +61,14 @@ pub(super) fn is_simple(claim: &MapClaim, top_level: &TopLevel) -> bool {
 pub(super) fn ordered_lines<'a>(keys: &'a ResolvedKeys, units: &UnitOrder<'_>) -> Vec<Line<'a>> {
     let mut lines: Vec<_> = keys.values().filter_map(|key| key.accepted.first().zip(key.line())).collect();
     lines.sort_by(|(a, _), (b, _)| a.claim.order.cmp(&b.claim.order).then_with(|| units.compare(a, b)));
-    lines.into_iter().map(|(_, line)| line).collect()
+    lines.into_iter().map(|(_, line)| line).chain(keys.values().flat_map(|key| key.fragments())).collect()
 }
 
-/// Joins the values of claims that are sorted by age.
-fn joined(claims: &[Arc<KeyClaim>], separator: char) -> Arc<str> {
-    let mut claims: Vec<&MapClaim> = claims.iter().map(|it| &it.claim).collect();
-    claims.sort_by(|a, b| a.order.cmp(&b.order));
-    let values: Vec<&str> = claims.into_iter().map(|claim| &*claim.value).collect();
-    values.join(&separator.to_string()).into()
+/// Returns claims that are sorted by age in line order.
+fn in_line_order(claims: &[Arc<KeyClaim>]) -> Vec<Arc<KeyClaim>> {
+    let mut claims = claims.to_vec();
+    claims.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
+    claims
 }
 
 // === impl ResolvedKey ===
@@ -77,6 +78,7 @@ impl ResolvedKey {
     pub(super) fn new(claims: Vec<Arc<KeyClaim>>, top_level: &TopLevel) -> Self {
         let mut key = Self::default();
         let mut length = claims.first().map_or(0, |first| first.claim.key.len());
+        let overflow = claims.iter().find_map(|it| it.claim.overflow.clone());
         let having = |yields: bool| claims.iter().filter(move |it| it.claim.yields == yields);
         for next in having(false).chain(having(true)) {
             let MapClaim { value, join, yields, .. } = &next.claim;
@@ -85,7 +87,8 @@ impl ResolvedKey {
             }
             let joined_length =
                 length + value.len() + join.filter(|_| !key.accepted.is_empty()).map_or(1, char::len_utf8);
-            match next.rejection(key.accepted.first().map(Arc::as_ref), joined_length, top_level) {
+            let limited_length = overflow.is_none().then_some(joined_length);
+            match next.rejection(key.accepted.first().map(Arc::as_ref), limited_length, top_level) {
                 Some(finding) => key.reject(next, finding),
                 None => {
                     key.accepted.push(Arc::clone(next));
@@ -94,7 +97,7 @@ impl ResolvedKey {
             }
         }
         key.claims = claims;
-        key.build_line(top_level);
+        key.build_line(overflow.as_deref(), top_level);
         key
     }
 
@@ -103,35 +106,79 @@ impl ResolvedKey {
     }
 
     /// Builds the line from the accepted claims, which are still sorted by age.
-    fn build_line(&mut self, top_level: &TopLevel) {
+    fn build_line(&mut self, overflow: Option<&Overflow>, top_level: &TopLevel) {
         let Some(oldest) = self.accepted.first().cloned() else { return };
         let MapClaim { map, key, value, join, .. } = &oldest.claim;
-        self.value = join.map_or_else(|| Arc::clone(value), |separator| joined(&self.accepted, separator));
         if let Some(separator) = *join {
-            self.avoid_quarantine(separator, |line| top_level.quarantined.entry(map, key, line));
+            self.demote();
+            let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
+            let join = |claims: &[Arc<KeyClaim>]| JoinedLine::new(&in_line_order(claims), separator, overflow, limit);
+            self.line = join(&self.accepted);
+            self.avoid_quarantine(join, |line| {
+                let fragments = line.fragments.iter().map(|fragment| (&fragment.key, &fragment.value));
+                fragments
+                    .chain([(key, &line.value)])
+                    .find_map(|(key, value)| top_level.quarantined.entry(map, key, value))
+            });
         }
         let backends = self.accepted.iter().flat_map(|it| it.claim.backends.iter().flat_map(|names| names.iter()));
         self.backends = backend_names(backends.cloned());
         self.guard = self.accepted.iter().any(|it| it.claim.guard);
-        if join.is_some() {
-            self.accepted.sort_by(|a, b| a.claim.order.cmp(&b.claim.order));
-        } else {
-            self.accepted.truncate(1);
+        if join.is_none() {
+            self.line.value = Arc::clone(value);
+            return self.accepted.truncate(1);
+        }
+        self.accepted = in_line_order(&self.accepted);
+        for skipped in self.accepted.split_off(self.line.count) {
+            let message = format!("its part of {} is skipped: the parts before it fill the line", skipped.entry_name());
+            let finding = Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
+            self.reject(&skipped, finding.hint("reduce the number of objects that share this key"));
+        }
+    }
+
+    /// Applies `order_below_guards` to each claim that would otherwise precede the older guard of another unit.
+    fn demote(&mut self) {
+        // The oldest guard of each order.
+        let mut guards: Vec<Arc<KeyClaim>> = Vec::new();
+        for next in &mut self.accepted {
+            if let Some(lower) = next.claim.order_below_guards.clone()
+                && let Some(guard) = guards.iter().find(|it| {
+                    it.origin.unit != next.origin.unit && next.claim.order < it.claim.order && it.claim.order <= lower
+                })
+            {
+                let message = format!(
+                    "its part of {} ranks below that of {}, which is older and restricts access",
+                    next.entry_name(),
+                    guard.claimant()
+                );
+                let finding = Finding::warning(FindingCode::RouteConflict, message)
+                    .about(next.origin.object.clone())
+                    .hint("move it into that object, restrict its access too, or make it more specific");
+                Arc::make_mut(next).claim.order = lower;
+                self.demoted.push((Arc::clone(next), finding));
+            }
+            if next.claim.guard && guards.iter().all(|it| it.claim.order != next.claim.order) {
+                guards.push(Arc::clone(next));
+            }
         }
     }
 
     /// Skips claims until the line is not quarantined. A rejection does not identify the claim that caused it, so each
     /// further rejection of the line skips the next older claim instead.
-    fn avoid_quarantine<'a>(&mut self, separator: char, rejection: impl Fn(&str) -> Option<&'a Finding>) {
-        while let Some((youngest, finding)) = self.accepted.len().checked_sub(1).zip(rejection(&self.value)) {
+    fn avoid_quarantine<'a>(
+        &mut self,
+        join: impl Fn(&[Arc<KeyClaim>]) -> JoinedLine,
+        rejection: impl Fn(&JoinedLine) -> Option<&'a Finding>,
+    ) {
+        while let Some((youngest, finding)) = self.accepted.len().checked_sub(1).zip(rejection(&self.line)) {
             let without = |index: usize| {
                 let mut others = self.accepted.clone();
                 others.remove(index);
-                joined(&others, separator)
+                join(&others)
             };
             let index = (0..=youngest).rev().find(|index| rejection(&without(*index)).is_none()).unwrap_or(youngest);
             let skipped = self.accepted.remove(index);
-            self.value = joined(&self.accepted, separator);
+            self.line = join(&self.accepted);
             let message = format!("its part of {} is skipped: {}", skipped.entry_name(), finding.message);
             let hint = Some("fix the value that this object adds to the line".to_owned());
             self.reject(&skipped, Finding { message, hint, ..finding.clone() });
@@ -140,16 +187,27 @@ impl ResolvedKey {
 
     /// Returns the line, unless every claim was rejected. A joined line belongs to the first unit in it.
     pub(super) fn line(&self) -> Option<Line<'_>> {
-        let first = self.accepted.first()?;
+        // A line in which no claim fits still has the part that replaces them.
+        let first = self.accepted.first().or(self.claims.first().filter(|_| !self.line.value.is_empty()))?;
         let owner = self.accepted.iter().find(|it| first.claim.join.is_some() && it.origin.unit.is_some());
         let origin = &owner.unwrap_or(first).origin;
         Some(Line {
             key: &first.claim.key,
-            value: &self.value,
+            value: &self.line.value,
             backends: self.backends.as_ref(),
             guard: self.guard,
             origin,
         })
+    }
+
+    /// Returns the entries in which the line continues.
+    pub(super) fn fragments(&self) -> impl Iterator<Item = Line<'_>> {
+        let fragments = self.line.fragments.iter();
+        fragments.map(|it| Line { key: &it.key, value: &it.value, backends: None, guard: false, origin: &it.origin })
+    }
+
+    pub(super) fn has_findings(&self) -> bool {
+        !(self.rejected.is_empty() && self.demoted.is_empty())
     }
 }
 
@@ -162,11 +220,13 @@ impl KeyClaim {
     }
 
     /// Returns the reason to reject this claim. `holder` is the oldest accepted claim, and `joined_length` the length
-    /// that a joined line would have with this one.
-    fn rejection(&self, holder: Option<&Self>, joined_length: usize, top_level: &TopLevel) -> Option<Finding> {
+    /// that a joined line would have with this one, unless the line can overflow.
+    fn rejection(&self, holder: Option<&Self>, joined_length: Option<usize>, top_level: &TopLevel) -> Option<Finding> {
         let MapClaim { map, key, value, join, .. } = &self.claim;
         let too_long = |message| Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
-        if let Err(message) = sink::map_line(key, value, top_level.map_line_limit) {
+        if let Err(message) = sink::map_line(key, value, top_level.map_line_limit)
+            && (join.is_none() || joined_length.is_some())
+        {
             return Some(too_long(format!("{message}; it is skipped")).hint("shorten it"));
         }
         let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
@@ -183,7 +243,7 @@ impl KeyClaim {
                 let message = format!("{} is already taken by {}", self.entry_name(), holder.claimant());
                 Some(crate::assemble::conflict(None, message))
             }
-            _ if join.is_some() && joined_length > limit => {
+            _ if join.is_some() && joined_length.is_some_and(|length| length > limit) => {
                 let message =
                     format!("its part of {} is skipped: the line would exceed {limit} bytes", self.entry_name());
                 Some(too_long(message).hint("shorten the value, or reduce the number of objects that share this key"))

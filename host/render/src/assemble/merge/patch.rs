@@ -116,7 +116,8 @@ impl SharedFiles {
             let position = if ordered { Err(0) } else { entries.binary_search_by(|entry| entry.key.cmp(key)) };
             let remains = |unit: &Option<Arc<str>>| unit.as_deref().is_none_or(|it| !changes.withdrawn.contains(it));
             let mut claims = Vec::new();
-            if let Some(known) = self.resolved_keys.get(path).and_then(|keys| keys.get(key)) {
+            let known = self.resolved_keys.get(path).and_then(|keys| keys.get(key)).cloned();
+            if let Some(known) = &known {
                 claims.extend(known.claims.iter().filter(|it| remains(&it.origin.unit)).cloned());
             } else if let Ok(position) = position {
                 // The only claim of a simple key is not stored, because its line has all of it.
@@ -137,16 +138,23 @@ impl SharedFiles {
             };
             let now = Arc::new(ResolvedKey::new(claims, &self.top_level));
             self.set_key(path, key, remember.then_some(&now));
-            resolved.push((position, now));
+            resolved.push((key, known, now));
         }
         if ordered {
             let keys = self.resolved_keys.get(path).cloned().unwrap_or_default();
             self.add_map(path, true, &ordered_lines(&keys, units), Some(earlier));
             return Some(());
         }
-        let edits = resolved.iter().map(|(position, key)| {
-            let (Ok(index) | Err(index)) = *position;
-            Edit { position: index, existed: position.is_ok(), now: key.line() }
+        let mut lines = BTreeMap::new();
+        for (key, known, now) in &resolved {
+            lines.extend(known.iter().flat_map(|known| known.fragments()).map(|line| (line.key, None)));
+            lines.extend(now.fragments().map(|line| (line.key, Some(line))));
+            lines.insert(key, now.line());
+        }
+        let edits = lines.into_iter().map(|(key, now)| {
+            let position = entries.binary_search_by(|entry| entry.key.cmp(key));
+            let (Ok(index) | Err(index)) = position;
+            Edit { position: index, existed: position.is_ok(), now }
         });
         let edits: Vec<_> = edits.filter(|edit| edit.existed || edit.now.is_some()).collect();
         self.apply(path, &mut entries, &edits)?;
