@@ -3,9 +3,9 @@
 //! A query has no method, headers or port. The result therefore lists every listener for the host, and for each one the
 //! candidates in the order in which HAProxy tries them, up to the first without conditions.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, iter::repeat};
 
-use route_model::{Target, text};
+use route_model::{Fragments, Target, text};
 use serde::Serialize;
 
 use crate::{
@@ -13,6 +13,8 @@ use crate::{
     request::Request,
     words,
 };
+
+const ROUTES: &str = "maps/routes.map";
 
 #[derive(Serialize)]
 pub(crate) struct ListenerRoutes {
@@ -71,8 +73,9 @@ pub(crate) fn host_names(host: &str) -> Vec<String> {
 fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &str) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for name in names {
-        for entry in render.prefixes("maps/routes.map", &format!("{listener}|{name}|{path}/?")) {
-            for candidate in entry.value.split('^').filter_map(|text| Candidate::parse(render, text, &entry)) {
+        for entry in render.prefixes(ROUTES, &format!("{listener}|{name}|{path}/?")) {
+            for (text, entry) in pages(render, &entry).iter().flat_map(|it| it.value.split('^').zip(repeat(it))) {
+                let Some(candidate) = Candidate::parse(render, text, entry) else { continue };
                 let is_final = candidate.conditions.is_empty();
                 candidates.push(candidate);
                 if is_final {
@@ -84,6 +87,22 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
     candidates
 }
 
+/// Returns the entries that hold the candidates of a line. They have the line's key, because it names their path.
+fn pages(render: &mut Render<'_>, entry: &MapEntry) -> Vec<MapEntry> {
+    if !entry.value.starts_with("?@") {
+        return vec![entry.clone()];
+    }
+    let page = |text: &str| match text.strip_prefix('?') {
+        Some(key) => Some(MapEntry { key: entry.key.clone(), ..render.entry(ROUTES, key)? }),
+        None => Some(MapEntry { value: text.to_owned(), ..entry.clone() }),
+    };
+    entry.value.split('^').filter_map(page).collect()
+}
+
+fn expand(render: &mut Render<'_>, text: &str) -> String {
+    Fragments::expand(text, |key| render.entry(ROUTES, key).map(|entry| entry.value).unwrap_or_default())
+}
+
 fn decode(encoded: &str) -> String {
     words::printable(&text::decode(encoded).unwrap_or_default())
 }
@@ -91,20 +110,22 @@ fn decode(encoded: &str) -> String {
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut Render<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
-        let (tests, targets): (&str, Vec<(u32, &str)>) = match text.strip_prefix('?') {
-            None => ("", vec![(1, text)]),
-            Some(rest) => {
-                let (tests, targets) = rest.split_once('>')?;
-                let weighted = targets.split('!').filter_map(|target| target.split_once('*'));
-                (tests, weighted.map(|(weight, target)| (weight.parse().unwrap_or(0), target)).collect())
-            }
+        let (tests, targets) = if text.starts_with('?') { text.split_once('>')? } else { ("", text) };
+        let route = decode(targets.split('!').next()?.split('|').nth(1)?);
+        let list =
+            if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.to_owned() };
+        let weighted = |text: &str| {
+            let (weight, target) = text.split_once('*').unwrap_or(("1", text));
+            let target = expand(render, target);
+            WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
         };
+        let targets = list.split('!').map(weighted).collect();
         let words = |test: &str| test.split(':').filter(|word| !word.is_empty()).map(decode).collect::<Vec<_>>();
         Some(Self {
-            route: decode(targets.first()?.1.split('|').nth(1)?),
-            conditions: tests.split('&').skip(1).map(|test| words(test).join(" ")).collect(),
-            targets: targets.into_iter().map(|(weight, text)| WeightedTarget::parse(render, weight, text)).collect(),
-            entry: MapEntry { value: String::new(), ..entry.clone() },
+            route,
+            conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),
+            targets,
+            entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },
         })
     }
 

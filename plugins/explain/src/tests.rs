@@ -19,6 +19,10 @@ fn trace(routes: &Value, host: &str, path: &str) -> Value {
             line.and_modify(|line| line.extend(entry.join.map(|it| format!("{it}{value}")))).or_insert(value);
         }
     }
+    trace_entries(&entries, host, path)
+}
+
+fn trace_entries(entries: &BTreeMap<(String, String), String>, host: &str, path: &str) -> Value {
     let mut found = Vec::new();
     loop {
         let input = json!([{ "host": host, "path": path }, found]);
@@ -27,7 +31,8 @@ fn trace(routes: &Value, host: &str, path: &str) -> Value {
         for query in queries {
             let text = query[2][0].as_str().unwrap_or_default();
             let matches = entries.iter().filter(|((map, key), _)| {
-                query[1] == *map && (key == text || query[0] == "key-begins" && text.starts_with(key))
+                let is_end = query[0] == "key-ends-with" && key.ends_with(text);
+                query[1] == *map && (key == text || is_end || query[0] == "key-begins" && text.starts_with(key))
             });
             let result = match query[0].as_str().unwrap() {
                 "has-map" | "config-contains" => json!(true),
@@ -67,6 +72,26 @@ fn a_pattern_wins_only_where_the_script_lets_it() {
         assert_eq!(trace(&routes, "shop.example", path)["backend"]["name"], backend, "{path}");
     }
     assert_eq!(trace(&routes, "shop.example", "/items/7")["pattern"], "^(?:/items/[0-9]+)");
+}
+
+#[test]
+fn pages_and_fragments_of_the_route_tables_are_read() {
+    let [page, test, list, policy] = ["a", "b", "c", "d"].map(|digit| format!("@{}", digit.repeat(32)));
+    let lines = [
+        ("listeners.map", "routes:s|shop.example", "l".to_owned()),
+        ("routes.map", "l|shop.example|/", format!("?{page}^haptic-invalid||guard=1")),
+        ("routes.map", &page, format!("??1&{test}>{list}|K/a/web")),
+        ("routes.map", &test, "header:x-a:equals:b".to_owned()),
+        ("routes.map", &list, format!("3*one|K/a/web|policy={policy}&guard=1!1*two|K/a/web")),
+        ("routes.map", &policy, r#"{"addresses":[["deny","all"]]}"#.to_owned()),
+    ];
+    let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value));
+    let candidates = trace_entries(&entries.into(), "shop.example", "/")["listeners"][0]["candidates"].take();
+    let (first, targets) = (&candidates[0], &candidates[0]["targets"]);
+    assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals b"])));
+    assert_eq!((&targets[0]["weight"], &targets[1]["name"]), (&json!(3), &json!("two")));
+    assert!(targets[0]["policies"][0].is_string());
+    assert_eq!(candidates[1]["targets"][0]["name"], "haptic-invalid");
 }
 
 #[test]

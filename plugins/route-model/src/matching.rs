@@ -133,6 +133,11 @@ impl Match {
         Lookup { kind, path: prefix.to_owned(), pattern: pattern(format!("{flags}^(?:{path})"), prefix) }
     }
 
+    /// Returns the first pattern that the whole path must match.
+    pub(crate) fn path_pattern(&self) -> Option<&str> {
+        self.tests.iter().find(|test| (test.0, test.2) == (Subject::Path, Operator::Matches)).map(|test| &*test.3)
+    }
+
     /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.
     pub(crate) fn order(&self) -> Vec<i64> {
         let count = |subject| self.tests.iter().map(|test| -i64::from(test.0 == subject)).sum();
@@ -157,7 +162,7 @@ impl Test {
             Subject::Query => ("query", name.clone()),
         };
         let operator = if *operator == Operator::Equals { "equals" } else { "matches" };
-        format!("&{subject}:{}:{operator}:{}", text::encode(&name, ""), text::encode(value, ""))
+        format!("{subject}:{}:{operator}:{}", text::encode(&name, ""), text::encode(value, ""))
     }
 }
 

@@ -2,7 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CLOSED_BACKEND, Lookup, Match, PathType, Target, Test, text};
+use crate::{CLOSED_BACKEND, Fragments, Lookup, Match, PathType, Target, Test, prefixes, text};
+
+/// The sizes above which the long texts in the targets or the tests of a candidate become fragments.
+const INLINE_TARGET_BYTES: usize = 1024;
+const INLINE_TEST_BYTES: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -27,6 +31,18 @@ pub struct Route {
     /// gets the requests that the others do not match.
     #[serde(default)]
     pub yields: bool,
+    #[serde(skip)]
+    pub format: TableFormat,
+}
+
+/// What the templates and scripts of the route tables support.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TableFormat {
+    /// One value for all entries of a route. Older overrides of `route-declarations` and `routing.lua` need this.
+    #[default]
+    Inline,
+    Fragments,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -38,6 +54,20 @@ pub struct RouteEntries {
     pub guard: bool,
     pub order: Vec<i64>,
     pub entries: Vec<MapEntry>,
+    /// The route's parts of the lines of `routes.map`, in the format `Fragments`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<Candidate>,
+    /// The order of an open path pattern if it would otherwise precede an older route with access control.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order_below_guards: Option<Vec<i64>>,
+    #[serde(skip_serializing_if = "Fragments::is_empty")]
+    pub fragments: Fragments,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Candidate {
+    pub keys: Vec<String>,
+    pub value: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -55,7 +85,7 @@ pub struct MapEntry {
 impl Route {
     /// Returns whether the route would be served without some of its parts if `route-policies` were not loaded.
     pub fn needs_policy_rules(&self) -> bool {
-        self.targets.iter().any(|target| !target.policy.is_empty() || target.filters.needs_policy_rules())
+        self.targets.iter().any(Target::needs_policy_rules)
     }
 
     /// Returns whether the name of its backend is all that HAProxy must know of the route.
@@ -79,7 +109,7 @@ impl Route {
             ..RouteEntries::default()
         };
         let Some(listener) = &self.listener else {
-            entries.value = self.value(lookup, 0)?;
+            entries.value = self.inline_value(lookup, 0)?;
             self.hosts.iter().for_each(|host| self.add_host(host, lookup, &mut entries));
             return Ok(entries);
         };
@@ -87,11 +117,25 @@ impl Route {
             PathType::Exact => format!("{}/?", lookup.path),
             _ => format!("{}/", lookup.path.trim_end_matches('/')),
         };
-        entries.value = self.value(lookup, key.len())?;
         // The ranks of a match are never positive.
         entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
         entries.check_readings(format!("{listener}|"));
-        self.hosts.iter().for_each(|host| entries.join("routes.map", format!("{listener}|{host}|{key}"), None));
+        let keys = |path: &str| self.hosts.iter().map(|host| format!("{listener}|{host}|{path}")).collect::<Vec<_>>();
+        if self.format == TableFormat::Inline {
+            entries.value = self.inline_value(lookup, key.len())?;
+            for key in keys(&key) {
+                entries.join("routes.map", key, None);
+            }
+            return Ok(entries);
+        }
+        let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
+        let pattern = self.matching.path_pattern();
+        for path in pattern.filter(|_| key == "/").map_or_else(|| [key].into(), prefixes::of_pattern) {
+            entries.candidates.push(Candidate { keys: keys(&path), value: self.value(path.len(), &tests, &targets) });
+        }
+        if pattern.is_some() && !entries.guard && !self.yields {
+            entries.order_below_guards = Some([&[0], &entries.order[1..]].concat());
+        }
         Ok(entries)
     }
 
@@ -128,16 +172,8 @@ impl Route {
         Err(problem.to_owned())
     }
 
-    fn value(&self, lookup: &Lookup, key_length: usize) -> Result<String, String> {
-        let name = if self.shared { self.name.trim_end_matches(|c| c != '/') } else { &self.name };
-        let encode = |target: &Target| {
-            let Some(prefix) = &target.filters.prefix else { return target.encode(name) };
-            let mut target = target.clone();
-            target.filters.cut.get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
-            target.filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
-            target.encode(name)
-        };
-        let mut encoded: Vec<String> = self.targets.iter().map(encode).collect();
+    fn inline_value(&self, lookup: &Lookup, key_length: usize) -> Result<String, String> {
+        let encoded = self.encode_targets(lookup, &mut |value| value);
         let bytes: usize = encoded.iter().map(String::len).sum();
         if bytes > Target::MAX_BYTES {
             return Err(format!(
@@ -145,12 +181,56 @@ impl Route {
                 Target::MAX_BYTES
             ));
         }
-        if encoded.len() == 1 && self.matching.tests.is_empty() {
-            return Ok(encoded.remove(0));
+        let tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
+        Ok(self.value(key_length, &tests, &self.weighted(encoded)))
+    }
+
+    /// Returns the tests and the weighted targets. Their size is limited, because long texts become fragments.
+    fn stored_texts(&self, lookup: &Lookup, fragments: &mut Fragments) -> Result<(Vec<String>, String), String> {
+        let mut tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
+        if tests.iter().map(String::len).sum::<usize>() > INLINE_TEST_BYTES {
+            tests = tests.into_iter().map(|test| fragments.shorten(test)).collect();
         }
-        let tests: String = self.matching.tests.iter().map(Test::encode).collect();
+        let mut targets = self.weighted(self.encode_targets(lookup, &mut |value| value));
+        if targets.len() > INLINE_TARGET_BYTES {
+            Target::check_sizes(&self.targets, &self.name)?;
+            targets = self.weighted(self.encode_targets(lookup, &mut |value| fragments.shorten(value)));
+        }
+        if targets.len() > INLINE_TARGET_BYTES {
+            // The tests need the name, because their time is charged to its namespace.
+            targets = format!("{}|{}", fragments.shorten(targets), text::encode(&self.name, "/"));
+        }
+        Ok((tests, targets))
+    }
+
+    fn encode_targets(&self, lookup: &Lookup, shorten: &mut dyn FnMut(String) -> String) -> Vec<String> {
+        let name = if self.shared { self.name.trim_end_matches(|c| c != '/') } else { &self.name };
+        let encode = |target: &Target| {
+            let Some(prefix) = &target.filters.prefix else { return target.encode_with(name, shorten) };
+            let mut target = target.clone();
+            target.filters.cut.get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
+            target.filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
+            target.encode_with(name, shorten)
+        };
+        self.targets.iter().map(encode).collect()
+    }
+
+    fn weighted(&self, encoded: Vec<String>) -> String {
         let weighted = self.targets.iter().zip(encoded).map(|(it, text)| format!("{}*{text}", it.weight.unwrap_or(1)));
-        Ok(format!("?{key_length}{tests}>{}", weighted.collect::<Vec<_>>().join("!")))
+        weighted.collect::<Vec<_>>().join("!")
+    }
+
+    fn value(&self, key_length: usize, tests: &[String], targets: &str) -> String {
+        let has_fragments = Fragments::are_in(targets) || tests.iter().any(|test| Fragments::are_in(test));
+        match targets.split_once('*') {
+            Some((_, only)) if self.targets.len() == 1 && tests.is_empty() && !has_fragments => only.to_owned(),
+            _ => {
+                // A script that does not know fragments cannot parse the second `?`, and fails the request.
+                let mark = if has_fragments { "??" } else { "?" };
+                let tests: String = tests.iter().flat_map(|test| ["&", test]).collect();
+                format!("{mark}{key_length}{tests}>{targets}")
+            }
+        }
     }
 
     fn add_host(&self, host: &str, lookup: &Lookup, entries: &mut RouteEntries) {

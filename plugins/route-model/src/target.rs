@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Filters, Policy, policy::is_default, text};
+use crate::{Filters, Fragments, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -20,25 +20,59 @@ pub struct Target {
     /// Whether access is restricted by something other than the policy, such as a rule in the backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub guard: bool,
+    /// Further filters and the policy, after [`Self::store_large`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<StoredSettings>,
+}
+
+/// Valid filters and a policy whose long values are fragments.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StoredSettings {
+    parameters: Vec<String>,
+    backends: Vec<String>,
+    needs_policy_rules: bool,
 }
 
 impl Target {
     pub const MAX_WEIGHT: u64 = 1_000_000;
-    /// The size limit for the targets of a route. A runtime command must fit into one of HAProxy's buffers.
+    /// The size limit for the targets of a route without a listener. A runtime command must fit into a buffer.
     pub const MAX_BYTES: usize = 15_000;
-    /// The size limit for targets whose map line also holds tests and other routes.
-    pub const MAX_SHARED_BYTES: usize = 12_000;
+    /// The size of a rule's targets above which [`Self::store_large`] stores them.
+    const MAX_PASSED_BYTES: usize = 12_000;
+    /// The size limit for one target on a listener. A variable must fit into a buffer with the least `max_header_bytes`.
+    const MAX_STORED_BYTES: usize = 30_000;
+    /// The part of a buffer that the library `base` reserves for edits.
+    const MAX_ADDED_BYTES: usize = 16_384;
 
     pub fn new(backend: &str) -> Self {
         Self { backend: backend.to_owned(), ..Self::default() }
     }
 
-    /// Returns an error unless the maps can hold the targets of the route `name`.
+    /// Returns an error unless HAProxy's buffers can hold each target of the route `name`, which has a listener.
     pub fn check_sizes(targets: &[Self], name: &str) -> Result<(), String> {
-        if targets.iter().map(|it| it.encode(name).len()).sum::<usize>() > Self::MAX_SHARED_BYTES {
-            return Err("its backends and filters exceed 12,000 bytes; shorten the filters".to_owned());
+        targets.iter().try_for_each(|target| target.check_size(name))
+    }
+
+    /// Moves the settings of large targets into fragments, which the caller must add to `routes.map`. This saves
+    /// passing them to `declare_route` for each match. Invalid targets stay as they are, so that it rejects them.
+    pub fn store_large(targets: &mut [Self]) -> Fragments {
+        let mut fragments = Fragments::default();
+        if targets.iter().map(|target| target.encode("").len()).sum::<usize>() <= Self::MAX_PASSED_BYTES {
+            return fragments;
         }
-        Ok(())
+        for target in targets.iter_mut().filter(|it| it.validate().and_then(|()| it.check_size("")).is_ok()) {
+            // These depend on the match.
+            let (prefix, cut) = (target.filters.prefix.take(), target.filters.cut.take());
+            let stored = StoredSettings {
+                parameters: target.parameters(&mut |value| fragments.shorten(value)),
+                backends: target.backends().skip(1).map(str::to_owned).collect(),
+                needs_policy_rules: target.needs_policy_rules(),
+            };
+            (target.guard, target.stored) = (target.restricts_access(), Some(stored));
+            (target.filters, target.policy) = (Filters { prefix, cut, ..Filters::default() }, Policy::default());
+        }
+        fragments
     }
 
     pub fn restricts_access(&self) -> bool {
@@ -47,19 +81,30 @@ impl Target {
 
     /// Returns the target's text. `route` is the name of its route in logs.
     pub fn encode(&self, route: &str) -> String {
+        self.encode_with(route, &mut |value| value)
+    }
+
+    /// Returns the target's text, with each value of a parameter replaced by the result of `shorten`.
+    pub(crate) fn encode_with(&self, route: &str, shorten: &mut dyn FnMut(String) -> String) -> String {
+        let mut parameters = self.parameters(shorten);
+        if self.restricts_access() {
+            parameters.push("guard=1".to_owned());
+        }
+        let mut encoded = format!("{}|{}", text::encode(&self.backend, ":"), text::encode(route, "/"));
+        for (index, parameter) in parameters.iter().enumerate() {
+            encoded.extend([if index == 0 { "|" } else { "&" }, parameter]);
+        }
+        encoded
+    }
+
+    fn parameters(&self, shorten: &mut dyn FnMut(String) -> String) -> Vec<String> {
         let mut parameters = self.filters.parameters();
         if !self.policy.is_empty() {
             let json = serde_json::json!(self.policy).to_string();
             parameters.push(("policy", text::encode(&json, "{}[]:,\"/$()=?")));
         }
-        if self.restricts_access() {
-            parameters.push(("guard", "1".to_owned()));
-        }
-        let mut encoded = format!("{}|{}", text::encode(&self.backend, ":"), text::encode(route, "/"));
-        for (index, (name, value)) in parameters.iter().enumerate() {
-            encoded.extend([if index == 0 { "|" } else { "&" }, name, "=", value]);
-        }
-        encoded
+        let own = parameters.into_iter().map(|(name, value)| [name, "=", &shorten(value)].concat());
+        own.chain(self.stored.iter().flat_map(|stored| stored.parameters.clone())).collect()
     }
 
     /// Returns the target and the name of its route, or `None` if the text has an unknown or invalid field.
@@ -80,7 +125,33 @@ impl Target {
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {
         let mirrors = self.filters.mirror.iter().flatten().filter_map(|mirror| Some(mirror.split_once(':')?.1));
-        [self.backend.as_str()].into_iter().chain(mirrors).chain(self.policy.backends())
+        let stored = self.stored.iter().flat_map(|stored| &stored.backends).map(String::as_str);
+        [self.backend.as_str()].into_iter().chain(mirrors).chain(self.policy.backends()).chain(stored)
+    }
+
+    pub(crate) fn needs_policy_rules(&self) -> bool {
+        !self.policy.is_empty()
+            || self.filters.needs_policy_rules()
+            || self.stored.as_ref().is_some_and(|stored| stored.needs_policy_rules)
+    }
+
+    fn check_size(&self, route: &str) -> Result<(), String> {
+        for (side, headers) in [("request", &self.filters.request_add), ("response", &self.filters.response_add)] {
+            let bytes: usize = headers.iter().flat_map(|headers| &headers.0).flatten().map(String::len).sum();
+            if bytes > Self::MAX_ADDED_BYTES {
+                return Err(format!(
+                    "its filters add {bytes} bytes of {side} headers, and HAProxy has room for {}; shorten them",
+                    Self::MAX_ADDED_BYTES
+                ));
+            }
+        }
+        match self.encode(route).len() {
+            ..=Self::MAX_STORED_BYTES => Ok(()),
+            bytes => Err(format!(
+                "the filters and policies of one backend need {bytes} bytes, and HAProxy has room for {}; shorten them",
+                Self::MAX_STORED_BYTES
+            )),
+        }
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {

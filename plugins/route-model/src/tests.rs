@@ -1,17 +1,27 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
-use crate::{Headers, Match, PathType, Route, RouteEntries, Target, pattern, text};
+use crate::{
+    Fragments, Headers, Match, PathType, Route, RouteEntries, TableFormat, Target, can_match_path, pattern, prefixes,
+    text,
+};
 
 /// The Lua tests read the same file.
 const VECTORS: &str = include_str!("../../../charts/library-sources/route-policies/tests/policies.txt");
 
 fn entries(fields: Value) -> Result<RouteEntries, String> {
+    entries_in(TableFormat::Fragments, fields)
+}
+
+fn entries_in(format: TableFormat, fields: Value) -> Result<RouteEntries, String> {
     let mut route = json!({ "name": "shop/web", "hosts": ["a.test"], "targets": [{ "backend": "web" }] });
     route.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     let route: Route = serde_json::from_value(route).map_err(|error| error.to_string())?;
-    route.entries(&route.matching.lookup().normalized())
+    let lookup = route.matching.lookup().normalized();
+    Route { format, ..route }.entries(&lookup)
 }
 
 #[test]
@@ -52,11 +62,101 @@ fn a_restriction_guards_every_spelling_of_its_path() {
 
 #[test]
 fn a_listener_route_has_its_tests_weights_and_prefix_length() {
-    let route = entries(json!({
+    let route = json!({
         "listener": "l", "match": { "path": "/app/", "tests": [["header", "X-A", "equals", "b c"]] },
         "targets": [{ "backend": "a", "weight": 9, "filters": { "prefix": "/" } }, { "backend": "b" }],
-    }));
-    assert_eq!(route.unwrap().value, "?5&header:x-a:equals:b%20c>9*a|shop/web|cut=4!1*b|shop/web");
+    });
+    let expected = "?5&header:x-a:equals:b%20c>9*a|shop/web|cut=4!1*b|shop/web";
+    assert_eq!(entries(route.clone()).unwrap().candidates[0].value, expected);
+    assert_eq!(entries_in(TableFormat::Inline, route).unwrap().value, expected);
+}
+
+#[test]
+fn a_yielding_route_on_a_listener_ranks_last() {
+    let tested = json!({ "tests": [["path", "", "matches", "/.*"]] });
+    let yielding = entries(json!({ "listener": "l", "match": tested, "yields": true })).unwrap();
+    assert!(yielding.order > entries(json!({ "listener": "l" })).unwrap().order);
+}
+
+#[test]
+fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
+    let mut target = Target::new("web");
+    target.filters.request_add = Some(Headers(vec![["a".to_owned(), "x".repeat(16_000)]]));
+    target.filters.prefix = Some("/new".to_owned());
+    target.policy =
+        serde_json::from_value(json!({ "addresses": [["deny", "all"]], "hash": "h".repeat(5000) })).unwrap();
+    let tests: Vec<_> = (0..32).map(|it| json!(["header", format!("h{it}"), "equals", " ".repeat(4096)])).collect();
+    let plain = vec![target.clone(); 16];
+    let mut stored = plain.clone();
+    let shared = Target::store_large(&mut stored);
+    assert!(json!(stored).to_string().len() < 8000);
+    for (targets, mut fragments) in [(plain, BTreeMap::new()), (stored, shared.into_iter().collect())] {
+        let matching = json!({ "path": "/app", "tests": tests });
+        let mut route = entries(json!({ "listener": "l", "match": matching, "targets": targets })).unwrap();
+        let value = route.candidates.remove(0).value;
+        assert!(route.guard && value.starts_with("??5&@") && value.len() < 2500, "{value}");
+        fragments.extend(route.fragments);
+        assert_eq!(fragments.values().filter(|text| text.contains("hhhh")).count(), 1);
+        let expand = |text: &str| Fragments::expand(text, |key| fragments[key].clone());
+        let list = expand(&expand(value.split(['>', '|']).nth(1).unwrap()));
+        let (decoded, _) = Target::decode(list.rsplit('*').next().unwrap()).unwrap();
+        assert_eq!((decoded.filters.cut, &decoded.policy), (Some(4), &target.policy));
+        assert_eq!(decoded.filters.request_add, target.filters.request_add);
+    }
+}
+
+#[test]
+fn a_target_must_fit_into_the_buffers() {
+    let header = |bytes: usize| json!([["a", "x".repeat(bytes)]]);
+    for (filters, expected) in [
+        (json!({ "response_add": header(16_384) }), "16385 bytes of response headers"),
+        (json!({ "request_add": header(12_000), "response_add": header(12_000) }), "30000"),
+    ] {
+        let mut targets: Vec<Target> =
+            serde_json::from_value(json!([{ "backend": "web", "filters": filters }])).unwrap();
+        assert!(Target::store_large(&mut targets).is_empty());
+        let error = entries(json!({ "listener": "l", "targets": targets })).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_path_test_is_listed_under_the_prefixes_that_it_names() {
+    for (pattern, expected) in [
+        ("/api/[0-9]+/.*", "/api/"),
+        ("^/api/v[0-9]+", "/api/"),
+        ("/api(/.*)?", "/api/"),
+        ("/api(/|$)(.*)", "/api/"),
+        ("/api.*", "/ /api/"),
+        ("/apis?/x", "/api/x/ /apis/x/"),
+        ("/(a|b)/v[12]/.+", "/a/v1/ /a/v2/ /b/v1/ /b/v2/"),
+        ("/a/b|/c/.*", "/a/b/ /c/"),
+        ("/v1.0/.*", "/ /v1.0/ /v1/"),
+        ("(?i)/API/.*", "/ /API/ /api/"),
+        (r".*\.php", "/"),
+        ("/a/%2f/b//c", "/a/"),
+    ] {
+        let found: Vec<_> = prefixes::of_pattern(pattern).into_iter().collect();
+        assert_eq!(found.join(" "), expected, "{pattern}");
+    }
+    assert!(prefixes::of_pattern(&format!("/x{}", "/[ab]".repeat(50))).len() <= 16);
+    assert!([r"\.php$", "api/.*", "[a-z]+", ""].iter().all(|pattern| !can_match_path(pattern)));
+}
+
+#[test]
+fn every_match_of_a_path_test_is_under_one_of_its_prefixes() {
+    let pieces =
+        ["/", "a", "/a", ".", ".*", "a?", "/?", "(/|$)", "(a|/b)+", "[^/]+", "[a/]", "[^a]", "(?i)", "|/", "a*"];
+    let grow = |texts: Vec<String>, parts: &[&str]| -> Vec<String> {
+        texts.iter().flat_map(|text| parts.iter().map(move |part| format!("{text}{part}"))).collect()
+    };
+    let paths = (0..4).fold(vec!["/".to_owned()], |texts, _| grow(texts, &["", "/", "a", "B"]));
+    for pattern in (0..3).fold(vec!["/".to_owned()], |texts, _| grow(texts, &pieces)) {
+        let (regex, found) = (crate::Regex::new(&format!("^(?:{pattern})$")).unwrap(), prefixes::of_pattern(&pattern));
+        for path in paths.iter().filter(|path| !found.iter().any(|prefix| format!("{path}/").starts_with(prefix))) {
+            assert!(!regex.is_match(path), "{pattern} matches {path}, which is not under {found:?}");
+        }
+    }
 }
 
 #[test]

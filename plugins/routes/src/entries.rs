@@ -1,14 +1,14 @@
 //! The filter behind `declare_route`.
 
 use haptic_plugin_sdk::FilterError;
-use route_model::{CLOSED_BACKEND, Route, RouteEntries, text};
+use route_model::{CLOSED_BACKEND, Route, RouteEntries, TableFormat, text};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use translation::decode;
 
 /// A route, whether paths are normalized, and what the loaded libraries support.
 #[derive(Deserialize)]
-struct Declaration<R>(R, bool, Support);
+struct Declaration<R>(R, bool, Support, #[serde(default)] TableFormat);
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -33,7 +33,7 @@ pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
         Ok(entries) => return Ok(Declared { route: Some(entries), problem: None }),
         Err(problem) => problem,
     };
-    let Declaration::<Map<String, Value>>(mut closed, normalizes, support) = decode(declaration)?;
+    let Declaration::<Map<String, Value>>(mut closed, normalizes, support, format) = decode(declaration)?;
     closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
     if let Some(hosts) = closed.get_mut("hosts").and_then(Value::as_array_mut) {
@@ -42,11 +42,14 @@ pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
     if let Some(matching) = closed.get_mut("match").and_then(Value::as_object_mut) {
         matching.retain(|field, _| ["type", "path", "ignore_case"].contains(&field.as_str()));
     }
-    Ok(Declared { route: entries(&json!([closed, normalizes, support]).to_string()).ok(), problem: Some(problem) })
+    let closed = json!([closed, normalizes, support, format]).to_string();
+    Ok(Declared { route: entries(&closed).ok(), problem: Some(problem) })
 }
 
 fn entries(declaration: &str) -> Result<RouteEntries, String> {
-    let Declaration::<Route>(mut route, normalizes, support) = decode(declaration).map_err(|it| it.to_string())?;
+    let Declaration::<Route>(mut route, normalizes, support, format) =
+        decode(declaration).map_err(|it| it.to_string())?;
+    route.format = format;
     if support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
         return Err("the route's policy, filters or regex path need the library annotations".to_owned());
     }

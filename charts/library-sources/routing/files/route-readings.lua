@@ -71,7 +71,7 @@ core.register_action("check_readings", { "http-req" }, function(txn)
   local guard, routed = guard_of(target), txn:get_var("txn.listener") and txn.sf:path() or txn:get_var("txn.path")
   select_target(txn, "haptic-invalid")
   for _, path in ipairs(other_readings(txn.sf:path(), routed)) do
-    local other = guard ~= "closed" and find(txn, path)
+    local other = guard ~= "closed" and find(txn, path, target)
     local other_guard = other and guard_of(other)
     if other_guard and (not guard or other_guard == "closed") then
       target, guard = other, other_guard

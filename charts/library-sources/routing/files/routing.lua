@@ -5,7 +5,15 @@ local routes = Map.new("maps/routes.map", Map._beg)
 
 local MAX_HOST = 253
 local MAX_KEY_PATH = 4096
-local MAX_CACHED_BYTES = 1024 * 1024
+local MAX_CACHED_BYTES = 4 * 1024 * 1024
+-- The limit for the fragments that one request reads.
+local MAX_READ_BYTES = 8 * 1024 * 1024
+-- Up to this number of candidates, trying each is cheaper than an index.
+local FEW_CANDIDATES = 8
+-- Every buffer holds a target of this size.
+local SHORT_TARGET_BYTES = 4096
+local MAX_ATTEMPTS = 4
+local STALE = "the route has changed during the lookup"
 
 local function decode(text)
   return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
@@ -31,9 +39,33 @@ local function find_listener(socket, host)
   return "-"
 end
 
+-- Replaces each key of a fragment with its text.
+local function read_fragments(request, text)
+  if not text:find("@", 1, true) then return text end
+  return (text:gsub("@%x+", function(key)
+    local fragment = routes:lookup(key) or error(STALE, 0)
+    request.read_bytes = (request.read_bytes or 0) + fragment:len()
+    assert(request.read_bytes <= MAX_READ_BYTES, "the routes of a path are too large")
+    return fragment
+  end))
+end
+
+local cache, cached_bytes = {}, 0
+
+-- Parses a text, or the fragments whose keys it starts with. A key is a digest, so no result becomes outdated.
+local function parsed(request, text, parse)
+  local result = cache[text]
+  if result then return result end
+  local whole = text:find("^@") and read_fragments(request, text:match("^[^|]*")) or text
+  result = parse(whole)
+  if cached_bytes > MAX_CACHED_BYTES then cache, cached_bytes = {}, 0 end
+  cache[text], cached_bytes = result, cached_bytes + whole:len()
+  return result
+end
+
 local function parse_test(text)
-  local subject, name, operator, value = text:match("^(%a+):([^:]*):(%a+):(.*)$")
-  local test = { subject = subject, name = decode(name) }
+  local source, subject, name, operator, value = text:match("^((%a+):([^:]*)):(%a+):(.*)$")
+  local test = { source = source, subject = subject, name = decode(name) }
   if operator == "equals" then
     test.value = decode(value)
   else
@@ -42,30 +74,42 @@ local function parse_test(text)
   return test
 end
 
-local function parse_candidate(text)
-  local length, tests, targets = text:match("^%?(%d+)([^>]*)>(.*)$")
-  if not length then return { tests = {}, total = 1, { limit = 1, target = text } } end
-  local candidate = { key_length = tonumber(length), tests = {}, total = 0 }
-  candidate.tenant = checks.tenant(targets:match("|([^|!]*)"))
-  for test in tests:gmatch("[^&]+") do table.insert(candidate.tests, parse_test(test)) end
-  for weight, target in targets:gmatch("(%d+)%*([^!]+)") do
-    candidate.total = candidate.total + tonumber(weight)
-    table.insert(candidate, { limit = candidate.total, target = target })
+local function parse_targets(text)
+  local targets = { total = 0 }
+  for weight, target in text:gmatch("(%d+)%*([^!]+)") do
+    targets.total = targets.total + tonumber(weight)
+    table.insert(targets, { limit = targets.total, target = target })
   end
+  return targets
+end
+
+-- Returns a list of tests, with the candidate's other fields.
+local function parse_candidate(text)
+  if text:find("^%?@") then return { page = text:sub(2) } end
+  local length, tests, targets = text:match("^%?%??(%d+)([^>]*)>(.*)$")
+  if not length then return { target = text } end
+  local candidate = { key_length = tonumber(length), targets = targets, tenant = checks.tenant(targets:match("|([^|!]*)")) }
+  for test in tests:gmatch("[^&]+") do table.insert(candidate, test:find("^@") and { stored = test } or parse_test(test)) end
   return candidate
 end
 
-local cache, cached_bytes = {}, 0
-
-local function parse_candidates(value)
-  local candidates = cache[value]
-  if candidates then return candidates end
-  candidates = {}
-  if value ~= "?" then
-    for text in value:gmatch("[^^]+") do table.insert(candidates, parse_candidate(text)) end
+-- Returns the candidates of a line or a page. Their positions are in `index`, by a value that they need, or in `others`.
+local function parse_candidates(text)
+  local candidates, by_source = { index = {}, others = {} }, {}
+  for part in (text == "?" and "" or text):gmatch("[^^]+") do table.insert(candidates, parse_candidate(part)) end
+  for position, candidate in ipairs(candidates) do
+    local positions, equality = candidates.others, nil
+    for _, test in ipairs(candidate) do equality = test.value and test or equality end
+    if equality and candidates[FEW_CANDIDATES + 1] then
+      if not by_source[equality.source] then
+        by_source[equality.source] = {}
+        table.insert(candidates.index, { test = equality, by_value = by_source[equality.source] })
+      end
+      positions = by_source[equality.source][equality.value] or {}
+      by_source[equality.source][equality.value] = positions
+    end
+    table.insert(positions, position)
   end
-  if cached_bytes > MAX_CACHED_BYTES then cache, cached_bytes = {}, 0 end
-  cache[value], cached_bytes = candidates, cached_bytes + value:len()
   return candidates
 end
 
@@ -87,6 +131,11 @@ function subjects.query(txn, name, request)
   return value and decode((value:gsub("%+", " ")))
 end
 
+local function value_of(txn, test, request)
+  if request[test.source] == nil then request[test.source] = subjects[test.subject](txn, test.name, request) or false end
+  return request[test.source]
+end
+
 local function matches(request, tenant, pattern, value)
   request.budgets = request.budgets or {}
   request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
@@ -94,8 +143,9 @@ local function matches(request, tenant, pattern, value)
 end
 
 local function passes(txn, candidate, request)
-  for _, test in ipairs(candidate.tests) do
-    local value = subjects[test.subject](txn, test.name, request)
+  for _, test in ipairs(candidate) do
+    if test.stored then test = parsed(request, test.stored, parse_test) end
+    local value = value_of(txn, test, request)
     if not value then return false end
     if value ~= test.value and not (test.pattern and matches(request, candidate.tenant, test.pattern, value)) then
       return false
@@ -104,18 +154,58 @@ local function passes(txn, candidate, request)
   return true
 end
 
--- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
-local function choose(txn, value, request)
-  local candidates = parse_candidates(value)
-  for _, candidate in ipairs(candidates) do
-    if passes(txn, candidate, request) then
-      local draw = math.random(candidate.total)
-      for _, weighted in ipairs(candidate) do
-        if draw <= weighted.limit then return weighted.target end
-      end
+-- Returns the positions of the candidates that may pass their tests, in order.
+local function shortlist(txn, candidates, request)
+  local positions
+  for _, group in ipairs(candidates.index) do
+    local found = group.by_value[value_of(txn, group.test, request)]
+    if found then
+      positions = positions or table.move(candidates.others, 1, rawlen(candidates.others), 1, {})
+      table.move(found, 1, rawlen(found), rawlen(positions) + 1, positions)
     end
   end
-  return nil, candidates[1] and candidates[1].key_length or 0
+  if positions then table.sort(positions) end
+  return positions or candidates.others
+end
+
+local function draw_target(targets, request)
+  local draw = math.random(targets.total)
+  for _, weighted in ipairs(targets) do
+    if draw <= weighted.limit then return read_fragments(request, weighted.target) end
+  end
+end
+
+-- Returns the target whose access control applies to another reading of the path, so that it does not depend on a draw.
+local function guarded_target(targets, request)
+  local backend, same_backend, other = request.routed:match("^[^|]*"), nil, nil
+  for _, weighted in ipairs(targets) do
+    local target = weighted.target
+    local is_guarded = target:find("[|&]guard=1") or target:find("^haptic%-closed")
+    if target:match("^[^|]*") == backend then
+      if read_fragments(request, target) == request.routed then return request.routed end
+      same_backend = same_backend or is_guarded and target
+    end
+    other = other or is_guarded and target
+  end
+  return read_fragments(request, same_backend or other or targets[1].target)
+end
+
+-- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
+local function choose(txn, value, request)
+  local candidates = parsed(request, value, parse_candidates)
+  local length = candidates[1] and candidates[1].key_length or 0
+  for _, position in ipairs(shortlist(txn, candidates, request)) do
+    local candidate = candidates[position]
+    local target = candidate.target
+    if candidate.page then
+      target, length = choose(txn, candidate.page, request)
+    elseif candidate.targets and passes(txn, candidate, request) then
+      local targets = parsed(request, candidate.targets, parse_targets)
+      target = (request.routed and guarded_target or draw_target)(targets, request)
+    end
+    if target then return target end
+  end
+  return nil, length
 end
 
 -- Tries shorter paths and then wider host names. It steps from entry to entry, so a long path costs no more.
@@ -134,8 +224,30 @@ local function search(txn, listener, request, tried)
   end
 end
 
-require("haptic.readings").listener = function(txn, path)
-  return search(txn, txn:get_var("txn.listener"), { path = path }, {})
+-- `value` is the line that the rules have found, if any.
+local function choose_or_search(txn, listener, request, value)
+  local target, length
+  if value then target, length = choose(txn, value, request) end
+  return target or listener and search(txn, listener, request, { value = value, length = length })
+end
+
+-- A script can pause, and a change can delete a fragment of its line meanwhile. The search then starts again.
+local function find_target(txn, request, value)
+  for attempt = 1, MAX_ATTEMPTS do
+    local succeeded, result = pcall(choose_or_search, txn, txn:get_var("txn.listener"), request, attempt == 1 and value)
+    if succeeded and result and result:len() > SHORT_TARGET_BYTES then
+      -- Converters fail silently on a text that exceeds a buffer, or cut it off.
+      assert(txn.sc:lower(result):len() == result:len(), "a route's filters and policy do not fit into tune.bufsize")
+    end
+    if succeeded then return result end
+    if result ~= STALE then error(result, 0) end
+  end
+  error("routes.map lacks a fragment")
+end
+
+-- `routed` is the target of the path that the client has sent.
+require("haptic.readings").listener = function(txn, path, routed)
+  return find_target(txn, { path = path, routed = routed or "" })
 end
 
 core.register_action("find_listener", { "http-req", "tcp-req" }, function(txn)
@@ -152,9 +264,7 @@ end)
 
 -- After an error, the request must not reach another route.
 core.register_action("select_target", { "http-req", "tcp-req" }, function(txn, otherwise)
-  local request, value, listener = {}, txn:get_var("txn.backend"), txn:get_var("txn.listener")
+  local value = txn:get_var("txn.backend")
   txn:set_var("txn.backend", "haptic-invalid")
-  local target, length = choose(txn, value, request)
-  if not target and listener then target = search(txn, listener, request, { value = value, length = length }) end
-  txn:set_var("txn.backend", target or otherwise)
+  txn:set_var("txn.backend", find_target(txn, {}, value) or otherwise)
 end, 1)

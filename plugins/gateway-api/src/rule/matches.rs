@@ -1,6 +1,6 @@
 //! The matches of a rule.
 
-use route_model::{Match, Operator, PathType, Subject, Test, text};
+use route_model::{Match, Operator, PathType, Subject, Test, can_match_path, text};
 use serde::Deserialize;
 use serde_json::Value;
 use translation::text_of;
@@ -87,7 +87,11 @@ impl RuleMatch {
 }
 
 fn path_test(kind: &str, pattern: String) -> Result<Match, String> {
-    Ok(Match { tests: vec![test(Subject::Path, String::new(), kind, pattern)?], ..Match::default() })
+    let test = test(Subject::Path, String::new(), kind, pattern)?;
+    if test.2 == Operator::Matches && !can_match_path(&test.3) {
+        return Err(format!("the pattern {} must match the whole path; start it with / or .*", test.3));
+    }
+    Ok(Match { tests: vec![test], ..Match::default() })
 }
 
 fn test(subject: Subject, name: String, kind: &str, value: String) -> Result<Test, String> {

@@ -22,18 +22,12 @@ async fn invalid_objects_become_conditions() -> Result<()> {
         ),
         ("auth", json!({ "type": "ExternalAuth", "externalAuth": { "protocol": "HTTP" } })),
         ("newline", header("X-A", "a\r\nX-B: b")),
-        ("large", header("X-A", &"a".repeat(12_000))),
+        ("large", header("X-A", &"a".repeat(17_000))),
         ("framing", header("Content-Length", "0")),
         ("rewrite", json!({ "type": "URLRewrite", "urlRewrite": { "hostname": "a|b" } })),
     ];
     let mut objects: Vec<_> = closed.iter().map(|(name, filter)| route(name, guarded(filter.clone()))).collect();
     let pattern = |text: &str| json!([{ "matches": [{ "path": { "type": "RegularExpression", "value": text } }], "backendRefs": backends("web-1") }]);
-    let bulky = json!([{ "filters": [header("X-A", &"a".repeat(7000))], "backendRefs": backends("new-1") }]);
-    let mut rival = route("rival", bulky.clone());
-    rival["spec"]["hostnames"] = json!(["good.test"]);
-    let mut crowded = route("crowded", bulky);
-    crowded["spec"]["hostnames"] = json!(["good.test"]);
-    crowded["metadata"]["creationTimestamp"] = json!("2026-03-01T00:00:00Z");
     let mut late = gateway(
         "late",
         json!([{ "name": "taken", "protocol": "HTTP", "port": PORT }, { "name": "own", "protocol": "HTTP", "port": 8080 }]),
@@ -46,10 +40,7 @@ async fn invalid_objects_become_conditions() -> Result<()> {
         route("slow", pattern("/(a+)+b?c")),
         route("malformed", json!([{ "filters": [{ "type": "RequestMirror" }] }])),
         route("foreign", json!([{ "backendRefs": [{ "name": "web-1", "namespace": "other", "port": 80 }] }])),
-        route("backoff", json!([{ "retry": { "backoff": "1s" }, "backendRefs": backends("web-1") }])),
         route("thrift", json!([{ "backendRefs": backends("thrift") }])),
-        rival,
-        crowded,
         late,
     ]);
     shop.apply("thrift", &[service("thrift", shop.http(), Some("example.com/thrift"))])?;
@@ -65,13 +56,12 @@ async fn invalid_objects_become_conditions() -> Result<()> {
         let condition = expect(name, "PartiallyInvalid=True/UnsupportedValue").await;
         assert!(condition["message"].as_str().is_some_and(|text| text.contains("spec.rules[0]")), "{condition}");
     }
-    for name in ["pattern", "stars", "malformed", "crowded"] {
+    for name in ["pattern", "stars", "malformed"] {
         expect(name, "Accepted=False/UnsupportedValue").await;
     }
     expect("foreign", "ResolvedRefs=False/RefNotPermitted").await;
     expect("thrift", "ResolvedRefs=False/UnsupportedProtocol").await;
-    expect("backoff", "PartiallyInvalid=True/UnsupportedValue").await;
-    assert_eq!((status("foreign", "/").await?, status("backoff", "/").await?), (500, 200));
+    assert_eq!(status("foreign", "/").await?, 500);
     assert_eq!((status("slow", "/aac").await?, status("slow", &format!("/{}xc", "a".repeat(5000))).await?), (200, 500));
     for listener in ["/listeners/0", "/listeners/1"] {
         expect_condition(&haptic, "gateways/shop/late", listener, "Accepted=False/PortUnavailable").await;

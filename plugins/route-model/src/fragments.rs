@@ -1,0 +1,59 @@
+//! Long texts that the route tables store once, under their digest.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::{regex, text};
+
+/// The host recognizes a key of `@` and this many digits, and adds its entry before any that refers to it.
+const DIGITS: usize = 32;
+/// The size of one entry. It fits into a runtime command for an old worker.
+const FRAGMENT_BYTES: usize = 7_000;
+/// Up to this size, a text stays in its place.
+const SHORT_BYTES: usize = 128;
+
+/// Entries of `routes.map`, by their key.
+#[derive(Debug, Default, Serialize)]
+pub struct Fragments(BTreeMap<String, String>);
+
+impl Fragments {
+    /// Returns whether a text of the tables refers to a fragment. Any other `@` is percent-encoded.
+    pub fn are_in(text: &str) -> bool {
+        text.contains('@')
+    }
+
+    /// Replaces each key in the text with its fragment.
+    pub fn expand(text: &str, mut fragment: impl FnMut(&str) -> String) -> String {
+        regex!("@[0-9a-f]{32}").replace_all(text, |found: &regex_lite::Captures<'_>| fragment(&found[0])).into_owned()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns a short text as it is. Stores a long one, and returns the keys of its fragments.
+    pub(crate) fn shorten(&mut self, text: String) -> String {
+        if text.len() <= SHORT_BYTES {
+            return text;
+        }
+        // Encoded texts are ASCII, so a chunk splits no character.
+        let chunks = text.as_bytes().chunks(FRAGMENT_BYTES).map(String::from_utf8_lossy);
+        let mut keys = String::new();
+        for chunk in chunks {
+            let key = format!("@{}", text::digest(&chunk, DIGITS));
+            keys.push_str(&key);
+            self.0.insert(key, chunk.into_owned());
+        }
+        keys
+    }
+}
+
+impl IntoIterator for Fragments {
+    type Item = (String, String);
+    type IntoIter = std::collections::btree_map::IntoIter<String, String>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}

@@ -1,0 +1,160 @@
+//! The prefixes of whole segments under which the route tables list a path pattern.
+
+use std::collections::BTreeSet;
+
+use regex_syntax::ast::{
+    AssertionKind, Ast, ClassBracketed, ClassPerlKind, ClassSet, ClassSetItem, Repetition, RepetitionKind,
+    RepetitionRange, parse::Parser,
+};
+
+use crate::{regex, text};
+
+/// The limit for the alternatives of a pattern, and for its prefixes.
+const MAX_PREFIXES: usize = 16;
+/// A class of up to this many characters counts as alternatives.
+const MAX_CLASS: usize = 4;
+const MAX_PREFIX_BYTES: usize = 1024;
+
+/// The literal text with which some matches of a pattern start.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Start {
+    text: String,
+    rest: Rest,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rest {
+    /// The text is all that this part of the pattern matches.
+    Complete,
+    /// The path ends after the text.
+    End,
+    /// The last segment of the text continues.
+    SameSegment,
+    Unknown,
+}
+
+type Starts = BTreeSet<Start>;
+
+/// Returns prefixes that end with `/`. Every path that the pattern matches is under one of them.
+pub(crate) fn of_pattern(pattern: &str) -> BTreeSet<String> {
+    let (mut needed, mut possible) = (BTreeSet::new(), BTreeSet::new());
+    for Start { text, rest } in parse(pattern).iter().filter(|start| start.can_be_path()) {
+        let (parent, whole) = (segments(text), segments(&format!("{text}/")));
+        // `/api.*` is also listed under `/api/`, where the plain prefix would otherwise hide it.
+        possible.extend((*rest == Rest::Unknown).then(|| whole.clone()));
+        needed.insert(if matches!(rest, Rest::Complete | Rest::End) { whole } else { parent });
+    }
+    if needed.is_empty() || regex!(r"\(\?[-s]*i").is_match(pattern) {
+        possible.append(&mut needed);
+        possible.extend(possible.clone().iter().map(|prefix| prefix.to_ascii_lowercase()));
+        needed.insert("/".to_owned());
+    }
+    for prefix in possible {
+        if needed.len() < MAX_PREFIXES {
+            needed.insert(prefix);
+        }
+    }
+    needed
+}
+
+/// Returns false if no match of the pattern starts with `/`.
+pub fn can_match_path(pattern: &str) -> bool {
+    parse(pattern).iter().any(Start::can_be_path)
+}
+
+/// Returns the whole segments at the start of a text, up to the first that the normalization of paths might change.
+fn segments(text: &str) -> String {
+    let is_plain = |name: &str| text::is_word(name, 1..=usize::MAX, "-._~!$&*+,=:@") && !matches!(name, "." | "..");
+    let mut prefix = "/".to_owned();
+    for segment in text.split_inclusive('/').skip(1).take_while(|it| it.strip_suffix('/').is_some_and(is_plain)) {
+        if prefix.len() + segment.len() > MAX_PREFIX_BYTES {
+            break;
+        }
+        prefix.push_str(segment);
+    }
+    prefix
+}
+
+fn parse(pattern: &str) -> Starts {
+    Parser::new().parse(pattern).map_or_else(|_| empty(Rest::Unknown), |parsed| starts(&parsed))
+}
+
+fn starts(node: &Ast) -> Starts {
+    let found = match node {
+        Ast::Assertion(it) if matches!(it.kind, AssertionKind::EndLine | AssertionKind::EndText) => empty(Rest::End),
+        Ast::Empty(_) | Ast::Flags(_) | Ast::Assertion(_) => empty(Rest::Complete),
+        Ast::Literal(literal) => [Start::of(literal.c)].into(),
+        // The author of `/v1.0/` means a dot.
+        Ast::Dot(_) => empty(Rest::Unknown).into_iter().chain([Start::of('.')]).collect(),
+        Ast::ClassPerl(class) if !class.negated && class.kind != ClassPerlKind::Space => empty(Rest::SameSegment),
+        Ast::ClassPerl(_) | Ast::ClassUnicode(_) => empty(Rest::Unknown),
+        Ast::ClassBracketed(class) => of_class(class),
+        Ast::Repetition(repetition) => of_repetition(repetition),
+        Ast::Group(group) => starts(&group.ast),
+        Ast::Alternation(alternation) => alternation.asts.iter().flat_map(starts).collect(),
+        Ast::Concat(concat) => concat.asts.iter().fold(empty(Rest::Complete), append),
+    };
+    if found.len() > MAX_PREFIXES { empty(Rest::Unknown) } else { found }
+}
+
+fn append(heads: Starts, node: &Ast) -> Starts {
+    let open = heads.iter().filter(|head| head.rest == Rest::Complete).count();
+    let tails = if open == 0 { return heads } else { starts(node) };
+    let tails = if heads.len() - open + open * tails.len() > MAX_PREFIXES { empty(Rest::Unknown) } else { tails };
+    let (open, mut joined): (Starts, Starts) = heads.into_iter().partition(|head| head.rest == Rest::Complete);
+    for head in open {
+        joined.extend(tails.iter().map(|tail| Start { text: head.text.clone() + &tail.text, rest: tail.rest }));
+    }
+    joined
+}
+
+fn of_repetition(repetition: &Repetition) -> Starts {
+    use RepetitionRange::{AtLeast, Bounded, Exactly};
+    let once = if matches!(*repetition.ast, Ast::Dot(_)) { empty(Rest::Unknown) } else { starts(&repetition.ast) };
+    match repetition.op.kind {
+        RepetitionKind::ZeroOrOne => once.into_iter().chain(empty(Rest::Complete)).collect(),
+        RepetitionKind::ZeroOrMore | RepetitionKind::Range(Exactly(0) | AtLeast(0) | Bounded(0, _)) => {
+            empty(Rest::Unknown)
+        }
+        _ => {
+            let repeated = |it: Start| if it.rest == Rest::Complete { Start { rest: Rest::Unknown, ..it } } else { it };
+            once.into_iter().map(repeated).collect()
+        }
+    }
+}
+
+fn of_class(class: &ClassBracketed) -> Starts {
+    let items = match &class.kind {
+        ClassSet::Item(ClassSetItem::Union(union)) => union.items.as_slice(),
+        ClassSet::Item(item) => std::slice::from_ref(item),
+        ClassSet::BinaryOp(_) => return empty(Rest::Unknown),
+    };
+    let range = |item: &ClassSetItem| match item {
+        ClassSetItem::Literal(literal) => Some(literal.c..=literal.c),
+        ClassSetItem::Range(range) => Some(range.start.c..=range.end.c),
+        _ => None,
+    };
+    let Some(ranges) = items.iter().map(range).collect::<Option<Vec<_>>>() else { return empty(Rest::Unknown) };
+    let has_slash = ranges.iter().any(|range| range.contains(&'/')) != class.negated;
+    let members: Vec<_> = ranges.into_iter().flatten().take(MAX_CLASS + 1).collect();
+    if !class.negated && members.len() <= MAX_CLASS {
+        return members.into_iter().map(Start::of).collect();
+    }
+    empty(if has_slash { Rest::Unknown } else { Rest::SameSegment })
+}
+
+fn empty(rest: Rest) -> Starts {
+    [Start { text: String::new(), rest }].into()
+}
+
+// === impl Start ===
+
+impl Start {
+    fn of(character: char) -> Self {
+        Self { text: character.into(), rest: Rest::Complete }
+    }
+
+    fn can_be_path(&self) -> bool {
+        self.text.starts_with('/') || (self.text.is_empty() && self.rest == Rest::Unknown)
+    }
+}
