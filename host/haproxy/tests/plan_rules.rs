@@ -161,6 +161,8 @@ fn backends_are_added_and_removed_at_run_time_from_3_4_on() {
     );
     let remove = |b: &mut Build| b.backends.retain(|backend| &*backend.name != "b2");
     runtime(&after(remove), &["unpublish b2", "server_del b2/s1", "backend_del b2"]);
+    // The agent needs the keywords to reuse a draining server when its backend returns.
+    assert!(matches!(after(remove).ops[1], Op::ServerDel { keywords: Some(_), .. }));
     reload(
         &after_on(MinorVersion::new(3, 0), remove),
         ReasonCode::BackendNeedsNewerHAProxy,

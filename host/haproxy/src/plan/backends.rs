@@ -117,8 +117,9 @@ impl BackendDiffer<'_, '_> {
         self.script.unpublishes.push(Op::BackendUnpublish { name: backend.name.clone() });
         let defaults = ServerDefaults::new(self.input.old, backend);
         for server in &backend.servers {
-            self.release(&defaults.effective_keywords(server));
-            self.script.server_deletes.push(deletion(backend, server, None));
+            let keywords = defaults.effective_keywords(server);
+            self.release(&keywords);
+            self.script.server_deletes.push(deletion(backend, server, keywords));
         }
         let (name, profile) = (backend.name.clone(), Some(backend.profile.clone()));
         self.script.backend_deletes.push(Op::BackendDel { name, profile });
@@ -191,7 +192,7 @@ impl BackendDiffer<'_, '_> {
             } else {
                 let keywords = defaults.effective_keywords(server);
                 self.release(&keywords);
-                self.script.server_deletes.push(deletion(backend, server, Some(keywords)));
+                self.script.server_deletes.push(deletion(backend, server, keywords));
             }
         }
     }
@@ -354,8 +355,8 @@ fn by_name(backend: &BackendRecord) -> Option<BTreeMap<&str, &ServerRecord>> {
     (servers.len() == backend.servers.len()).then_some(servers)
 }
 
-fn deletion(backend: &BackendRecord, server: &ServerRecord, keywords: Option<Vec<Keyword>>) -> Op {
-    Op::ServerDel { backend: backend.name.clone(), server: server.name.clone(), keywords }
+fn deletion(backend: &BackendRecord, server: &ServerRecord, keywords: Vec<Keyword>) -> Op {
+    Op::ServerDel { backend: backend.name.clone(), server: server.name.clone(), keywords: Some(keywords) }
 }
 
 fn has_hostname(server: &ServerRecord) -> bool {
