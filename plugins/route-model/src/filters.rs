@@ -1,5 +1,7 @@
 //! The filters of a target, which HAProxy's rules read as `name=value` parameters.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -48,6 +50,11 @@ filters! {
     tunnel: u64,
     connect: u64,
     queue: u64,
+    deadline: u64,
+    attempt: u64,
+    retries: u64,
+    backoff: u64,
+    codes: Vec<u16>,
     host: String,
     path: String,
     prefix: String,
@@ -75,6 +82,10 @@ filters! {
 
 impl Filters {
     pub const REDIRECT_STATUSES: [u64; 5] = [301, 302, 303, 307, 308];
+    /// HAProxy's largest timeout, which stands for none.
+    pub const MAX_MILLISECONDS: u64 = (1 << 31) - 1;
+    pub const MAX_RETRIES: u64 = 10;
+    pub const RETRY_STATUSES: RangeInclusive<u16> = 400..=599;
     /// The defaults of nginx from which the filter `nginx` can exempt a route.
     pub const NGINX_EXCEPTIONS: [&str; 6] = ["hsts", "path", "relative", "server", "stream", "underscores"];
 
@@ -96,6 +107,7 @@ impl Filters {
 
     pub(crate) fn validate(&self) -> Result<(), String> {
         let is_status = |status: u64| Self::REDIRECT_STATUSES.contains(&status);
+        let is_duration = |milliseconds: &u64| (1..=Self::MAX_MILLISECONDS).contains(milliseconds);
         let is_port = |port: &String| port.strip_prefix(':').is_some_and(|number| number.parse::<u16>().is_ok());
         let is_one_of = |value: &Option<String>, known: &[&str]| value.as_deref().is_none_or(|it| known.contains(&it));
         let lists = [&self.cors, &self.cors_methods, &self.cors_headers, &self.cors_expose];
@@ -120,6 +132,20 @@ impl Filters {
             (
                 self.nginx.iter().flatten().all(|word| Self::NGINX_EXCEPTIONS.contains(&word.as_str())),
                 "`nginx` can list only hsts, path, relative, server, stream and underscores",
+            ),
+            (
+                [self.deadline, self.attempt, self.backoff].iter().flatten().all(is_duration),
+                "`deadline`, `attempt` or `backoff` must be from 1 to 2147483647 milliseconds",
+            ),
+            (
+                self.attempt.is_none_or(|attempt| self.timeout.is_some_and(|timeout| timeout <= attempt)),
+                "`attempt` needs a `timeout` that is not longer",
+            ),
+            (self.retries.is_none_or(|it| (1..=Self::MAX_RETRIES).contains(&it)), "`retries` must be from 1 to 10"),
+            (self.retries.is_some() || self.backoff.is_none() && self.codes.is_none(), "`retries` is missing"),
+            (
+                self.codes.iter().flatten().all(|code| Self::RETRY_STATUSES.contains(code)),
+                "`codes` must list statuses from 400 to 599",
             ),
             (self.plain.is_none() || self.plain.as_deref() == self.shortcut(), "`plain` would skip other filters"),
         ];
@@ -170,6 +196,17 @@ impl Parameter for Vec<String> {
 
     fn decode(text: &str) -> Option<Self> {
         text.split_terminator(',').map(text::decode).collect()
+    }
+}
+
+/// Statuses have no separator, because only numbers cross a hop inside HAProxy.
+impl Parameter for Vec<u16> {
+    fn encode(&self) -> String {
+        self.iter().map(u16::to_string).collect()
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        text.as_bytes().chunks(3).map(|digits| str::from_utf8(digits).ok()?.parse().ok()).collect()
     }
 }
 

@@ -7,9 +7,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use translation::text_of;
 
-/// HAProxy's largest timeout, which stands for none.
-const MAX_MILLISECONDS: u64 = (1 << 31) - 1;
-const RETRY_STATUSES: [&str; 10] = ["401", "403", "404", "408", "425", "500", "501", "502", "503", "504"];
+const DEFAULT_RETRIES: u64 = 2;
+const RETRY_MARGIN_MILLISECONDS: u64 = 1000;
+/// The statuses that `retry-on` accepts in every supported version of HAProxy.
+const NATIVE_STATUSES: [u16; 10] = [401, 403, 404, 408, 425, 500, 501, 502, 503, 504];
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -29,33 +30,66 @@ pub(super) struct Retry {
 #[derive(Default)]
 pub(super) struct RuleSettings {
     pub(super) filters: Filters,
-    /// The number of retries and their conditions, separated by spaces.
+    /// The number of retries by the backend and their conditions, separated by spaces.
     pub(super) retry: String,
-    /// The setting without which the rule is served, and the reason.
+    /// Completes the sentence "the rule is served without".
     pub(super) limitation: Option<String>,
 }
 
 pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSettings, String> {
     let (request, backend) = (milliseconds(&timeouts.request)?, milliseconds(&timeouts.backend_request)?);
-    let limit = |timeout: u64| if timeout == 0 { MAX_MILLISECONDS } else { timeout.min(MAX_MILLISECONDS) };
-    let filters = Filters { timeout: request.into_iter().chain(backend).map(limit).min(), ..Filters::default() };
+    let is_limit = |timeout: &u64| (1..Filters::MAX_MILLISECONDS).contains(timeout);
+    let deadline = request.filter(is_limit);
+    let attempt = backend.filter(is_limit);
+    // If an attempt may take the whole time, the deadline must expire before the backend would retry.
+    let attempt = match (attempt, deadline) {
+        (Some(attempt), Some(deadline)) if attempt >= deadline && retry.is_some() => {
+            Some((deadline + RETRY_MARGIN_MILLISECONDS).min(Filters::MAX_MILLISECONDS))
+        }
+        _ => attempt,
+    };
+    let timeout = attempt.or(deadline).or(request.or(backend).map(|_| Filters::MAX_MILLISECONDS));
+    let filters = Filters { timeout, deadline, attempt, ..Filters::default() };
     let mut settings = RuleSettings { filters, ..RuleSettings::default() };
-    let Some(retry) = retry else { return Ok(settings) };
-    let attempts = if retry.attempts.is_null() || retry.attempts == 0 { Some(2) } else { retry.attempts.as_u64() };
-    let codes: BTreeSet<String> = retry.codes.iter().map(text_of).collect();
-    let unsupported: Vec<_> = codes.iter().map(String::as_str).filter(|code| !RETRY_STATUSES.contains(code)).collect();
-    if milliseconds(&retry.backoff)? > Some(0) {
-        settings.limitation = Some("retry.backoff is not supported".to_owned());
-    } else if !unsupported.is_empty() {
-        settings.limitation = Some(format!("HAProxy cannot retry on the status {}", unsupported.join(", ")));
-    } else if let Some(attempts @ 1..=10) = attempts {
-        let on_timeout = (backend > Some(0)).then(|| "response-timeout".to_owned());
-        settings.retry =
-            [attempts.to_string()].into_iter().chain(on_timeout).chain(codes).collect::<Vec<_>>().join(" ");
-    } else {
-        settings.limitation = Some("retry.attempts must be a number from 1 to 10".to_owned());
+    if let Some(retry) = retry {
+        settings.add_retries(retry)?;
     }
     Ok(settings)
+}
+
+// === impl RuleSettings ===
+
+impl RuleSettings {
+    /// Leaves the retries to the backend where it can do them, because that is cheaper and avoids the failed endpoint.
+    fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
+        let backoff = milliseconds(&retry.backoff)?.filter(|it| *it > 0).map(|it| it.min(Filters::MAX_MILLISECONDS));
+        let Some(wanted) = (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
+        else {
+            self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
+            return Ok(());
+        };
+        let status = |code: &Value| text_of(code).parse().ok().filter(|it| Filters::RETRY_STATUSES.contains(it));
+        let codes: BTreeSet<u16> = retry.codes.iter().filter_map(status).collect();
+        let retries = wanted.min(Filters::MAX_RETRIES);
+        let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(text_of);
+        let missing = [
+            (wanted > retries).then(|| format!("more than {retries} retries")),
+            invalid.map(|code| format!("retries on {code}, which is not a status from 400 to 599")),
+        ];
+        self.limitation = missing.into_iter().flatten().reduce(|first, second| format!("{first} and {second}"));
+        if retries == 0 {
+            "0".clone_into(&mut self.retry);
+        } else if backoff.is_none() && codes.iter().all(|code| NATIVE_STATUSES.contains(code)) {
+            let on_timeout = self.filters.attempt.map(|_| "response-timeout".to_owned());
+            let words = [retries.to_string()].into_iter().chain(on_timeout).chain(codes.iter().map(u16::to_string));
+            self.retry = words.collect::<Vec<_>>().join(" ");
+        } else {
+            self.filters.retries = Some(retries);
+            self.filters.backoff = backoff;
+            self.filters.codes = (!codes.is_empty()).then(|| codes.into_iter().collect());
+        }
+        Ok(())
+    }
 }
 
 /// Parses a duration of GEP-2257.
@@ -77,4 +111,61 @@ pub(super) fn milliseconds(duration: &Value) -> Result<Option<u64>, String> {
         part[1].parse::<u64>().ok().map(|number| number * factor)
     });
     Ok(parts.sum())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn settings(timeouts: Value, retry: Value) -> (Value, String, Option<String>) {
+        let retry: Option<Retry> = from_value(retry).unwrap();
+        let settings = read(&from_value(timeouts).unwrap(), retry.as_ref()).unwrap();
+        (json!(settings.filters), settings.retry, settings.limitation)
+    }
+
+    #[test]
+    fn only_timeouts_above_zero_become_deadlines() {
+        for (timeouts, filters) in [
+            (json!({}), json!({})),
+            (json!({ "request": "0s" }), json!({ "timeout": Filters::MAX_MILLISECONDS })),
+            (json!({ "request": "99999h" }), json!({ "timeout": Filters::MAX_MILLISECONDS })),
+            (json!({ "request": "2s", "backendRequest": "0s" }), json!({ "timeout": 2000, "deadline": 2000 })),
+            (json!({ "request": "0s", "backendRequest": "1s" }), json!({ "timeout": 1000, "attempt": 1000 })),
+        ] {
+            assert_eq!(settings(timeouts, Value::Null).0, filters);
+        }
+    }
+
+    #[test]
+    fn the_backend_retries_unless_it_would_miss_a_backoff_or_a_status() {
+        for (retry, filters, of_backend) in [
+            (json!({ "codes": [503, 500], "backoff": "0s" }), json!({}), "2 500 503"),
+            (json!({ "attempts": 0, "codes": [429], "backoff": "1s" }), json!({}), "0"),
+            (json!({ "attempts": 3, "backoff": "1s" }), json!({ "retries": 3, "backoff": 1000 }), ""),
+            (json!({ "codes": [503, 429] }), json!({ "retries": 2, "codes": [429, 503] }), ""),
+        ] {
+            assert_eq!(settings(json!({}), retry), (filters, of_backend.to_owned(), None));
+        }
+        assert_eq!(settings(json!({ "backendRequest": "1s" }), json!({})).1, "2 response-timeout");
+    }
+
+    #[test]
+    fn an_attempt_that_takes_the_whole_time_is_not_retried() {
+        let (filters, ..) = settings(json!({ "request": "2s", "backendRequest": "2s" }), json!({}));
+        assert_eq!(filters, json!({ "timeout": 3000, "deadline": 2000, "attempt": 3000 }));
+    }
+
+    #[test]
+    fn reports_the_part_of_a_retry_that_is_not_served() {
+        for (retry, of_backend) in [
+            (json!({ "attempts": 11 }), "10"),
+            (json!({ "codes": [200, 503] }), "2 503"),
+            (json!({ "attempts": -1 }), ""),
+        ] {
+            let (_, retry, limitation) = settings(json!({}), retry);
+            assert_eq!((&*retry, limitation.is_some()), (of_backend, true));
+        }
+    }
 }
