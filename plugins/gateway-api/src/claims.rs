@@ -60,7 +60,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
         translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
     }
     if gateway.problem.is_none() {
-        gateway.claim(translation, &metadata.id(), &Owner::of_gateway(&metadata), &spec);
+        gateway.claim(translation, &metadata.id(), &Owner::of_gateway(&metadata), metadata.created(), &spec);
     }
     let client = &spec.tls["backend"]["clientCertificateRef"];
     if let Some(client) = read::<Option<Reference>>("spec.tls.backend.clientCertificateRef", client)? {
@@ -89,7 +89,7 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
     } else if gateway.problem.is_some() {
         Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
     } else {
-        gateway.claim(translation, &id, &Owner::of_set(&metadata), &input.spec()?);
+        gateway.claim(translation, &id, &Owner::of_set(&metadata), metadata.created(), &input.spec()?);
         None
     };
     translation.emit(
@@ -98,6 +98,12 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
         json!(ListenerSet { gateway: id, problem }),
     );
     Ok(())
+}
+
+/// Returns the first of the requested addresses, and the second if it is of the other IP family.
+pub(crate) fn usable_addresses(requested: &[String]) -> &[String] {
+    let is_pair = matches!(requested, [first, second, ..] if first.contains(':') != second.contains(':'));
+    &requested[..requested.len().min(if is_pair { 2 } else { 1 })]
 }
 
 // === impl Gateway ===
@@ -123,13 +129,19 @@ impl Gateway {
         }
     }
 
-    fn claim(&self, translation: &mut Translation, id: &str, owner: &Owner, spec: &GatewaySpec) {
-        let (rank, address) = (owner.0, self.addresses.first().map_or("", String::as_str));
-        for listener in &spec.listeners {
+    fn claim(&self, translation: &mut Translation, id: &str, owner: &Owner, created: &str, spec: &GatewaySpec) {
+        let rank = owner.0;
+        for (index, listener) in spec.listeners.iter().enumerate() {
             let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
             translation.emit("gateway-port-claims", json!([id, port, rank]), json!([family, owner]));
             translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, rank]), json!(owner));
-            translation.emit("gateway-port-requests", json!([rank]), json!([id, port, address]));
+            let request = json!([id, port, usable_addresses(&self.addresses)]);
+            if owner.is_set() {
+                let age = json!([created, owner.1, owner.2, index]);
+                translation.emit("_gateway-set-port-requests", json!([id, port]), json!([age, request]));
+            } else {
+                translation.emit("gateway-port-requests", json!([rank]), request);
+            }
         }
     }
 }

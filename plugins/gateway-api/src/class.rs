@@ -1,11 +1,13 @@
 //! GatewayClasses.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value, json};
-use translation::{Phase, Reason, Result, Translation};
+use translation::{Phase, Query, Reason, Result, Translation};
 
 use crate::{
     conditions::{ACCEPTED, Conditions, Problem},
-    objects::{Input, read},
+    objects::{GROUP, Input, read},
 };
 
 /// The supported features, which the API requires in sorted order.
@@ -22,14 +24,44 @@ const FEATURES: &str = "BackendTLSPolicy GRPCRoute GRPCRouteNamedRouteRule Gatew
     HTTPRouteResponseHeaderModification HTTPRouteRetry HTTPRouteRetryBackendTimeout HTTPRouteRetryConnectionError \
     HTTPRouteSchemeRedirect ListenerSet ReferenceGrant TCPRoute TLSRoute TLSRouteModeMixed TLSRouteModeTerminate";
 
+const SUPPORTED_VERSION: &str = "SupportedVersion";
+/// The release of Gateway API that the conformance suite runs with.
+const TESTED_RELEASE: &str = "v1.6";
+const RESOURCES: &str = "backendtlspolicies gatewayclasses gateways grpcroutes httproutes listenersets referencegrants \
+    tcproutes tlsroutes";
+
 pub(crate) fn accept(translation: &mut Translation, input: Input) -> Result<()> {
     let parameters: Map<String, Value> = read("spec.parametersRef", &input.item["spec"]["parametersRef"])?;
     let message = "haptic has no GatewayClass parameters; remove spec.parametersRef";
     let problem = (!parameters.is_empty()).then(|| Problem::new(Reason::InvalidParameters, message));
     let mut conditions = Conditions::default();
     conditions.report(translation, ACCEPTED, problem.as_ref(), "");
+    check_versions(translation, &mut conditions);
     let features: Vec<_> = FEATURES.split(' ').map(|name| json!({ "name": name })).collect();
     translation.status(Phase::Rendered, json!({ "conditions": conditions, "supportedFeatures": features }));
     translation.emit("gateway-classes", json!([input.metadata()?.name]), problem.is_none().into());
     Ok(())
+}
+
+/// Adds `SupportedVersion`. Only the annotations of the CRDs have the version, and the library does not watch them,
+/// because that needs a further permission for the whole cluster.
+fn check_versions(translation: &mut Translation, conditions: &mut Conditions) {
+    let mut versions = BTreeSet::new();
+    for resource in RESOURCES.split(' ') {
+        let query = Query::object("customresourcedefinitions", &[&format!("{resource}.{GROUP}")]);
+        let metadata = translation.value(query.field(&["metadata"]));
+        let version = metadata["annotations"][format!("{GROUP}/bundle-version")].as_str().unwrap_or("no version");
+        versions.extend((!metadata.is_null()).then(|| version.to_owned()));
+    }
+    if versions.is_empty() {
+        let message = format!(
+            "haptic supports Gateway API {TESTED_RELEASE}; to compare the installed version, add \
+             customresourcedefinitions to watchedResources"
+        );
+        return conditions.push(SUPPORTED_VERSION, "Unknown", "VersionNotChecked".into(), &message);
+    }
+    let is_tested = versions.iter().all(|version| version.starts_with(&format!("{TESTED_RELEASE}.")));
+    let found = Vec::from_iter(versions).join(" and ");
+    let message = format!("the CRDs have {found}, and are served with best effort; haptic supports {TESTED_RELEASE}");
+    conditions.add(SUPPORTED_VERSION, (!is_tested).then_some(Problem(Reason::UnsupportedVersion, message)).as_ref());
 }

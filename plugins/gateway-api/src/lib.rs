@@ -16,6 +16,7 @@ mod ports;
 mod route;
 mod rule;
 mod services;
+mod sharing;
 mod statuses;
 #[cfg(test)]
 mod tests;
@@ -40,6 +41,12 @@ impl TemplateFilters for GatewayApi {
         "haptic_gateway_policy" => translating(policies::offer): "Validates a BackendTLSPolicy.",
         "haptic_gateway_host_claims" => translating(route::parents::claim_hosts): "Claims the host names of a route.",
         "haptic_gateway_route" => translating(route::translate): "Translates a route of any kind.",
+        "haptic_gateway_shared_tenant" => translating(sharing::claims::of_tenant): "Claims hosts for a namespace.",
+        "haptic_gateway_shared_route" => translating(sharing::claims::of_route): "Claims hosts on the shared ports.",
+        "haptic_gateway_shared_ingress" => translating(sharing::claims::of_ingress): "Claims those of an Ingress.",
+        "haptic_gateway_holder" => translating(sharing::holders::decide): "Gives a host to a Gateway or the Ingresses.",
+        "haptic_gateway_route_hosts" => translating(sharing::holders::of_route): "Serves the hosts that a route holds.",
+        "haptic_gateway_ingress_hosts" => translating(sharing::holders::of_ingress): "Serves those of an Ingress.",
         "haptic_gateway_service" => translating(services::declare): "Declares the Service of a Gateway.",
         "haptic_gateway_kept_service" => translating(services::keep): "Returns whether a Gateway keeps its Service.",
         "haptic_gateway_status" => translating(statuses::of_gateway): "Declares the status of a Gateway.",

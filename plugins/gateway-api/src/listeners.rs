@@ -2,17 +2,21 @@
 
 mod certificates;
 mod check;
+#[cfg(test)]
+mod tests;
 
 use route_model::text;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Query, Reason, Result, Translation};
 
+pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificates};
 use crate::{
     claims::{Gateway, ListenerSet, Owner},
     conditions::{Problem, report_failure},
     objects::{Family, GatewaySpec, Input, Listener, Mode},
     ports::Port,
+    sharing::Sharing,
 };
 
 /// A value of the collection `gateway-listeners`: what routes can attach to.
@@ -35,6 +39,9 @@ pub(crate) struct Section {
     pub(crate) kinds: Vec<String>,
     pub(crate) namespaces: Value,
     pub(crate) valid: bool,
+    /// Whether it is meant for a port of the Ingresses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) shared: bool,
 }
 
 /// An item of a value of the collection `gateway-listener-reports`.
@@ -49,6 +56,11 @@ pub(crate) struct Report {
     pub(crate) rejected: Option<Problem>,
     pub(crate) unresolved: Option<Problem>,
     pub(crate) overlap: Option<Problem>,
+    /// The key of its socket in the collection `gateway-sockets`.
+    pub(crate) socket: Option<(String, Value, Mode)>,
+    /// Whether HAProxy lacks that socket.
+    #[serde(skip)]
+    pub(crate) is_unbound: bool,
 }
 
 /// The socket, the host name and the listener of an entry of listeners.map.
@@ -61,6 +73,7 @@ struct Listeners<'a> {
     gateway: &'a Gateway,
     owner: Owner,
     all: &'a [Listener],
+    sharing: &'a Sharing,
 }
 
 pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
@@ -68,8 +81,8 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
-    Listeners { id: &metadata.id(), gateway: &gateway, owner: Owner::of_gateway(&metadata), all: &spec.listeners }
-        .program(translation)
+    let (owner, sharing) = (Owner::of_gateway(&metadata), &input.settings.sharing);
+    Listeners { id: &metadata.id(), gateway: &gateway, owner, all: &spec.listeners, sharing }.program(translation)
 }
 
 pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
@@ -78,8 +91,8 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
-    Listeners { id: &set.gateway, gateway: &gateway, owner: Owner::of_set(&metadata), all: &spec.listeners }
-        .program(translation)
+    let (owner, sharing) = (Owner::of_set(&metadata), &input.settings.sharing);
+    Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, sharing }.program(translation)
 }
 
 impl Listeners<'_> {
@@ -98,15 +111,20 @@ impl Listeners<'_> {
         }
         self.add_certificates(translation, &mut checked)?;
         let (mut entries, mut sections, mut reports) = (Vec::new(), Vec::new(), Vec::new());
-        for (listener, port, report) in checked {
+        for (listener, port, mut report) in checked {
             let is_malformed = matches!(report.rejected, Some(Problem(Reason::Invalid, _)));
             if let Some(port) = port.filter(|port| port.problem.is_none() && report.conflict.is_none() && !is_malformed)
             {
                 entries.extend(host_entries(listener, &port, &report.id));
-                if report.valid {
+                if report.valid && port.shared.is_none() {
                     self.request_socket(translation, listener, &port);
+                    report.socket = Some((self.id.to_owned(), listener.port.clone(), listener.mode()));
+                }
+                if port.http3 && listener.mode() == Mode::Https {
+                    translation.emit("_gateway-http3-ports", json!([self.id, listener.port]), true.into());
                 }
             }
+            let shared_mode = listener.port.as_u64().and_then(|port| self.sharing.mode_of(self.id, port));
             sections.push(Section {
                 name: listener.name.clone(),
                 id: report.id.clone(),
@@ -116,6 +134,7 @@ impl Listeners<'_> {
                 kinds: report.kinds.clone(),
                 namespaces: listener.allowed_routes.namespaces("Same"),
                 valid: report.valid,
+                shared: shared_mode == Some(listener.mode()),
             });
             reports.push(report);
         }
@@ -162,7 +181,7 @@ impl Listeners<'_> {
 fn host_entries(listener: &Listener, port: &Port, id: &str) -> Vec<HostEntry> {
     let entry =
         |suffix: &str, target: &str| [[&port.socket, suffix].concat(), listener.hostname.clone(), target.to_owned()];
-    if port.family != Family::Tls {
+    if port.family != Family::Tls || port.shared.is_some() {
         return vec![entry("", id)];
     }
     // All three sockets get entries, so that the running worker keeps its routes while a reload changes the binds.

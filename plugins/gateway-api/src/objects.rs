@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 use translation::{Metadata, Result, parse, without_nulls};
 
+use crate::sharing::Sharing;
+
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 
 #[derive(Deserialize)]
@@ -27,6 +29,10 @@ pub(crate) struct Settings {
     pub(crate) unenforced_access_control: String,
     /// Whether the setting `default_annotations` applies.
     pub(crate) has_defaults: bool,
+    #[serde(default)]
+    pub(crate) http3: bool,
+    #[serde(default)]
+    pub(crate) sharing: Sharing,
 }
 
 /// The spec of a Gateway or a ListenerSet.

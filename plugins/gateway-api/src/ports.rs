@@ -11,7 +11,7 @@ use crate::{
     certificates::{Source, check_authorities},
     claims::{Gateway, Owner},
     conditions::Problem,
-    objects::{Family, Input, Reference, items, read},
+    objects::{Family, Input, Mode, Reference, Settings, items, read},
     permissions::Referrer,
     services,
 };
@@ -27,6 +27,10 @@ pub(crate) struct Binding {
     pub(crate) port: u64,
     pub(crate) bind_port: Option<u64>,
     address: Option<String>,
+    /// An address of the other IP family.
+    second_address: Option<String>,
+    /// The protocol of the Ingresses' port that takes the place of a bind.
+    shared: Option<Mode>,
     pub(crate) problem: Option<Problem>,
 }
 
@@ -36,6 +40,10 @@ pub(crate) struct Port {
     port: u64,
     bind_port: Option<u64>,
     address: Option<String>,
+    second_address: Option<String>,
+    pub(crate) shared: Option<Mode>,
+    /// Whether HTTPS listeners also get a QUIC socket.
+    pub(crate) http3: bool,
     pub(crate) problem: Option<Problem>,
     pub(crate) family: Family,
     /// The object whose listener has decided the family.
@@ -52,9 +60,12 @@ pub(crate) struct Port {
     pub(crate) requires_clients: bool,
 }
 
-/// A Gateway, one of its ports and its address, which may be empty.
+/// A Gateway, one of its ports and its addresses.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-struct Request(String, u64, String);
+struct Request(String, u64, Vec<String>);
+
+/// The creation time, namespace and name of a ListenerSet, and the position of its listener.
+type Age = (String, String, String, usize);
 
 #[derive(Default, Deserialize)]
 struct PodPorts {
@@ -68,10 +79,11 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
         ["http_port", "https_port", "metrics_port"].map(|name| translation.value(Query::setting(name))).to_vec();
     let services = translation.value(Query::setting("tcp_services"));
     reserved.extend(services.as_object().into_iter().flatten().map(|(_, service)| service["port"].clone()));
-    let mut holders: BTreeMap<u64, Vec<(String, String)>> = BTreeMap::new();
-    for Request(gateway, port, address) in requests(translation)? {
+    let mut holders: BTreeMap<u64, Vec<(String, Vec<String>)>> = BTreeMap::new();
+    for Request(gateway, port, addresses) in requests(translation, &input.settings)? {
         let holders = holders.entry(port).or_default();
-        let holder = holders.iter().find(|(_, held)| address.is_empty() || held.is_empty() || *held == address);
+        let overlaps = |held: &[String]| held.is_empty() || held.iter().any(|address| addresses.contains(address));
+        let holder = holders.iter().find(|(_, held)| addresses.is_empty() || overlaps(held));
         let problem = if reserved.contains(&port.into()) {
             Some(format!(
                 "haptic itself listens on port {port}; choose another port, or change http_port or https_port"
@@ -82,11 +94,13 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
             })
         };
         if problem.is_none() {
-            holders.push((gateway.clone(), address.clone()));
+            holders.push((gateway.clone(), addresses.clone()));
         }
-        let address = Some(address).filter(|it| !it.is_empty()).or_else(|| input.settings.bind_address.clone());
+        let address = addresses.first().or(input.settings.bind_address.as_ref()).cloned();
         let problem = problem.map(|message| Problem(Reason::PortUnavailable, message));
-        Binding { port, bind_port: Some(port), address, problem }.emit(translation, &gateway);
+        let second_address = addresses.get(1).cloned();
+        Binding { port, bind_port: Some(port), address, second_address, shared: None, problem }
+            .emit(translation, &gateway);
     }
     Ok(())
 }
@@ -94,7 +108,7 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
 /// Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller.
 pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()> {
     let PodPorts { first, count } = translation.get(Query::setting("gateway_ports"))?;
-    let requests = requests(translation)?;
+    let requests = requests(translation, &input.settings)?;
     if requests.is_empty() {
         return Ok(());
     }
@@ -107,6 +121,11 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()
     let mut pool = Pool::new(first, count, own.filter_map(|port| port["targetPort"].as_u64()));
     let mut counts = BTreeMap::new();
     for Request(gateway, port, _) in requests {
+        if input.settings.sharing.includes(&gateway) {
+            let problem = Some(Problem(Reason::PortUnavailable, input.settings.sharing.other_port_problem()));
+            Binding { port, problem, ..Binding::default() }.emit(translation, &gateway);
+            continue;
+        }
         if *counts.entry(gateway.clone()).and_modify(|count| *count += 1).or_insert(1) > MAX_PORTS {
             continue;
         }
@@ -115,7 +134,8 @@ pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()
         let bind_port = pool.assign(&format!("{gateway}:{port}"), current.and_then(|it| it["targetPort"].as_u64()));
         let message = "all pod ports for Gateways are in use; raise gateway_ports.count";
         let problem = bind_port.is_none().then(|| Problem::new(Reason::PortUnavailable, message));
-        Binding { port, bind_port, address: input.settings.bind_address.clone(), problem }.emit(translation, &gateway);
+        let address = input.settings.bind_address.clone();
+        Binding { port, bind_port, address, problem, ..Binding::default() }.emit(translation, &gateway);
     }
     Ok(())
 }
@@ -129,7 +149,7 @@ pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Op
         return Ok(None);
     };
     let message = "no pod port is assigned; a Gateway and its ListenerSets can use up to 64 ports";
-    let Binding { bind_port, address, problem, .. } = binding
+    let Binding { bind_port, address, second_address, shared, problem, .. } = binding
         .unwrap_or(Binding { problem: Some(Problem::new(Reason::PortUnavailable, message)), ..Binding::default() });
     let own = items(&gateway.frontend_tls["perPort"]).iter().find(|entry| entry["port"] == number);
     let validation = &own.map_or(&gateway.frontend_tls["default"], |entry| &entry["tls"])["validation"];
@@ -148,10 +168,14 @@ pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Op
         port: number,
         bind_port,
         address,
+        second_address,
+        shared,
+        // The rules that keep a resumed session from bypassing the validation are tested only over TCP.
+        http3: input.settings.http3 && !applies && shared.is_none(),
         problem,
         family,
         owner,
-        socket: format!("routes:{id}:{number}"),
+        socket: format!("routes:{id}:{}", shared.map_or_else(|| number.to_string(), |mode| mode.name().to_owned())),
         files: format!("gateway_{}_{number}", id.replace('/', "_")),
         client_validation: applies.then(|| mode.to_owned()),
         client_authorities: authorities.certificates,
@@ -167,11 +191,28 @@ pub(crate) fn has_insecure_fallback(gateway: &Gateway) -> bool {
     per_port.chain([&gateway.frontend_tls["default"]]).any(|tls| tls["validation"]["mode"] == INSECURE_FALLBACK)
 }
 
-/// Returns the distinct requests: those of Gateways before those of ListenerSets, and the oldest first.
-fn requests(translation: &mut Translation) -> Result<Vec<Request>> {
+/// Returns the distinct requests: those of Gateways before those of ListenerSets, and the oldest first. It answers those
+/// for the ports of the Ingresses itself.
+fn requests(translation: &mut Translation, settings: &Settings) -> Result<Vec<Request>> {
     let mut requests: Vec<Request> = translation.get(Query::collected("gateway-port-requests", json!([])))?;
-    let mut seen = BTreeSet::new();
+    // Only the oldest ListenerSet of each port is read, because a port can have thousands.
+    let mut of_sets: Vec<(Age, Request)> = Vec::new();
+    for key in translation.get::<Vec<Value>>(Query::keys("_gateway-set-port-requests", json!([])))? {
+        of_sets.extend(translation.get::<Option<_>>(Query::first("_gateway-set-port-requests", key))?);
+    }
+    translation.wait()?;
+    of_sets.sort();
+    requests.extend(of_sets.into_iter().map(|(_, request)| request));
+    let (mut seen, mut shared_ports) = (BTreeSet::new(), BTreeMap::new());
     requests.retain(|request| seen.insert(request.clone()));
+    requests.retain(|Request(gateway, port, _)| {
+        let Some(mode) = settings.sharing.mode_of(gateway, *port) else { return true };
+        let first = *shared_ports.entry((gateway.clone(), mode.name())).or_insert(*port);
+        let message = format!("the ports {first} and {port} are the same port of the Ingresses; use only {first}");
+        let problem = (first != *port).then_some(Problem(Reason::PortUnavailable, message));
+        Binding { port: *port, shared: Some(mode), problem, ..Binding::default() }.emit(translation, gateway);
+        false
+    });
     Ok(requests)
 }
 

@@ -2,13 +2,18 @@
 //!
 //! A Service selects pods of its own namespace only, so it is beside the HAProxy pods.
 
+mod addresses;
+mod inherited;
+mod network;
+
 use route_model::{regex, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{Finding, Phase, Query, Reason, Result, Translation};
 
+pub(crate) use self::addresses::Addresses;
 use crate::{
-    claims::Gateway,
+    claims::{Gateway, usable_addresses},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem},
     objects::{Infrastructure, Input, Settings, items, read},
     ports::Binding,
@@ -16,7 +21,6 @@ use crate::{
 
 const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
 const MAX_LABEL_BYTES: usize = 63;
-const MAX_ADDRESSES: usize = 16;
 
 /// The setting `gateway_services`.
 #[derive(Default, Deserialize)]
@@ -29,15 +33,12 @@ struct Services {
     labels: Map<String, Value>,
     annotations: Map<String, Value>,
     external_traffic_policy: String,
+    ip_family_policy: String,
+    ip_families: Vec<String>,
+    load_balancer_class: String,
+    source_ranges: Vec<String>,
+    inherited: inherited::Inherited,
     aliases: bool,
-}
-
-/// The addresses in the status of a Gateway.
-#[derive(Default)]
-pub(crate) struct Addresses {
-    pub(crate) assigned: Vec<Value>,
-    /// Why they do not lead to its listeners yet.
-    pub(crate) waiting: Option<Problem>,
 }
 
 /// Returns the name of a Gateway's Service. An existing one keeps its name if the controller name changes.
@@ -53,27 +54,34 @@ pub(crate) fn name(translation: &mut Translation, settings: &Settings, gateway: 
 /// cost the Gateway its address.
 pub(crate) fn declare(translation: &mut Translation, input: Input) -> Result<()> {
     let (metadata, settings, services) = (input.metadata()?, &input.settings, Services::read(translation)?);
-    let (id, bindings) = (metadata.id(), Binding::usable(translation, &metadata.id())?);
+    let id = metadata.id();
+    if settings.sharing.includes(&id) {
+        return Ok(());
+    }
     let (name, gateway) = (name(translation, settings, &id)?, Gateway::find(translation, &id)?);
+    let mut ports = ports(translation, &id)?;
     translation.wait()?;
-    let port = |name: Value, port: Value, target: Value| json!({ "name": name, "protocol": "TCP", "port": port, "targetPort": target });
-    let (ports, address): (Vec<_>, _) = if bindings.is_empty() {
-        let spec = translation.value(Query::object("services", &[&settings.namespace, &name]).field(&["spec"]));
-        let ports = items(&spec["ports"])
-            .iter()
-            .map(|it| port(it["name"].clone(), it["port"].clone(), it["targetPort"].clone()));
-        (ports.collect(), spec["loadBalancerIP"].as_str().filter(|it| !it.is_empty()).map(str::to_owned))
-    } else {
-        let ports =
-            bindings.iter().map(|it| port(format!("port-{}", it.port).into(), it.port.into(), it.bind_port.into()));
-        (ports.collect(), gateway.and_then(|gateway| gateway.addresses.into_iter().next()))
-    };
+    let mut service = translation.value(Query::object("services", &[&settings.namespace, &name]));
+    let (services, existing) = (services.inheriting(&service), service["spec"].take());
+    let mut addresses = usable_addresses(&gateway.unwrap_or_default().addresses).to_vec();
+    let mut families = addresses.len();
+    if ports.is_empty() {
+        let kept =
+            |it: &Value| port(&it["name"], it["protocol"].as_str().unwrap_or("TCP"), &it["port"], &it["targetPort"]);
+        ports = items(&existing["ports"]).iter().map(kept).collect();
+        addresses = Vec::from_iter(existing["loadBalancerIP"].as_str().filter(|it| !it.is_empty()).map(str::to_owned));
+        families = items(&existing["ipFamilies"]).len();
+    }
     if ports.is_empty() {
         return Ok(());
     }
     let mut spec = json!({ "type": services.kind, "selector": services.selector, "ports": ports });
-    if let Some(address) = address.filter(|_| services.kind == "LoadBalancer") {
-        spec["loadBalancerIP"] = address.into();
+    services.set_families(translation, &mut spec, &existing, families);
+    if services.kind == "LoadBalancer" {
+        services.set_load_balancer(translation, &mut spec, &existing);
+        if let Some(address) = load_balancer_ip(&addresses, &input) {
+            spec["loadBalancerIP"] = address.into();
+        }
     }
     if !services.external_traffic_policy.is_empty() && services.kind != "ClusterIP" {
         spec["externalTrafficPolicy"] = services.external_traffic_policy.into();
@@ -106,6 +114,31 @@ pub(crate) fn declare(translation: &mut Translation, input: Input) -> Result<()>
     Ok(())
 }
 
+fn ports(translation: &mut Translation, gateway: &str) -> Result<Vec<Value>> {
+    let quic: Vec<(String, u64)> = translation.get(Query::keys("_gateway-http3-ports", json!([gateway])))?;
+    let mut ports = Vec::new();
+    for Binding { port: number, bind_port, .. } in Binding::usable(translation, gateway)? {
+        let has_quic = quic.iter().any(|(_, other)| *other == number);
+        for (prefix, protocol) in [("port", "TCP")].into_iter().chain(has_quic.then_some(("quic", "UDP"))) {
+            ports.push(port(&format!("{prefix}-{number}").into(), protocol, &number.into(), &bind_port.into()));
+        }
+    }
+    Ok(ports)
+}
+
+fn port(name: &Value, protocol: &str, number: &Value, target: &Value) -> Value {
+    json!({ "name": name, "protocol": protocol, "port": number, "targetPort": target })
+}
+
+/// Returns the address for `loadBalancerIP`. Only an annotation can request two, and load balancers reject both forms
+/// together.
+fn load_balancer_ip<'a>(addresses: &'a [String], input: &Input) -> Option<&'a str> {
+    let annotations = input.item["spec"]["infrastructure"]["annotations"].as_object();
+    let texts = || annotations.into_iter().flatten().filter_map(|(_, value)| value.as_str());
+    let is_annotated = |address: &str| addresses.len() > 1 && texts().any(|text| text.contains(address));
+    addresses.first().map(String::as_str).filter(|address| !is_annotated(address))
+}
+
 /// Returns whether a Gateway keeps a Service that it does not declare. One that is not served does, unless it has moved
 /// to another class that exists. A Service that the watch has not delivered is kept as well.
 pub(crate) fn keep(translation: &mut Translation, input: Input) -> Result<bool> {
@@ -122,7 +155,8 @@ pub(crate) fn keep(translation: &mut Translation, input: Input) -> Result<bool> 
     // A name that is too long for a label is not recorded.
     let label = Some(class).filter(|class| class.len() <= MAX_LABEL_BYTES);
     let has_moved = has_class && !recorded.is_null() && recorded["metadata"]["labels"][CLASS_LABEL].as_str() != label;
-    let is_settled = if is_served { !service.is_null() } else { has_moved };
+    let is_settled =
+        if is_served { !service.is_null() || settings.sharing.includes(&metadata.id()) } else { has_moved };
     if is_settled {
         return Ok(false);
     }
@@ -158,75 +192,5 @@ fn class_of(input: &Input) -> &str {
 impl Services {
     fn read(translation: &mut Translation) -> Result<Self> {
         translation.get(Query::setting("gateway_services"))
-    }
-}
-
-// === impl Addresses ===
-
-impl Addresses {
-    pub(crate) fn find(
-        translation: &mut Translation,
-        settings: &Settings,
-        gateway: &str,
-        requested: &[String],
-    ) -> Result<Self> {
-        let services = Services::read(translation)?;
-        translation.wait()?;
-        let (assigned, mut waiting) = if services.enabled {
-            Self::of_service(translation, settings, &services, gateway, requested.first())?
-        } else {
-            let bound = settings.bind_address.iter().filter(|it| !["", "*", "::", "0.0.0.0"].contains(&it.as_str()));
-            let choices = [
-                requested.iter().take(1).cloned().collect(),
-                translation.get::<Vec<String>>(Query::setting("gateway_addresses"))?,
-                bound.cloned().collect(),
-            ];
-            (choices.into_iter().find(|choice| !choice.is_empty()).unwrap_or_default(), None)
-        };
-        if requested.len() > 1 {
-            let message = "a Gateway can request only one address; shorten spec.addresses";
-            waiting = Some(Problem::new(Reason::AddressNotUsable, message));
-        }
-        let entry = |address: &String| {
-            let is_ip = address.contains(':') || address.chars().all(|c| c == '.' || c.is_ascii_digit());
-            json!({ "type": if is_ip { "IPAddress" } else { "Hostname" }, "value": address })
-        };
-        Ok(Self { assigned: assigned.iter().take(MAX_ADDRESSES).map(entry).collect(), waiting })
-    }
-
-    fn of_service(
-        translation: &mut Translation,
-        settings: &Settings,
-        services: &Services,
-        gateway: &str,
-        requested: Option<&String>,
-    ) -> Result<(Vec<String>, Option<Problem>)> {
-        let (name, bindings) = (name(translation, settings, gateway)?, Binding::usable(translation, gateway)?);
-        translation.wait()?;
-        let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
-        let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
-        let assigned: Vec<&Value> = if services.kind == "LoadBalancer" {
-            ["ip", "hostname"].iter().flat_map(|field| balancers.iter().map(move |entry| &entry[field])).collect()
-        } else {
-            items(&service["spec"]["clusterIPs"]).iter().collect()
-        };
-        let assigned: Vec<String> =
-            assigned.into_iter().filter_map(Value::as_str).filter(|it| !it.is_empty()).map(str::to_owned).collect();
-        let is_forwarded = |binding: &Binding| {
-            items(&service["spec"]["ports"]).iter().any(|it| it["targetPort"].as_u64() == binding.bind_port)
-        };
-        let label = format!("Service {}/{name}", settings.namespace);
-        let waiting = if let Some(address) = requested.filter(|address| !assigned.contains(address)) {
-            Some(Problem(
-                Reason::AddressNotUsable,
-                format!("{label} does not have the address {address}; see its Events"),
-            ))
-        } else if assigned.is_empty() {
-            Some(Problem(Reason::AddressNotAssigned, format!("{label} has no address yet; see its Events")))
-        } else {
-            (!bindings.iter().all(is_forwarded))
-                .then(|| Problem(Reason::Pending, format!("waiting for the ports of {label}")))
-        };
-        Ok((assigned, waiting))
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     claims::{Gateway, ListenerSet, Owner},
     conditions::{ACCEPTED, Conditions, PROGRAMMED, Problem, RESOLVED_REFS},
     listeners::Report,
-    objects::{GROUP, Input},
+    objects::{GROUP, Input, Mode},
     ports::has_insecure_fallback,
     services::Addresses,
 };
@@ -25,8 +25,8 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     };
     let mut conditions = accepted(translation, gateway.problem.as_ref(), &reports, serves);
     let unserved = Problem::new(Reason::Invalid, "the Gateway has no valid listener");
-    conditions
-        .add(PROGRAMMED, Some(&if serves { addresses.waiting.clone().unwrap_or_else(pending) } else { unserved }));
+    let waiting = unbound(&reports).or(addresses.waiting);
+    conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
     if gateway.client_problem.is_some() {
         conditions.report(translation, RESOLVED_REFS, gateway.client_problem.as_ref(), "");
     } else {
@@ -42,7 +42,7 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
         "conditions": conditions, "addresses": addresses.assigned, "listeners": listeners, "attachedListenerSets": sets,
     });
     translation.status(Phase::Rendered, fields);
-    translation.status(Phase::Deployed, deployed(&reports, serves && addresses.waiting.is_none()));
+    translation.status(Phase::Deployed, deployed(&reports, serves && waiting.is_none()));
     Ok(())
 }
 
@@ -55,14 +55,33 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
     let mut conditions = accepted(translation, set.problem.as_ref(), &reports, serves);
     let unserved =
         set.problem.unwrap_or(Problem::new(Reason::ListenersNotValid, "the ListenerSet has no valid listener"));
-    conditions.add(PROGRAMMED, Some(&if serves { pending() } else { unserved }));
+    let waiting = unbound(&reports);
+    conditions.add(PROGRAMMED, Some(&if serves { waiting.clone().unwrap_or_else(pending) } else { unserved }));
     translation.status(Phase::Rendered, json!({ "conditions": conditions, "listeners": listeners }));
-    translation.status(Phase::Deployed, deployed(&reports, serves));
+    translation.status(Phase::Deployed, deployed(&reports, serves && waiting.is_none()));
     Ok(())
 }
 
 fn reports_of(translation: &mut Translation, owner: &Owner) -> Result<Option<Vec<Report>>> {
-    translation.get(Query::first("gateway-listener-reports", owner.key()))
+    let mut reports: Option<Vec<Report>> = translation.get(Query::first("gateway-listener-reports", owner.key()))?;
+    if translation.value(Query::first("_gateway-tracks-binds", json!([]))) == true {
+        for report in reports.iter_mut().flatten() {
+            let Some((gateway, port, mode)) = &report.socket else { continue };
+            // Beside TLS listeners, the frontend that routes by SNI name binds the port.
+            let modes: Vec<(Value, Value, Mode)> =
+                translation.get(Query::keys("gateway-sockets", json!([gateway, port])))?;
+            let by_sni = modes.iter().any(|(_, _, mode)| matches!(mode, Mode::Passthrough | Mode::Terminate));
+            let needed = [(*mode != Mode::Passthrough).then(|| mode.name()), by_sni.then_some("sni")];
+            let query = |name| Query::first("_gateway-bound-sockets", json!([gateway, port, name]));
+            report.is_unbound = needed.into_iter().flatten().any(|name| translation.value(query(name)).is_null());
+        }
+    }
+    Ok(reports)
+}
+
+fn unbound(reports: &[Report]) -> Option<Problem> {
+    let message = "HAProxy cannot open a port of the listeners; see the Events of the HAProxyTemplateConfig";
+    reports.iter().any(|report| report.is_unbound).then(|| Problem::new(Reason::Invalid, message))
 }
 
 /// Returns the status of each listener. The problem of a rejected Gateway replaces their findings.
@@ -72,7 +91,8 @@ fn listener_statuses(
     rejection: Option<&Problem>,
 ) -> Result<Vec<Value>> {
     let mut statuses = Vec::new();
-    for Report { name, id, kinds, valid, conflict, rejected, unresolved, overlap } in reports {
+    for report in reports {
+        let Report { name, id, kinds, valid, conflict, rejected, unresolved, overlap, .. } = report;
         let mut conditions = Conditions::default();
         for (kind, problem) in [(ACCEPTED, rejected), (RESOLVED_REFS, unresolved)] {
             match rejection {
@@ -81,7 +101,8 @@ fn listener_statuses(
             }
         }
         let invalid = || rejected.as_ref().or(unresolved.as_ref()).map(|it| Problem::new(Reason::Invalid, &it.1));
-        conditions.add(PROGRAMMED, if *valid { Some(pending()) } else { conflict.clone().or_else(invalid) }.as_ref());
+        let waiting = unbound(std::slice::from_ref(report)).unwrap_or_else(pending);
+        conditions.add(PROGRAMMED, if *valid { Some(waiting) } else { conflict.clone().or_else(invalid) }.as_ref());
         match conflict {
             Some(_) => conditions.flag("Conflicted", conflict.as_ref()),
             None => conditions.push("Conflicted", "False", "NoConflicts".into(), ""),
@@ -113,7 +134,7 @@ fn accepted(translation: &mut Translation, problem: Option<&Problem>, reports: &
 fn deployed(reports: &[Report], is_programmed: bool) -> Value {
     let mut programmed = Conditions::default();
     programmed.add(PROGRAMMED, None);
-    let valid = reports.iter().filter(|report| report.valid);
+    let valid = reports.iter().filter(|report| report.valid && !report.is_unbound);
     let listeners: Vec<_> = valid.map(|report| json!({ "name": report.name, "conditions": programmed })).collect();
     json!({ "conditions": if is_programmed { programmed } else { Conditions::default() }, "listeners": listeners })
 }

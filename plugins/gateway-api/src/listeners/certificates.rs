@@ -1,6 +1,7 @@
 //! The certificates of listeners, and the names that each one serves.
 
 use route_model::text;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Certificate, Query, Reason, Result, Translation};
 
@@ -11,7 +12,43 @@ use crate::{
     objects::Listener,
     permissions::{Referrer, with_wildcards},
     ports::Port,
+    sharing::offer_certificates,
 };
+
+/// The number of names that one entry of a crt-list can exclude.
+pub(crate) const MAX_EXCLUSIONS: usize = 100;
+
+/// A usable certificate of a listener.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct KeyPair {
+    /// The field that refers to the Secret, and its namespace and name.
+    secret: [String; 3],
+    pub(crate) path: String,
+    names: Vec<String>,
+}
+
+/// Returns the certificates that have a name, or else those with its wildcard, or else the first.
+pub(crate) fn closest_certificates<'a>(pairs: &'a [KeyPair], name: &str) -> Vec<&'a KeyPair> {
+    let having = |name: String| pairs.iter().filter(|pair| pair.names.contains(&name)).collect::<Vec<_>>();
+    let found = with_wildcards(name).take(2).map(having).find(|found| !found.is_empty());
+    found.unwrap_or_else(|| pairs.iter().take(1).collect())
+}
+
+// === impl KeyPair ===
+
+impl KeyPair {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let is_host = |name: &&str| text::is_lower_word(name.strip_prefix("*.").unwrap_or(name), 1..=253, "._-");
+        self.names.iter().map(String::as_str).filter(is_host)
+    }
+
+    pub(crate) fn declaration(&self) -> Query {
+        let [field, namespace, name] = &self.secret;
+        Query::certificate(field, namespace, name)
+    }
+}
+
+// === impl Listeners ===
 
 impl Listeners<'_> {
     /// Declares the certificates of the listeners that are accepted and terminate TLS.
@@ -27,59 +64,62 @@ impl Listeners<'_> {
             else {
                 continue;
             };
-            let mut queries = Vec::new();
+            let mut secrets = Vec::new();
             for reference in &listener.tls.certificate_refs {
                 let check = check_key_pair(translation, referrer, reference, Reason::InvalidCertificateRef)?;
                 report.unresolved = check.problem.or(report.unresolved.take());
                 let (namespace, name) = (reference.namespace_or(referrer.namespace), &reference.name);
                 let field = format!("listener {}: Secret {namespace}/{name}", listener.name);
                 // The last valid version replaces an unusable one.
-                queries.extend(check.exists.then(|| Query::certificate(&field, namespace, name)));
+                secrets.extend(check.exists.then(|| [field, namespace.to_owned(), name.clone()]));
             }
-            wanted.push((*listener, port, report, queries));
+            wanted.push((*listener, port, report, secrets));
         }
         translation.wait()?;
-        for (listener, port, report, queries) in wanted {
-            let loaded = queries.into_iter().map(|query| translation.get::<Option<Certificate>>(query));
-            let loaded: Vec<_> = loaded.filter_map(Result::transpose).collect::<Result<_>>()?;
+        for (listener, port, report, secrets) in wanted {
+            let mut loaded = Vec::new();
+            for secret in secrets {
+                let found: Option<Certificate> =
+                    translation.get(Query::certificate(&secret[0], &secret[1], &secret[2]))?;
+                loaded.extend(found.map(|Certificate { path, names }| KeyPair { secret, path, names }));
+            }
             if loaded.is_empty() || loaded.len() < listener.tls.certificate_refs.len() {
                 let message = "the listener has no usable certificate; see tls.certificateRefs and the Events";
                 report.unresolved.get_or_insert(Problem::new(Reason::InvalidCertificateRef, message));
                 report.valid &= !loaded.is_empty();
             }
-            self.serve(translation, listener, port, &loaded)?;
+            if port.shared.is_some() {
+                offer_certificates(translation, self.id, &listener.hostname, &loaded);
+            } else {
+                self.serve(translation, listener, port, &loaded)?;
+            }
         }
         Ok(())
     }
 
-    /// Makes the first certificate serve the listener's host name, and each one those of its own names that belong to
+    /// Makes the closest certificates serve the listener's host name, and each one those of its own names that belong to
     /// the listener.
-    fn serve(
-        &self,
-        translation: &mut Translation,
-        listener: &Listener,
-        port: &Port,
-        loaded: &[Certificate],
-    ) -> Result<()> {
+    fn serve(&self, translation: &mut Translation, listener: &Listener, port: &Port, loaded: &[KeyPair]) -> Result<()> {
         let (host, mode) = (&listener.hostname, listener.mode());
-        let wildcard = format!("*.{}", host.split_once('.').map_or(&**host, |(_, parent)| parent));
-        for (index, Certificate { path, names }) in loaded.iter().enumerate() {
-            let mut served = Vec::new();
-            for name in
-                names.iter().filter(|it| text::is_lower_word(it.strip_prefix("*.").unwrap_or(it), 1..=253, "._-"))
-            {
+        let closest = if host.is_empty() { Vec::new() } else { closest_certificates(loaded, host) };
+        let mut served = Vec::new();
+        for pair in loaded {
+            let mut names = Vec::from_iter(closest.iter().any(|it| it.path == pair.path).then(|| host.clone()));
+            for name in pair.names().filter(|name| name != host) {
                 if self.is_closest(translation, listener, name)? {
-                    served.push(name.clone());
-                }
-                if !host.is_empty() && *name == wildcard {
-                    served.push(host.clone());
+                    names.push(name.to_owned());
                 }
             }
-            if index == 0 && !host.is_empty() {
-                served.push(host.clone());
-            }
-            if !served.is_empty() {
-                translation.crt_list_entry(&format!("{}_{}.crtlist", port.files, mode.name()), path, &served);
+            served.push(names);
+        }
+        for (index, (KeyPair { path, .. }, names)) in loaded.iter().zip(&served).enumerate() {
+            // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one.
+            let is_covered = |name: &&String| with_wildcards(name).nth(1).is_some_and(|it| names.contains(&it));
+            let others = served.iter().flatten().filter(|name| !names.contains(name)).filter(is_covered);
+            let exclusions = others.take(MAX_EXCLUSIONS).map(|name| format!("!{name}"));
+            if !names.is_empty() {
+                let filters: Vec<_> = names.iter().cloned().chain(exclusions).collect();
+                translation.crt_list_entry(&format!("{}_{}.crtlist", port.files, mode.name()), path, &filters);
             }
             // A wildcard in a crt-list covers one label, so deeper names depend on the default certificate.
             if index == 0 && (host.is_empty() || host.starts_with("*.")) {

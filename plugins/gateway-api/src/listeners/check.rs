@@ -40,6 +40,16 @@ impl Listeners<'_> {
             }
             (_, Some(port)) => match report.conflict.as_ref().or(port.problem.as_ref()) {
                 Some(problem) => Some(problem.clone()),
+                None if port.shared.is_some_and(|mode| mode != listener.mode()) => {
+                    let message = "the Ingresses use this port, so only a listener with their protocol, HTTP or HTTPS, can \
+                        share it; move the listener to another Gateway";
+                    Some(Problem::new(Reason::UnsupportedProtocol, message))
+                }
+                None if port.shared.is_some() && port.client_validation.is_some() => {
+                    let message = "spec.tls.frontend cannot validate clients on the port of the Ingresses; move the \
+                        listener to a Gateway that is not shared";
+                    Some(Problem::new(Reason::UnsupportedValue, message))
+                }
                 None if listener.mode().terminates_tls() => report.check_validation(port),
                 None => self.check_unvalidated(translation, listener, port),
             },

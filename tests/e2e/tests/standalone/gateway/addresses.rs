@@ -1,1 +1,208 @@
-//! Tests.
+//! Gateways on the ports of the Ingresses.
+
+use anyhow::Result;
+use haptic_e2e::{
+    Certificate, HaproxyBuild, Haptic, Load, Shop, Target, builds, eventually, ingress, on_haproxy,
+    tls::{self, Sni},
+};
+use serde_json::{Value, json};
+
+use super::{apply, backends, expect_condition, gateway, http_listener, open, route, tls::listener};
+
+const CLOSED: (&str, &str) = ("haptic.rs/allow-list", "192.0.2.0/24");
+const CHALLENGE: &str = "/.well-known/acme-challenge/token";
+
+/// Opens the shop with the shared Gateway `shared`, whose certificate is for `*.test`. Ingresses lead to `web-1`, and
+/// routes to `new-1`.
+async fn open_shared(settings: &Value) -> Result<(Shop, Certificate)> {
+    let shop = open(http_listener()).await?;
+    shop.configure(&json!({ "shared_gateways": ["shop/shared", "shop/strict"] }))?;
+    shop.configure(settings)?;
+    let mut listeners =
+        [json!({ "name": "http", "protocol": "HTTP", "port": 80 }), listener("https", "HTTPS", 443, None, &["wide"])];
+    for listener in &mut listeners {
+        listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
+    }
+    shop.apply("shared", &[gateway("shared", json!(listeners))])?;
+    let certificate = shop.issue("wide", "*.test")?;
+    Ok((shop, certificate))
+}
+
+fn shared_route(name: &str, hosts: &[&str]) -> Value {
+    let mut route = route(name, json!([{ "backendRefs": backends("new-1") }]));
+    route["spec"]["parentRefs"] = json!([{ "namespace": "shop", "name": "shared" }]);
+    route["spec"]["hostnames"] = json!(hosts);
+    route
+}
+
+fn site(name: &str, host: &str, path: &str, annotations: &[(&str, &str)]) -> Result<Value> {
+    Ok(serde_json::from_str(&ingress(name, host, path, annotations, "web-1"))?)
+}
+
+fn newer(mut object: Value) -> Value {
+    object["metadata"]["creationTimestamp"] = "2026-03-01T00:00:00Z".into();
+    object
+}
+
+/// Returns the backend that serves a request over HTTP and HTTPS, or else the status.
+async fn result(shop: &Shop, host: &str, path: &str) -> Result<String> {
+    let mut results = Vec::new();
+    for request in [shop.curl(host, path), shop.curl_tls(host, path)] {
+        let response = request.send().await?;
+        results.push(response.served_by().map_or_else(|| response.status.to_string(), str::to_owned));
+    }
+    results.dedup();
+    Ok(results.join(" and "))
+}
+
+async fn expect_result(shop: &Shop, host: &str, expected: &str) {
+    let is_served = async || result(shop, host, "/").await.ok().filter(|found| found == expected);
+    eventually(&format!("{expected} for {host}"), is_served).await;
+}
+
+async fn certificate_of(shop: &Shop, host: &str) -> Result<Vec<u8>> {
+    Ok(tls::get(shop.https(), Sni::Name(host), host).await?.1.to_vec())
+}
+
+async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
+    let (shop, wide) = open_shared(&json!({})).await?;
+    let own = shop.issue("own", "moving.test")?;
+    let mut moving = site("moving", "moving.test", "/", &[])?;
+    moving["spec"]["tls"] = json!([{ "secretName": "own" }]);
+    shop.apply("moving", &[&moving])?;
+    shop.apply("wild", &[site("wild", "*.wild.test", "/", &[])?])?;
+    shop.apply("under", &[site("under", "a.under.test", "/", &[])?])?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    expect_condition(&haptic, "gateways/shop/shared", "", "Programmed=True/Programmed").await;
+    let addresses = haptic.status("statuses/gateways/shop/shared")?["addresses"].take();
+    assert_eq!(addresses, json!([{ "type": "IPAddress", "value": shop.http().ip() }]));
+    let processes = haptic.processes()?;
+    let targets = ["moving.test", "a.wild.test", "a.under.test"]
+        .map(|host| Target { host: host.to_owned(), served_by: String::new() });
+    let load = Load::start(shop.http(), &targets);
+
+    shop.apply("route", &[newer(shared_route("moved", &["moving.test", "a.wild.test", "*.under.test"]))])?;
+    expect_result(&shop, "a.wild.test", "new-1").await;
+    expect_condition(&haptic, "httproutes/shop/moved", "/parents/0", "Programmed=False/HostnameConflict").await;
+    assert_eq!(result(&shop, "b.wild.test", "/").await?, "web-1");
+    for _ in 0..2 {
+        expect_result(&shop, "moving.test", "web-1").await;
+        assert_eq!(certificate_of(&shop, "moving.test").await?, *own.der);
+        load.wait_for_requests(50).await;
+        shop.remove("common/moving.yaml")?;
+        expect_result(&shop, "moving.test", "new-1").await;
+        let has_moved = async || certificate_of(&shop, "moving.test").await.ok().filter(|der| *der == *wide.der);
+        eventually("the listener's certificate", has_moved).await;
+        load.wait_for_requests(50).await;
+        shop.apply("moving", &[&moving])?;
+    }
+    expect_result(&shop, "moving.test", "web-1").await;
+    let (response, _) = tls::get(shop.https(), Sni::Name("shop.localhost"), "a.wild.test").await?;
+    assert_eq!(response.served_by(), Some("new-1"), "a connection for another host gets no 421");
+    shop.remove("common/under.yaml")?;
+    expect_result(&shop, "a.under.test", "new-1").await;
+    shop.apply("route", &[newer(shared_route("moved", &["*.under.test"]))])?;
+    expect_result(&shop, "a.wild.test", "web-1").await;
+    load.finish().await.assert_clean();
+    assert!(haptic.processes()? == processes || haproxy.version != "3.4", "only new backends reload older versions");
+    Ok(())
+}
+
+on_haproxy!(hosts_move: hosts_move_on_3_0 = "3.0", hosts_move_on_3_4 = "3.4");
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn routes_take_no_host_by_accident() -> Result<()> {
+    let (shop, wide) = open_shared(&json!({})).await?;
+    shop.add_libraries(&["annotations"])?;
+    let mut solver = newer(shared_route("solver", &["a.wild.test"]));
+    solver["spec"]["rules"][0]["matches"] = json!([{ "path": { "type": "Exact", "value": CHALLENGE } }]);
+    let mut strict = gateway("strict", json!([listener("https", "HTTPS", 443, None, &["wide"])]));
+    strict["spec"]["tls"] = json!({ "frontend": { "default": { "validation": { "caCertificateRefs": [] } } } });
+    strict["spec"]["listeners"].as_array_mut().expect("a list").extend([
+        listener("through", "TLS", 443, Some("through.test"), &[]),
+        json!({ "name": "public", "protocol": "HTTP", "port": 80 }),
+        json!({ "name": "bound", "protocol": "HTTP", "port": shop.http().port() }),
+    ]);
+    let objects = [
+        strict,
+        shared_route("wide", &["*.test"]),
+        shared_route("hostless", &[]),
+        shared_route("named", &["guarded.test", "taken.test"]),
+        newer(shared_route("below", &["a.closed.test"])),
+        solver,
+        newer(site("guarded", "guarded.test", "/admin", &[CLOSED, ("haptic.rs/host-aliases", "alias.test")])?),
+        newer(site("partial", "partial.test", "/admin", &[CLOSED])?),
+        newer(site("late", "taken.test", "/", &[])?),
+        newer(site("challenge", "any.test", CHALLENGE, &[])?),
+        site("closed", "*.closed.test", "/", &[CLOSED])?,
+        site("wild", "*.wild.test", "/", &[])?,
+    ];
+    shop.apply("objects", &objects)?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    for (host, path, expected) in [
+        ("any.test", "/", "new-1"),
+        ("deep.in.any.test", "/", "new-1"),
+        ("taken.test", "/", "new-1"),
+        ("unknown.example", "/", "404"),
+        ("guarded.test", "/admin", "403"),
+        ("alias.test", "/admin", "403"),
+        ("PARTIAL.test.", "/admin", "403"),
+        ("partial.test", "/x/..%2Fadmin", "403"),
+        ("partial.test", "/other", "404"),
+        ("a.closed.test", "/", "403"),
+        ("any.test", CHALLENGE, "web-1"),
+        ("any.test", "/.well-known/acme-challenge/other", "new-1"),
+        ("a.wild.test", CHALLENGE, "new-1"),
+        ("a.wild.test", "/", "web-1"),
+    ] {
+        assert_eq!(result(&shop, host, path).await?, expected, "{host}{path}");
+    }
+    assert_eq!(certificate_of(&shop, "any.test").await?, *wide.der);
+    assert_ne!(certificate_of(&shop, "shop.localhost").await?, *wide.der);
+    let forged = shop.curl("any.test", "/").header("ssl-client-verify: SUCCESS").reflect().await?;
+    assert_eq!(forged.header("ssl-client-verify"), None);
+
+    for name in ["named", "below"] {
+        let route = format!("httproutes/shop/{name}");
+        expect_condition(&haptic, &route, "/parents/0", "Programmed=False/HostnameConflict").await;
+    }
+    for object in ["Ingress shop/late", "HTTPRoute shop/hostless", "HTTPRoute shop/wide"] {
+        haptic.wait_for_message(0, &[object, "RouteConflict"]).await;
+    }
+    let reasons = ["False/UnsupportedValue", "False/UnsupportedProtocol", "True/Accepted", "False/PortUnavailable"];
+    for (index, reason) in reasons.into_iter().enumerate() {
+        let listener = format!("/listeners/{index}");
+        expect_condition(&haptic, "gateways/shop/strict", &listener, &format!("Accepted={reason}")).await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
+    let (shop, wide) = open_shared(&json!({ "untrusted_tenants": true, "tls_passthrough": true })).await?;
+    let foreign = |mut object: Value| {
+        object["metadata"]["namespace"] = "other".into();
+        newer(object)
+    };
+    let passthrough = [("haptic.rs/tls-passthrough", "true")];
+    shop.apply(
+        "tenants",
+        &[
+            shared_route("own", &["moved.test", "a.through.test"]),
+            site("wild", "*.wild.test", "/", &[])?,
+            site("through", "*.through.test", "/", &passthrough)?,
+            foreign(site("guarded", "moved.test", "/", &[CLOSED])?),
+            foreign(site("diverted", "moved.test", "/", &passthrough)?),
+            foreign(shared_route("below", &["a.wild.test"])),
+        ],
+    )?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    apply(&shop, "ready", &[]).await?;
+    for (host, expected) in [("moved.test", "new-1"), ("a.through.test", "new-1"), ("a.wild.test", "web-1")] {
+        assert_eq!(result(&shop, host, "/").await?, expected, "{host}");
+    }
+    assert_eq!(certificate_of(&shop, "moved.test").await?, *wide.der);
+    expect_condition(&haptic, "httproutes/other/below", "/parents/0", "Programmed=False/HostnameConflict").await;
+    haptic.wait_for_message(0, &["Ingress other/guarded", "RouteConflict"]).await;
+    Ok(())
+}

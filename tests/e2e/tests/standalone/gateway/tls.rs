@@ -1,8 +1,13 @@
-//! Certificates of listeners, mTLS, and ports that mix termination with passthrough.
+//! Certificates of listeners, mTLS, HTTP/3, and ports that mix termination with passthrough.
 
-use std::{fs, net::SocketAddr, path::Path, process::Stdio};
+use std::{
+    env, fs,
+    net::{SocketAddr, UdpSocket},
+    path::Path,
+    process::Stdio,
+};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Authority, Certificate, HaproxyBuild, Haptic, Shop, Subject, eventually, on_haproxy, service,
     tls::{self, Sni},
@@ -35,8 +40,8 @@ async fn expect_certificate(address: SocketAddr, host: &str, certificate: &Certi
 async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     let mut listeners = http_listener();
     listeners.as_array_mut().expect("a list").extend([
-        listener("any", "HTTPS", MIXED, None, &["first", "second"]),
-        listener("named", "HTTPS", MIXED, Some("named.test"), &["named"]),
+        listener("any", "HTTPS", MIXED, None, &["first", "wide", "second"]),
+        listener("named", "HTTPS", MIXED, Some("named.test"), &["wide", "named"]),
         listener("stream", "TLS", MIXED, Some("stream.test"), &["stream"]),
         listener("through", "TLS", MIXED, Some("shop.localhost"), &[]),
     ]);
@@ -44,6 +49,7 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     // The default certificate names the host of another listener, and must not be served for it.
     let first = shop.issue("first", "named.test")?;
     let [second, named, stream] = ["second", "named", "stream"].map(|name| shop.issue(name, &format!("{name}.test")));
+    shop.issue("wide", "*.test")?;
     let through = shop.issue("shop-tls", "shop.localhost")?;
     shop.apply("inner", &[service("inner", shop.https(), None)])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -56,7 +62,7 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     ];
     apply(&shop, "routes", &routes).await?;
     let port = address(&shop, MIXED);
-    expect_certificate(port, "unknown.test", &first, "web-1").await;
+    expect_certificate(port, "unknown.example", &first, "web-1").await;
     expect_certificate(port, "second.test", &second?, "web-1").await;
     expect_certificate(port, "named.test", &named?, "web-2").await;
     expect_certificate(port, "stream.test", &stream?, "new-1").await;
@@ -67,7 +73,7 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
 
     let processes = haptic.processes()?;
     let (first, named) = (shop.issue("first", "named.test")?, shop.issue("named", "named.test")?);
-    expect_certificate(port, "unknown.test", &first, "web-1").await;
+    expect_certificate(port, "unknown.example", &first, "web-1").await;
     expect_certificate(port, "named.test", &named, "web-2").await;
     assert_eq!(haptic.processes()?, processes, "certificate rotation needs no reload");
 
@@ -128,3 +134,44 @@ pub(super) async fn s_client(shop: &Shop, directory: &Path, port: u16, arguments
 }
 
 on_haproxy!(sessions_do_not_bypass_mtls: isolates_sessions_on_3_0 = "3.0", isolates_sessions_on_3_4 = "3.4");
+
+async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
+    const VALIDATED: u16 = PORT + 1;
+    let shop = open(http_listener()).await?;
+    // A load balancer sends no PROXY header over UDP.
+    shop.configure(&json!({ "http3": { "enabled": true }, "proxy_protocol_sources": [shop.address(99)] }))?;
+    shop.issue("server", "quic.test")?;
+    let listeners = json!([
+        listener("open", "HTTPS", MIXED, Some("quic.test"), &["server"]),
+        listener("through", "TLS", MIXED, Some("through.test"), &[]),
+        listener("validated", "HTTPS", VALIDATED, None, &["server"]),
+    ]);
+    let mut gateway = gateway("quic", listeners);
+    let references = json!([{ "group": "", "kind": "ConfigMap", "name": "ca" }]);
+    let validation = json!({ "mode": "AllowInsecureFallback", "caCertificateRefs": references });
+    gateway["spec"]["tls"] =
+        json!({ "frontend": { "perPort": [{ "port": VALIDATED, "tls": { "validation": validation } }] } });
+    let metadata = json!({ "name": "ca", "namespace": "shop" });
+    let data = json!({ "ca.crt": Authority::new("clients")?.pem() });
+    let bundle = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data });
+    shop.apply("quic", &[gateway, bundle, attached("HTTPRoute", "quic", &json!({ "name": "quic" }), "web-1")])?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+
+    for (port, advertised) in [(MIXED, Some("h3=\":9443\"; ma=86400")), (VALIDATED, None)] {
+        let (response, _) = tls::get(address(&shop, port), Sni::Name("quic.test"), "quic.test").await?;
+        assert_eq!((response.status, response.header("alt-svc")), (200, advertised));
+    }
+    UdpSocket::bind(address(&shop, VALIDATED)).context("a port that validates clients has no QUIC socket")?;
+    let tools = env::var_os("HAPTIC_REGISTRY_TOOLS_DIR").context("run this test with `make test`")?;
+    let mut command = Command::new(Path::new(&tools).join("haptic-traffic"));
+    command.args(["http3-relay", "--host", "quic.test", "--address", &address(&shop, MIXED).to_string()]);
+    let mut child =
+        command.args(["--source", &shop.address(99)]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    let request = b"GET / HTTP/1.1\r\nHost: quic.test\r\nX-Reflect: 1\r\nSSL-Client-Verify: forged\r\n\r\n";
+    child.stdin.take().expect("standard input is piped").write_all(request).await?;
+    let response = String::from_utf8(child.wait_with_output().await?.stdout)?;
+    assert!(response.contains("x-forwarded-proto: https") && !response.contains("forged"), "{response}");
+    Ok(())
+}
+
+on_haproxy!(listeners_serve_http3: serves_http3_on_3_0 = "3.0", serves_http3_on_3_4 = "3.4");

@@ -1,0 +1,71 @@
+use serde_json::{Value, json};
+use translation::testing::{Translated, translate};
+
+use crate::GatewayApi;
+
+/// Runs a stage, and adds what it has emitted to the results of later lookups.
+fn run(world: &mut Value, stage: &str, item: &Value) -> Translated {
+    let settings = json!({
+        "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
+        "unenforced_access_control": "close", "has_defaults": false,
+    });
+    let input = json!({ "item": item, "settings": settings });
+    let translated = translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world);
+    translated.publish(world);
+    translated
+}
+
+fn object(name: &str, spec: &Value) -> Value {
+    json!({ "metadata": { "namespace": "edge", "name": name }, "spec": spec })
+}
+
+/// Returns a world with the Gateway `edge/main`, which has port 80 and admits ListenerSets.
+fn with_gateway(addresses: &[&str]) -> Value {
+    let mut world = json!({});
+    let addresses: Vec<_> = addresses.iter().map(|value| json!({ "value": value })).collect();
+    let spec = json!({
+        "gatewayClassName": "haptic", "addresses": addresses, "allowedListeners": { "namespaces": { "from": "All" } },
+        "listeners": [{ "name": "http", "protocol": "HTTP", "port": 80 }],
+    });
+    run(&mut world, "class", &object("haptic", &json!({})));
+    run(&mut world, "claims", &object("main", &spec));
+    world
+}
+
+#[test]
+fn assigning_ports_reads_as_much_for_any_number_of_listener_sets() {
+    let bytes_read = |sets: usize| {
+        let mut world = with_gateway(&[]);
+        for number in 0..sets {
+            let listener =
+                json!({ "name": "http", "protocol": "HTTP", "port": 81, "hostname": format!("{number}.test") });
+            let spec = json!({ "parentRef": { "name": "main" }, "listeners": [listener] });
+            run(&mut world, "set_claims", &object(&number.to_string(), &spec));
+        }
+        // A render returns each key once.
+        world["keys _gateway-set-port-requests"].as_array_mut().expect("the sets have emitted keys").dedup();
+        let ports = run(&mut world, "own_ports", &Value::Null);
+        assert_eq!(ports.emitted("gateway-bindings").len(), 2);
+        ports.lookups.iter().map(|lookup| world[lookup].to_string().len()).sum::<usize>()
+    };
+    assert_eq!(bytes_read(1), bytes_read(50));
+}
+
+#[test]
+fn a_port_is_bound_on_one_address_of_each_family() {
+    for (second, expected) in [("2001:db8::1", json!("2001:db8::1")), ("192.0.2.2", Value::Null)] {
+        let ports = run(&mut with_gateway(&["192.0.2.1", second]), "own_ports", &Value::Null);
+        assert_eq!(ports.emitted("gateway-bindings")[0]["second_address"], expected);
+    }
+}
+
+#[test]
+fn a_class_reports_a_supported_version_only_from_the_crds() {
+    for (version, expected) in [(None, "Unknown"), (Some("v1.6.3"), "True"), (Some("v1.60.0"), "False")] {
+        let metadata = version.map(|it| json!({ "annotations": { "gateway.networking.k8s.io/bundle-version": it } }));
+        let mut world =
+            json!({ "object customresourcedefinitions gateways.gateway.networking.k8s.io metadata": metadata });
+        let class = run(&mut world, "class", &object("haptic", &json!({})));
+        assert_eq!(class.status("rendered")["conditions"][1]["status"], expected);
+    }
+}

@@ -1,0 +1,137 @@
+//! The addresses in the status of a Gateway.
+
+use serde_json::{Value, json};
+use translation::{Query, Reason, Result, Translation};
+
+use super::{Services, name};
+use crate::{
+    claims::usable_addresses,
+    conditions::Problem,
+    objects::{Settings, items},
+    ports::Binding,
+};
+
+const MAX_ADDRESSES: usize = 16;
+
+#[derive(Default)]
+pub(crate) struct Addresses {
+    pub(crate) assigned: Vec<Value>,
+    /// Why they do not lead to its listeners yet.
+    pub(crate) waiting: Option<Problem>,
+}
+
+type Found = (Vec<String>, Option<Problem>);
+
+impl Addresses {
+    pub(crate) fn find(
+        translation: &mut Translation,
+        settings: &Settings,
+        gateway: &str,
+        requested: &[String],
+    ) -> Result<Self> {
+        let (services, usable) = (Services::read(translation)?, usable_addresses(requested));
+        translation.wait()?;
+        let (assigned, mut waiting) = if settings.sharing.includes(gateway) {
+            of_ingresses(translation, settings, usable)?
+        } else if services.enabled {
+            of_service(translation, settings, &services, gateway, usable)?
+        } else if usable.is_empty() {
+            (of_settings(translation, settings)?, None)
+        } else {
+            (usable.to_vec(), None)
+        };
+        if requested.len() > usable.len() {
+            let message = "a Gateway can request only one IPv4 and one IPv6 address; shorten spec.addresses";
+            waiting = Some(Problem::new(Reason::AddressNotUsable, message));
+        }
+        let entry = |address: &String| {
+            let is_ip = address.contains(':') || address.chars().all(|c| c == '.' || c.is_ascii_digit());
+            json!({ "type": if is_ip { "IPAddress" } else { "Hostname" }, "value": address })
+        };
+        Ok(Self { assigned: assigned.iter().take(MAX_ADDRESSES).map(entry).collect(), waiting })
+    }
+}
+
+fn of_settings(translation: &mut Translation, settings: &Settings) -> Result<Vec<String>> {
+    let listed: Vec<String> = translation.get(Query::setting("gateway_addresses"))?;
+    let bound = settings.bind_address.iter().filter(|it| !["", "*", "::", "0.0.0.0"].contains(&it.as_str()));
+    Ok(if listed.is_empty() { bound.cloned().collect() } else { listed })
+}
+
+fn of_service(
+    translation: &mut Translation,
+    settings: &Settings,
+    services: &Services,
+    gateway: &str,
+    requested: &[String],
+) -> Result<Found> {
+    let (name, bindings) = (name(translation, settings, gateway)?, Binding::usable(translation, gateway)?);
+    translation.wait()?;
+    let service = translation.value(Query::object("services", &[&settings.namespace, &name]));
+    let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
+    let assigned = if services.kind_for(&service) == "LoadBalancer" {
+        texts(["ip", "hostname"].iter().flat_map(|field| balancers.iter().map(move |entry| &entry[field])))
+    } else {
+        texts(items(&service["spec"]["clusterIPs"]))
+    };
+    let is_forwarded = |binding: &Binding| {
+        items(&service["spec"]["ports"]).iter().any(|it| it["targetPort"].as_u64() == binding.bind_port)
+    };
+    let label = format!("Service {}/{name}", settings.namespace);
+    let waiting = if let Some(address) = first_missing(requested, &assigned) {
+        let hint = if requested.len() > 1 { ", and request both with the load balancer's annotation" } else { "" };
+        Some(Problem(
+            Reason::AddressNotUsable,
+            format!("{label} does not have the address {address}; see its Events{hint}"),
+        ))
+    } else if assigned.is_empty() {
+        Some(Problem(Reason::AddressNotAssigned, format!("{label} has no address yet; see its Events")))
+    } else {
+        (!bindings.iter().all(is_forwarded))
+            .then(|| Problem(Reason::Pending, format!("waiting for the ports of {label}")))
+    };
+    Ok((assigned, waiting))
+}
+
+/// Returns the addresses that the controller writes to the status of Ingresses.
+fn of_ingresses(translation: &mut Translation, settings: &Settings, requested: &[String]) -> Result<Found> {
+    let status = &settings.sharing.ingress_status;
+    let (mut assigned, mut waiting) = (texts(items(&status["addresses"])), None);
+    if let Some(name) = status["publishService"]["name"].as_str() {
+        let namespace = status["publishService"]["namespace"].as_str().unwrap_or(&settings.namespace);
+        assigned.extend(published(&translation.value(Query::object("services", &[namespace, name]))));
+        let message = format!("Service {namespace}/{name} of the Ingresses has no address yet; see its Events");
+        waiting = assigned.is_empty().then_some(Problem(Reason::AddressNotAssigned, message));
+    } else if assigned.is_empty() {
+        assigned = of_settings(translation, settings)?;
+    }
+    assigned.sort();
+    assigned.dedup();
+    let unusable = first_missing(requested, &assigned).map(|address| {
+        let message =
+            format!("a shared Gateway has the addresses of the Ingresses; remove {address} from spec.addresses");
+        Problem(Reason::AddressNotUsable, message)
+    });
+    Ok((assigned, waiting.or(unusable)))
+}
+
+/// Returns the load balancer's addresses, or else the external IPs, or else the cluster IPs of a Service of another type.
+fn published(service: &Value) -> Vec<String> {
+    let (spec, balancers) = (&service["spec"], items(&service["status"]["loadBalancer"]["ingress"]));
+    let choices = [
+        texts(balancers.iter().map(|entry| entry.get("ip").filter(|ip| *ip != "").unwrap_or(&entry["hostname"]))),
+        texts(items(&spec["externalIPs"])),
+        texts(items(&spec["clusterIPs"]).iter().filter(|ip| spec["type"] != "LoadBalancer" && *ip != "None")),
+    ];
+    choices.into_iter().find(|choice| !choice.is_empty()).unwrap_or_default()
+}
+
+/// Compares IP addresses by value, because an IPv6 address has several spellings.
+fn first_missing<'a>(requested: &'a [String], assigned: &[String]) -> Option<&'a String> {
+    let parsed = |text: &str| text.parse::<std::net::IpAddr>().map_err(|_| text.to_owned());
+    requested.iter().find(|address| assigned.iter().all(|other| parsed(other) != parsed(address)))
+}
+
+fn texts<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<String> {
+    values.into_iter().filter_map(Value::as_str).filter(|it| !it.is_empty()).map(str::to_owned).collect()
+}

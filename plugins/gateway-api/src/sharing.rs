@@ -1,0 +1,58 @@
+//! Gateways on the addresses and ports of the Ingresses.
+//!
+//! Each host name belongs either to the Ingresses or to one Gateway, on both ports. The tables of the other side never
+//! see its requests, so no spelling of a path can lead from one to the other.
+
+mod certificates;
+pub(crate) mod claims;
+pub(crate) mod holders;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+pub(crate) use self::certificates::offer_certificates;
+use crate::objects::Mode;
+
+const PUBLIC_HTTP_PORT: u64 = 80;
+
+/// The settings of an installation that has shared Gateways.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Sharing {
+    /// The Gateways as `NAMESPACE/NAME`.
+    gateways: Vec<String>,
+    http_port: u64,
+    /// `None` without the library `ssl`.
+    https_port: Option<u64>,
+    public_https_port: u64,
+    tls_passthrough: bool,
+    /// The field `controller.ingressStatus` of the configuration.
+    pub(crate) ingress_status: Value,
+}
+
+impl Sharing {
+    pub(crate) fn includes(&self, gateway: &str) -> bool {
+        self.gateways.iter().any(|id| id == gateway)
+    }
+
+    /// Returns the protocol that the Ingresses have on a port of a shared Gateway. A listener can name either the
+    /// public port or the one that HAProxy binds.
+    pub(crate) fn mode_of(&self, gateway: &str, port: u64) -> Option<Mode> {
+        let ports = [
+            (Some(PUBLIC_HTTP_PORT), Mode::Http),
+            (self.https_port.map(|_| self.public_https_port), Mode::Https),
+            (Some(self.http_port), Mode::Http),
+            (self.https_port, Mode::Https),
+        ];
+        ports.into_iter().find(|(number, _)| *number == Some(port) && self.includes(gateway)).map(|(_, mode)| mode)
+    }
+
+    /// Returns why a shared Gateway, which has no Service, cannot have another port.
+    pub(crate) fn other_port_problem(&self) -> String {
+        format!(
+            "a shared Gateway has only the ports of the Ingresses; use HTTP on {PUBLIC_HTTP_PORT} or HTTPS on {}, or move \
+             the listener to another Gateway",
+            self.public_https_port
+        )
+    }
+}

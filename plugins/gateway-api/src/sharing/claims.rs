@@ -1,0 +1,213 @@
+//! The names that routes and Ingresses claim on the shared ports.
+//!
+//! A name is a host or a wildcard. An object that only answers an ACME challenge claims the host followed by the path
+//! instead, so that a certificate can be issued without moving its host.
+
+use std::collections::BTreeSet;
+
+use route_model::regex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+
+use crate::{
+    listeners::{Parent, Section},
+    objects::{GROUP, Input, Reference, Settings, items, or_default, read},
+    permissions::{admits, covers, with_wildcards},
+};
+
+pub(super) const ROUTE_CLAIMS: &str = "_gateway-route-claims";
+/// The keys are a name, and `any` or `protected`.
+pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Claim {
+    /// The kind, namespace and name.
+    pub(super) object: String,
+    pub(super) created: String,
+    /// `None` for an Ingress.
+    pub(super) gateway: Option<String>,
+    pub(super) is_protected: bool,
+}
+
+/// The names of a route on one parent.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ParentNames {
+    /// The parent's entry in the status, without conditions.
+    pub(super) entry: Value,
+    pub(super) gateway: String,
+    pub(super) names: BTreeSet<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct IngressInput {
+    metadata: Metadata,
+    spec: Value,
+    options: Value,
+    is_protected: bool,
+    untrusted_tenants: bool,
+}
+
+/// Makes the hosts of a route take part in the division of names among namespaces, which Ingresses then obey too.
+pub(crate) fn of_tenant(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
+    for name in parent_names(translation, &input)?.iter().flat_map(|it| &it.names).filter(|it| !it.is_empty()) {
+        translation.emit("ingress-host-claims", json!([host_of(name)]), claim.clone());
+    }
+    Ok(())
+}
+
+pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()> {
+    let (metadata, mut parents) = (input.metadata()?, parent_names(translation, &input)?);
+    let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
+    for ParentNames { gateway, names, .. } in &mut parents {
+        if names.remove("") && names.is_empty() {
+            let message = format!(
+                "the route has no host name, so on the shared ports of Gateway {gateway} it serves only the hosts of other \
+                 routes"
+            );
+            translation.warn(&Finding::warning(Reason::RouteConflict, message, "set spec.hostnames"));
+        }
+        let (created, gateway) = (metadata.created().to_owned(), Some(gateway.clone()));
+        let claim = json!(Claim { object: object.clone(), created, gateway, is_protected: false });
+        for name in &*names {
+            if foreign_owner(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
+                translation.emit(ROUTE_CLAIMS, json!([name]), claim.clone());
+            }
+        }
+    }
+    if !parents.is_empty() {
+        translation.emit("_gateway-shared-routes", json!([object]), json!(parents));
+    }
+    Ok(())
+}
+
+pub(crate) fn of_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
+    let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
+    let mut names = ingress_names(&spec, &options);
+    names.retain(|name| foreign_owner(translation, untrusted_tenants, &metadata, name).is_none());
+    let (object, created) = (format!("Ingress {}", metadata.id()), metadata.created().to_owned());
+    let claim = json!(Claim { object, created, gateway: None, is_protected });
+    for name in &names {
+        translation.emit(INGRESS_CLAIMS, json!([name, "any"]), claim.clone());
+        if is_protected {
+            translation.emit(INGRESS_CLAIMS, json!([name, "protected"]), claim.clone());
+        }
+        for wildcard in with_wildcards(name).filter(|wildcard| wildcard != name && !name.contains('/')) {
+            translation.emit("_gateway-covered-hosts", json!([wildcard]), json!(name));
+        }
+    }
+    names.remove("");
+    translation.emit("_gateway-ingress-names", json!([metadata.id()]), json!(names));
+    Ok(())
+}
+
+/// Returns the other namespace to which the setting `untrusted_tenants` gives a name.
+pub(super) fn foreign_owner(
+    translation: &mut Translation,
+    untrusted_tenants: bool,
+    metadata: &Metadata,
+    name: &str,
+) -> Option<String> {
+    let owner =
+        untrusted_tenants.then(|| translation.value(Query::first("ingress-host-owners", json!([host_of(name)]))));
+    owner?.as_str().filter(|owner| *owner != metadata.namespace).map(str::to_owned)
+}
+
+/// Returns the names of a route on each parent that has shared listeners for it. The empty name stands for all hosts.
+fn parent_names(translation: &mut Translation, input: &Input) -> Result<Vec<ParentNames>> {
+    let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);
+    // The route's own unit reports fields of the wrong type.
+    let hostnames: Vec<String> = read("spec.hostnames", &spec["hostnames"]).unwrap_or_default();
+    let challenges = challenge_paths(items(&spec["rules"]).iter().flat_map(|rule| match items(&rule["matches"]) {
+        [] => vec![&Value::Null],
+        matches => matches.iter().map(|it| &it["path"]["value"]).collect(),
+    }));
+    let mut parents = Vec::new();
+    for given in items(&spec["parentRefs"]) {
+        let Some(reference) = read::<Reference>("spec.parentRefs", given).ok().filter(Reference::is_gateway_api) else {
+            continue;
+        };
+        let key = json!([reference.kind_or("Gateway"), reference.namespace_or(&own), reference.name]);
+        let Some(parent) = translation.get::<Option<Parent>>(Query::first("gateway-listeners", key))? else { continue };
+        let mut names = BTreeSet::new();
+        // An invalid listener keeps its hosts, so that their requests reach no wider Ingress.
+        for listener in parent.listeners.iter().filter(|it| it.shared && is_selected(&reference, input, it)) {
+            if admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
+                names.extend(hosts_on(listener, &hostnames).iter().flat_map(|host| names_of(host, &challenges)));
+            }
+        }
+        if !names.is_empty() {
+            parents.push(ParentNames { entry: status_entry(given, &input.settings), gateway: parent.gateway, names });
+        }
+    }
+    Ok(parents)
+}
+
+fn is_selected(reference: &Reference, input: &Input, listener: &Section) -> bool {
+    or_default(&reference.section_name, &listener.name) == listener.name
+        && (reference.port.is_null() || reference.port == 0 || reference.port == listener.port)
+        && listener.kinds.iter().any(|kind| Some(kind) == input.kind.as_ref())
+}
+
+/// Returns the intersections of a route's host names with that of a listener.
+fn hosts_on<'a>(listener: &'a Section, hostnames: &'a [String]) -> Vec<&'a str> {
+    let narrower = |host: &'a String| {
+        if covers(&listener.host, host) {
+            Some(&**host)
+        } else {
+            covers(host, &listener.host).then_some(&*listener.host)
+        }
+    };
+    if hostnames.is_empty() { vec![&listener.host] } else { hostnames.iter().filter_map(narrower).collect() }
+}
+
+fn status_entry(given: &Value, settings: &Settings) -> Value {
+    let mut reference = Map::from_iter([("group".to_owned(), GROUP.into()), ("kind".to_owned(), "Gateway".into())]);
+    reference.extend(read::<Map<String, Value>>("spec.parentRefs", given).unwrap_or_default());
+    json!({ "parentRef": reference, "controllerName": settings.controller })
+}
+
+/// Returns the names that an Ingress serves. Those that are only in `spec.tls` do not count.
+fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let rules = items(&spec["rules"]);
+    if rules.is_empty() && spec["defaultBackend"].is_object() {
+        names.insert(String::new());
+    }
+    for rule in rules {
+        let host = rule["host"].as_str().unwrap_or_default();
+        let paths = items(&rule["http"]["paths"]).iter().map(|path| &path["path"]);
+        let challenges = if spec["defaultBackend"].is_null() { challenge_paths(paths) } else { Vec::new() };
+        names.extend(names_of(host, &challenges));
+        if options["www-redirect"] == true && !host.is_empty() && challenges.is_empty() {
+            names
+                .extend(names_of(&host.strip_prefix("www.").map_or_else(|| format!("www.{host}"), str::to_owned), &[]));
+        }
+    }
+    let others = ["host-aliases", "redirect-from"].into_iter().flat_map(|name| items(&options[name]));
+    names.extend(others.filter_map(Value::as_str).flat_map(|host| names_of(host, &[])));
+    names
+}
+
+/// Returns the paths if all of them are those of ACME challenges.
+fn challenge_paths<'a>(paths: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
+    let syntax = regex!(r"^/\.well-known/acme-challenge/[A-Za-z0-9_-]{1,128}$");
+    paths.map(|path| path.as_str().filter(|path| syntax.is_match(path))).collect::<Option<_>>().unwrap_or_default()
+}
+
+fn names_of(host: &str, challenges: &[&str]) -> Vec<String> {
+    if host.len() > 253 || !regex!(r"^(?:(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)?$").is_match(host) {
+        Vec::new()
+    } else if challenges.is_empty() || host.is_empty() || host.starts_with('*') {
+        vec![host.to_owned()]
+    } else {
+        challenges.iter().map(|path| [host, path].concat()).collect()
+    }
+}
+
+fn host_of(name: &str) -> &str {
+    name.split_once('/').map_or(name, |(host, _)| host)
+}
