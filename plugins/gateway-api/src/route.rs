@@ -69,6 +69,7 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
     parents::find_unusable(translation, &mut parents, &attachments);
     let (mut problems, mut used, mut routes) = (Problems::default(), Used::default(), Vec::new());
     let access = route.access(translation, &attachments, &mut problems)?;
+    route.check_hostnames()?;
     let mut groups: Vec<Vec<&Attachment>> = Vec::new();
     for attachment in attachments.iter().filter(|attachment| attachment.is_valid) {
         match groups.iter_mut().find(|group| group[0].context == attachment.context) {

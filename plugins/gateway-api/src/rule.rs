@@ -60,7 +60,8 @@ pub(crate) struct Filtered {
     pub(crate) policies: Vec<String>,
     /// The options that its other fields stand for.
     pub(crate) options: Map<String, Value>,
-    guards: Vec<Guard>,
+    /// The guards of its `ExternalAuth` filters.
+    pub(crate) guards: Vec<Guard>,
 }
 
 #[derive(Default)]
@@ -163,8 +164,12 @@ impl Translator<'_, '_> {
             if !sessions::span_backends(&mut targets) {
                 self.serve_without("affinity to one of its backends, because their filters differ");
             }
-            if let Err(error) = Target::check_sizes(&targets, &self.scope.name) {
-                self.fail(&error);
+            match Target::check_sizes(&targets, &self.scope.name) {
+                Err(error) if targets.iter().any(|target| !target.policy.guards.is_empty()) => {
+                    self.output.blocked = Some(format!("{}, with the policies of its parents: {error}", self.field));
+                }
+                Err(error) => self.fail(&error),
+                Ok(()) => {}
             }
             by_match.push(targets);
         }

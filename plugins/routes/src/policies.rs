@@ -30,6 +30,8 @@ const TARGET_KINDS: [[&str; 3]; 7] = [
     ["networking.k8s.io", "Ingress", "ingresses"],
 ];
 const MAX_TARGETS: usize = 16;
+/// The limit for the options as JSON. It leaves room for the rest of a map line.
+const MAX_BYTES: usize = 14_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -113,6 +115,11 @@ impl Reading {
         input.annotations.retain(|key, _| !read.rejected.contains(key));
         let mut reading = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
         reading.is_closed = is_closed || read.summary.closed || (targets.is_err() && reading.restricts());
+        if json!(reading.options).to_string().len() > MAX_BYTES {
+            let message = format!("the fields need more than {MAX_BYTES} bytes");
+            translation.warn(&Finding::invalid(message, "shorten the lists, for example by merging networks"));
+            return Ok(Self { is_closed: reading.is_closed || reading.restricts(), ..Self::default() });
+        }
         Ok(reading)
     }
 
@@ -134,7 +141,12 @@ impl Reading {
         given.retain(|name, _| !name.starts_with("client-") && name != "default-auth" && name != "error-statuses");
         let mut options = Options::read(&given)?;
         options.backend_directives = options.backend_snippet.take();
-        References { namespace }.resolve(translation, &options, &["route".to_owned()])
+        let references = References { namespace };
+        let mut resolved = references.resolve(translation, &options, &["route".to_owned()])?;
+        if let Some(secret) = Options::read(&self.options)?.client_ca() {
+            resolved.is_closed |= !references.has_client_ca(translation, secret)?;
+        }
+        Ok(resolved)
     }
 
     fn restricts(&self) -> bool {

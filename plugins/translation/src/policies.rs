@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 
 use crate::{Query, Result, Translation};
 
-/// The limit for the policies that target one object.
-pub const MAX_POLICIES: usize = 128;
+/// The limit for the policies that have the same target and section. Each is compared with all others.
+pub const MAX_POLICIES: usize = 16;
 
 /// A policy that targets an object. `section` is empty for the whole object.
 #[derive(Clone, Deserialize)]
@@ -67,7 +67,7 @@ pub struct Effect {
     pub is_restricted: bool,
 }
 
-/// Returns the policies that target an object, the oldest first.
+/// Returns the policies that target an object, by section and then the oldest first.
 pub fn attached(translation: &mut Translation, namespace: &str, kind: &str, name: &str) -> Result<Vec<Attached>> {
     translation.get(Query::collected("_route-policy-targets", json!([namespace, kind.to_ascii_lowercase(), name])))
 }

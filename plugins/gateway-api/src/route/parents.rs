@@ -150,6 +150,11 @@ impl Route<'_> {
         Ok((parents, attachments))
     }
 
+    pub(super) fn check_hostnames(&self) -> Result<()> {
+        let Some(host) = self.hostnames.iter().find(|host| !is_name(host)) else { return Ok(()) };
+        Err(Stop::invalid(format!("the host name {host} is not a lower-case DNS name"), "fix spec.hostnames"))
+    }
+
     fn parent(&self, translation: &mut Translation, reference: &Reference) -> Result<Option<Parent>> {
         let key =
             json!([reference.kind_or("Gateway"), reference.namespace_or(&self.metadata.namespace), reference.name]);
@@ -159,15 +164,8 @@ impl Route<'_> {
     /// Returns the route's host names on a listener. The empty name stands for all of the listener's.
     fn hosts_on(&self, translation: &mut Translation, parent: &Parent, listener: &Section) -> Result<Vec<String>> {
         let mut hosts = if self.hostnames.is_empty() { vec![String::new()] } else { Vec::new() };
-        for host in self.hostnames.iter().filter(|host| covers(&listener.host, host) || covers(host, &listener.host)) {
-            if host.len() > 253 || !regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host) {
-                return Err(Stop::invalid(
-                    format!("the host name {host} is not a lower-case DNS name"),
-                    "fix spec.hostnames",
-                ));
-            }
-            hosts.push(host.clone());
-        }
+        let matches = |host: &&String| covers(&listener.host, host) || covers(host, &listener.host);
+        hosts.extend(self.hostnames.iter().filter(matches).filter(|host| is_name(host)).cloned());
         if !self.settings.untrusted_tenants || self.kind == "TCPRoute" {
             return Ok(hosts);
         }
@@ -207,6 +205,10 @@ impl Route<'_> {
         let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
         Context { protocol, client, port: ListenerPort { default_port, port }, policies }
     }
+}
+
+fn is_name(host: &str) -> bool {
+    host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host)
 }
 
 fn selects(reference: &Reference, listener: &Section) -> bool {

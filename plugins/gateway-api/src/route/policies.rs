@@ -52,7 +52,7 @@ impl Scope<'_> {
         own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
         let (filters, policy) = (filtered.filters.clone(), self.access.defaults[0].clone());
         let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
-        if !outer.is_empty() || !own.scopes.is_empty() || !filtered.options.is_empty() {
+        if !outer.is_empty() || !own.scopes.is_empty() || !filtered.options.is_empty() || !filtered.guards.is_empty() {
             let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
             let request = Request {
                 outer,

@@ -105,7 +105,7 @@ impl References<'_> {
     }
 
     /// Returns whether a Secret can verify client certificates.
-    pub(super) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
+    pub(crate) fn has_client_ca(self, translation: &mut Translation, secret: &str) -> Result<bool> {
         if !self.is_permitted(translation, "Secret", secret, Source("client-ca-secret", secret))? {
             return Ok(false);
         }

@@ -4,11 +4,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use translation::{
     Finding, Metadata, Phase, Query, Reason, Result, Translation,
-    policies::{self, MAX_POLICIES},
+    policies::{Attached, MAX_POLICIES},
 };
 
 use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::CUMULATIVE};
-use crate::annotations::fields::path_of;
+use crate::{
+    annotations::fields::path_of,
+    options::{OptionMap, Options, View},
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,7 +40,7 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
     for target in &targets {
         let Some(problem) = reporter.check(translation, target)? else { continue };
         if let Err((reason, message)) = &problem {
-            translation.warn(&Finding::warning(*reason, message, "").error_if(*reason == Reason::Conflicted));
+            translation.warn(&Finding::warning(*reason, message, "").error_if(*reason != Reason::TargetNotFound));
         }
         ancestors.push((target.clone(), problem.err()));
     }
@@ -93,17 +96,29 @@ impl Reporter<'_> {
             Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
                 missing(format!("{kind} {name} has no section {section_name}"))
             }
-            Some(_) => Some(self.find_conflict(translation, target)?.map_or(Ok(()), Err)),
+            Some(_) => Some(self.find_problem(translation, target)?.map_or(Ok(()), Err)),
         })
     }
 
-    fn find_conflict(&self, translation: &mut Translation, target: &TargetRef) -> Result<Option<Problem>> {
+    fn find_problem(&self, translation: &mut Translation, target: &TargetRef) -> Result<Option<Problem>> {
         let TargetRef { kind, name, section_name, .. } = target;
-        let attached = policies::attached(translation, self.namespace, kind, name)?;
-        let rivals = attached.iter().filter(|policy| policy.section == *section_name).take(MAX_POLICIES);
+        let key = json!([self.namespace, kind.to_ascii_lowercase(), name, section_name]);
+        let count: usize = translation.get(Query::count("_route-policy-targets", key.clone()))?;
+        if count > MAX_POLICIES {
+            let message =
+                format!("{kind} {name} is closed, because it has more than {MAX_POLICIES} policies; combine them");
+            return Ok(Some((Reason::Conflicted, message)));
+        }
+        if kind != "Ingress" && Options::read(&self.reading.options)?.client_ca().is_some() {
+            let message = "spec.clientCaSecret works only for Ingresses, and closes other routes; use spec.tls.frontend of the Gateway";
+            return Ok(Some((Reason::Invalid, message.to_owned())));
+        }
+        let rivals =
+            (count > 1).then(|| translation.get::<Vec<Attached>>(Query::collected("_route-policy-targets", key)));
         let mut conflicts = Vec::new();
-        for older in rivals.take_while(|policy| policy.name != self.name) {
-            let options = Reading::find(translation, self.namespace, &older.name)?.options;
+        for older in rivals.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
+            let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
+            let options: OptionMap = translation.get(query)?;
             let lost = self.reading.options.iter().filter(|(option, value)| {
                 *option != CUMULATIVE && options.get(*option).is_some_and(|other| other != *value)
             });

@@ -56,8 +56,11 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
         return Ok(Effect { closed: Some(problem), is_restricted, ..Effect::default() });
     }
     if !request.is_http {
-        let own = levels.iter().last().into_iter().flat_map(|own| own.reading.options.keys());
-        let limited = own.map(|name| format!("{} of its RoutePolicy, which needs HTTP", path_of(name))).collect();
+        // The other options of a parent are defaults for its HTTP routes.
+        let is_limit = |name: &&String| name.ends_with("-limit") || *name == "backend-snippet";
+        let all = levels.iter().rev().map(|level| level.reading.options.keys()).enumerate();
+        let skipped = all.flat_map(|(depth, names)| names.filter(move |name| depth == 0 || is_limit(name)));
+        let limited = skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", path_of(name))).collect();
         return Ok(Effect { limited, ..Effect::default() });
     }
     let mut layers = Layers::new(levels.into_iter().map(|level| level.reading).collect(), &mut request)?;
@@ -162,7 +165,7 @@ impl Layers {
             guards.splice(..0, Some(Guard::from(policy)).filter(|guard| *guard != Guard::default()));
             identity.extend(access::certificate_headers(&options).into_iter().map(|header| json!(header)));
             for name in merge::inherit(&mut own, outer) {
-                effect.limited.push(format!("{} of its RoutePolicy, because its parent's is stricter", path_of(&name)));
+                effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", path_of(&name)));
             }
         }
         if !identity.is_empty() && !own.options.contains_key("client-ca-secret") {
@@ -246,6 +249,9 @@ impl Layers {
             target.filters = filters::combine(&request.filters, &target.filters)?;
             let policy = &mut target.policy;
             (policy.server, policy.location) = (default.server.clone(), default.location.clone());
+            // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
+            let has_groups = regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string());
+            policy.pattern.take_if(|_| !has_groups);
             policy.guards.clone_from(&self.guards);
             if policy.is_empty() {
                 target.filters.plain = target.filters.shortcut().map(str::to_owned);
