@@ -20,6 +20,8 @@ pub struct Installation {
     /// The namespace of the configuration.
     pub namespace: Arc<str>,
     pub standalone: bool,
+    /// The field `controller.ingressStatus` of the configuration, or null.
+    pub ingress_status: Value,
 }
 
 /// A watched resource whose objects can have a status.
@@ -84,7 +86,7 @@ impl WriteAccess {
 
 impl Default for Installation {
     fn default() -> Self {
-        Self { namespace: "default".into(), standalone: false }
+        Self { namespace: "default".into(), standalone: false, ingress_status: Value::Null }
     }
 }
 

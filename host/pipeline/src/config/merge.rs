@@ -161,7 +161,13 @@ pub(super) fn candidate(
         crt_lists: merged.crt_lists,
         extra_context: Value::Object(merged.extra_context),
         tracer: None,
-        write_access: write_access(raw, &merged.watched, &spec.watched_resources_ignore_fields, &merged.owned)?,
+        write_access: write_access(
+            raw,
+            &merged.watched,
+            &spec.watched_resources_ignore_fields,
+            &merged.owned,
+            spec.controller.ingress_status.as_ref(),
+        )?,
         raw_text: match spec.templating.raw_text {
             haptic_api::RawText::Refused => RawText::Refused,
             haptic_api::RawText::Allowed => RawText::Allowed,

@@ -13,13 +13,15 @@ pub(super) fn write_access(
     watched: &BTreeMap<String, api::WatchedResource>,
     ignore_fields: &[String],
     owned: &BTreeMap<String, OwnedResource>,
+    ingress_status: Option<&api::IngressStatus>,
 ) -> Result<WriteAccess, Vec<Finding>> {
     let mut findings = Vec::new();
     let mut report = |message: String, hint: &str| {
         let finding = Finding::error(FindingCode::ConfigInvalid, message).about(Some(config.reference()));
         findings.push(finding.at(config.source.file.clone(), config.source.line, 0).hint(hint));
     };
-    let installation = Installation { namespace: config.namespace.clone(), standalone: true };
+    let ingress_status = serde_json::json!(ingress_status);
+    let installation = Installation { namespace: config.namespace.clone(), standalone: true, ingress_status };
     let mut access = WriteAccess { installation, ..WriteAccess::default() };
     for (name, spec) in watched {
         // The load gate reports the errors of a watched resource.
