@@ -113,30 +113,37 @@ impl Route {
             self.hosts.iter().for_each(|host| self.add_host(host, lookup, &mut entries));
             return Ok(entries);
         };
+        // The ranks of a match are never positive.
+        entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
+        entries.check_readings(format!("{listener}|"));
+        let decoded = decoded_path(&lookup.path).filter(|_| entries.guard);
+        for spelling in decoded.map(|path| Lookup { path, ..lookup.clone() }).iter().chain([lookup]) {
+            self.add_candidates(listener, spelling, &mut entries)?;
+        }
+        let is_open_pattern = self.matching.path_pattern().is_some() && !entries.guard && !self.yields;
+        entries.order_below_guards = is_open_pattern.then(|| [&[0], &entries.order[1..]].concat());
+        Ok(entries)
+    }
+
+    fn add_candidates(&self, listener: &str, lookup: &Lookup, entries: &mut RouteEntries) -> Result<(), String> {
         let key = match lookup.kind {
             PathType::Exact => format!("{}/?", lookup.path),
             _ => format!("{}/", lookup.path.trim_end_matches('/')),
         };
-        // The ranks of a match are never positive.
-        entries.order = self.yields.then_some(1).into_iter().chain(self.matching.order()).collect();
-        entries.check_readings(format!("{listener}|"));
         let keys = |path: &str| self.hosts.iter().map(|host| format!("{listener}|{host}|{path}")).collect::<Vec<_>>();
         if self.format == TableFormat::Inline {
             entries.value = self.inline_value(lookup, key.len())?;
             for key in keys(&key) {
                 entries.join("routes.map", key, None);
             }
-            return Ok(entries);
+            return Ok(());
         }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
-        let pattern = self.matching.path_pattern();
-        for path in pattern.filter(|_| key == "/").map_or_else(|| [key].into(), prefixes::of_pattern) {
+        let pattern = self.matching.path_pattern().filter(|_| key == "/");
+        for path in pattern.map_or_else(|| [key].into(), prefixes::of_pattern) {
             entries.candidates.push(Candidate { keys: keys(&path), value: self.value(path.len(), &tests, &targets) });
         }
-        if pattern.is_some() && !entries.guard && !self.yields {
-            entries.order_below_guards = Some([&[0], &entries.order[1..]].concat());
-        }
-        Ok(entries)
+        Ok(())
     }
 
     fn plain_entries(&self, lookup: &Lookup) -> RouteEntries {
@@ -239,9 +246,7 @@ impl Route {
         for (map, key) in lookup.keys().into_iter().filter(|(map, key)| !self.claimed.contains(&format!("{map}{key}")))
         {
             entries.add(map, key_of(&key), None);
-            // A backend reads `/%40admin` and `/@admin` as the same path.
-            let decoded = text::rewrite_escapes(&key, |it| b"@:!$&()*+,=".contains(&it).then(|| char::from(it).into()));
-            if entries.guard && decoded != key {
+            if let Some(decoded) = decoded_path(&key).filter(|_| entries.guard) {
                 entries.add(map, key_of(&decoded), None);
             }
         }
@@ -256,6 +261,12 @@ impl Route {
             entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
         }
     }
+}
+
+/// Returns the other spelling of a path with escapes, because a backend reads `/%40admin` and `/@admin` as the same.
+fn decoded_path(path: &str) -> Option<String> {
+    let decoded = text::rewrite_escapes(path, |it| b"@:!$&'()*+,=".contains(&it).then(|| char::from(it).into()));
+    (decoded != path).then_some(decoded)
 }
 
 /// Returns the key for a host's path, or for the host itself.

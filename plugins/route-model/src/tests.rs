@@ -58,6 +58,8 @@ fn a_restriction_guards_every_spelling_of_its_path() {
     assert!(route.guard && route.value.ends_with("&guard=1"));
     let keys: Vec<_> = route.entries.iter().map(|entry| format!("{} {}", entry.map, entry.key)).collect();
     assert_eq!(keys, ["decoded-hosts.map a.test", "path-exact.map a.test/%40a", "path-exact.map a.test/@a"]);
+    let route = entries(json!({ "listener": "l", "match": { "path": "/%24a" }, "targets": [target] })).unwrap();
+    assert!(route.candidates.iter().flat_map(|it| &it.keys).eq(["l|a.test|/$a/", "l|a.test|/%24a/"]));
 }
 
 #[test]
