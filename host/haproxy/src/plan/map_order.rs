@@ -35,6 +35,9 @@ impl MapOps {
     pub(super) fn sort(&mut self) {
         self.guard_upserts.sort_by_key(|op| Reverse(key_length(op)));
         self.guard_deletes.sort_by_key(key_length);
+        // Entries arrive in the order of their maps' names and leave in reverse, so a map can select among earlier ones.
+        self.deletes
+            .sort_by_cached_key(|op| Reverse(if let Op::MapDel { map, .. } = op { Some(map.clone()) } else { None }));
     }
 
     /// Returns the operations that add and change entries, in order.
