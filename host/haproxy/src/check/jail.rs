@@ -172,7 +172,7 @@ fn confine_files(readable: &[PathBuf], executable: &[PathBuf]) -> Result<Ruleset
 
 /// Lists the paths that HAProxy, its dynamic loader and its libraries may read. None of the system paths holds secrets.
 fn readable_paths(binary: &Path, tree: &Path) -> Vec<PathBuf> {
-    const SYSTEM: [&str; 13] = [
+    const SYSTEM: [&str; 14] = [
         "/lib",
         "/lib64",
         "/usr/lib",
@@ -187,6 +187,7 @@ fn readable_paths(binary: &Path, tree: &Path) -> Vec<PathBuf> {
         "/etc/ssl/openssl.cnf",
         "/etc/ssl/certs",
         "/usr/share/ca-certificates",
+        "/usr/local/share/ca-certificates",
         "/etc/pki",
     ];
     let mut paths: Vec<PathBuf> = SYSTEM.iter().map(PathBuf::from).collect();
