@@ -49,15 +49,18 @@ core.register_action("request_retry", { "http-after-res" }, function(txn)
 end)
 
 -- Waits until the request is complete or nearly fills its buffer, and otherwise sets `txn.slow_body` after `limit`.
--- The rule `wait-for-body` would respond with 408.
+-- The rule `wait-for-body` would respond with 408. This polls, because HAProxy does not attach a backend's Lua filter after
+-- an action has returned a value such as `act.YIELD`.
 core.register_action("await_body", { "http-req" }, function(txn, limit)
-  -- Without a result, HAProxy would read that of the previous call.
-  if txn.sf:internal_htx_has_eom() == "1" or txn.f:internal_htx_free_data() <= NEARLY_FULL_BYTES then return act.CONTINUE end
-  local expiry = txn:get_var("txn.body_expiry") or now(txn) + tonumber(limit)
-  txn:set_var("txn.body_expiry", expiry)
-  local left = expiry - now(txn)
-  if left > 0 then act.wake_time(left) else txn:set_var("txn.slow_body", 1) end
-  return left > 0 and act.YIELD or act.CONTINUE
+  local started = now(txn)
+  while txn.sf:internal_htx_has_eom() ~= "1" and txn.f:internal_htx_free_data() > NEARLY_FULL_BYTES do
+    local elapsed = math.abs(now(txn) - started)
+    if elapsed >= tonumber(limit) then
+      txn:set_var("txn.slow_body", 1)
+      break
+    end
+    core.msleep(math.min(1 + elapsed // 8, 100))
+  end
 end, 1)
 
 -- Ends a response that is incomplete at its deadline. Until the headers arrive, HAProxy's server timeouts apply.
