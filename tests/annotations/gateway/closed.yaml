@@ -58,13 +58,14 @@ cases:
       - {name: service, targets: [HTTPRoute/route-1/service], authUrl: "http://absent.<namespace>.svc/"}
       - {name: ca, targets: [HTTPRoute/route-1/ca], clientCaSecret: ca}
       - {name: skipped, targets: [HTTPRoute/route-1/skipped], maxBodySize: huge, timeoutServer: soon, cors: "yes", allowList: [<client>]}
-    findings: [RouteClosed, InvalidValue allowList, InvalidValue allowlist, InvalidValue jwt, InvalidValue maxBodySize, InvalidValue timeoutServer, InvalidValue cors, InvalidValue, UnresolvedReference absent]
+    findings: [RouteClosed, InvalidValue allowList, InvalidValue allowlist, InvalidValue jwt, InvalidValue maxBodySize, InvalidValue timeoutServer, InvalidValue cors, InvalidValue, Invalid clientCaSecret, UnresolvedReference absent]
     statuses:
       haptic_routepolicies/value: {HTTPRoute/route-1/value: *invalid}
       haptic_routepolicies/misspelt: {HTTPRoute/route-1/misspelt: *invalid}
       haptic_routepolicies/unknown: {HTTPRoute/route-1/unknown: *invalid}
       haptic_routepolicies/secret: {HTTPRoute/route-1/secret: *unresolved}
       haptic_routepolicies/service: {HTTPRoute/route-1/service: *unresolved}
+      haptic_routepolicies/ca: {HTTPRoute/route-1/ca: *invalid}
       haptic_routepolicies/skipped: {HTTPRoute/route-1/skipped: *invalid}
       httproutes/route-1: {Gateway/edge: PartiallyInvalid=True}
     requests:
@@ -104,18 +105,20 @@ cases:
       - {path: [/, /tenant], scheme: https}
 
   - name: invalid-policy-of-an-ingress
-    ingresses: [{paths: [/a]}, {paths: [/b]}, {paths: [/c]}, {service: other}]
+    ingresses: [{paths: [/a]}, {paths: [/b]}, {paths: [/c]}, {paths: [/d], tls: true}, {service: other}]
     policies:
       - {targets: [Ingress/ingress-1], jwt: true}
       - {targets: [Ingress/ingress-2], allowList: {cidr: <client>}}
       - {targets: [Ingress/ingress-3/section], allowList: [<net>.7]}
-    findings: [RouteClosed, InvalidValue]
+      - {targets: [Ingress/ingress-4], clientCaSecret: absent}
+    findings: [RouteClosed, InvalidValue, UnresolvedReference absent]
     statuses:
       haptic_routepolicies/policy-1: {Ingress/ingress-1: *invalid}
       haptic_routepolicies/policy-2: {Ingress/ingress-2: *invalid}
       haptic_routepolicies/policy-3: {Ingress/ingress-3/section: *invalid}
+      haptic_routepolicies/policy-4: {Ingress/ingress-4: *unresolved}
     requests:
-      - {path: [/a, /b, /c], expect: 403}
+      - {path: [/a, /b, /c, /d], expect: 403}
       - {path: /, expect: {backend: other}}
 
   - name: one-invalid-target
@@ -135,6 +138,53 @@ cases:
     findings: [InvalidValue, UnsupportedValue Unknown]
     requests:
       - {path: [/admin/1, /valid, /filter, /x/..%2Ffilter], expect: {status: {403: [0, 1], 500: [0, 1]}, backend: none}}
+
+  - name: invalid-route-beside-a-foreign-backend
+    routes:
+      - {name: pattern, rules: [{matches: [{path: {value: /admin}}, {path: {type: RegularExpression, value: /a(}}]}]}
+      - {name: host, hostnames: [second.<host>, Not_A_Host], rules: [{path: /admin}]}
+      - {name: open, hostnames: [<host>, second.<host>], rules: [{backendRefs: [{name: other, namespace: <other_namespace>, port: 9000}]}]}
+    objects:
+      - apiVersion: gateway.networking.k8s.io/v1
+        kind: ReferenceGrant
+        metadata: {name: services, namespace: <other_namespace>}
+        spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: <namespace>}], to: [{group: "", kind: Service}]}
+    policies: [{targets: [HTTPRoute/pattern, HTTPRoute/host], allowList: [<net>.7]}]
+    findings: [InvalidValue]
+    requests:
+      - {path: /admin, expect: 403}
+      - {path: /admin, host: second.<host>, expect: 403}
+
+  - name: too-many-and-too-large
+    routes: [{rules: [{name: most, path: /most}, {name: many, path: /many}, {path: /large, policy: large}]}, *open]
+    policies:
+      - name: large
+        allowList: [<client>]
+        requestHeaders: &large [{name: X-A, value: &long <x1000><x1000><x1000>}, {name: X-B, value: *long}]
+        responseHeaders: *large
+        authRequestHeaders: *large
+      - {targets: [HTTPRoute/route-1/many], allowList: [<client>]}
+      - &same {targets: [HTTPRoute/route-1/most, HTTPRoute/route-1/many], allowList: [<client>]}
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+      - *same
+    findings: [RouteClosed, InvalidValue bytes, Conflicted more than 16]
+    statuses: {haptic_routepolicies/large: {HTTPRoute/route-1: *invalid}}
+    requests:
+      - {path: /most, expect: {backend: app}}
+      - {path: [/many, /large], expect: 403}
 
   - name: readings-of-a-path
     routes:
@@ -171,7 +221,9 @@ cases:
     policies:
       - {targets: [TCPRoute/tcp, TLSRoute/tls], denyList: [<client>]}
       - {targets: [Gateway/edge], responseHeaders: [{name: X-From, value: gateway}]}
+      - {targets: [Gateway/edge/tcp-2], connectionLimit: 2}
     findings: [RouteClosed]
+    statuses: {tcproutes/tcp-2: {Gateway/edge/tcp-2: Accepted=True PartiallyInvalid=True}}
     requests:
       - {<<: *tcp, expect: *refused}
       - {<<: *tls, expect: *refused}

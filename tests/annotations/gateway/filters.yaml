@@ -104,12 +104,14 @@ cases:
       - rules:
           - {service: pool, sessionPersistence: {type: Cookie, sessionName: sid}}
           - {path: /plain, service: pool}
+          - {matches: [{path: {type: RegularExpression, value: "/files/[^/]+"}}], service: other, sessionPersistence: {sessionName: files}}
     statuses: {httproutes/route-1: {Gateway/edge: Accepted=True}}
     requests:
       - {repeat: 6, expect: {distinct: [2, 3]}}
       - {expect: {headers: {set-cookie: ["~^sid=", "~HttpOnly", "!~Max-Age|Expires|<net>"]}}}
       - {cookies: true, repeat: 10, expect: {backend: previous}}
       - {path: /plain, cookies: true, repeat: 6, expect: {distinct: [2, 3], headers: {set-cookie: null}}}
+      - {path: /files/a%2Fb, expect: {backend: other}}
       - {headers: {Cookie: sid=unknown}, expect: {headers: {set-cookie: "~^sid="}}}
 
   # A session outranks the weights, and each rule has its own.

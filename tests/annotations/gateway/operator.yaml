@@ -83,6 +83,7 @@ cases:
         rules:
           - {path: /plain}
           - {path: /variable, policy: variable}
+          - {path: /rewrite, policy: rewrite}
           - {path: /redirect, policy: redirect}
           - {path: /own-auth, policy: own-auth}
           - {path: /mirror, policy: mirror}
@@ -93,10 +94,11 @@ cases:
       - {targets: [Gateway/edge], basicAuthSecret: users}
       - {<<: *tenant, name: variable, requestHeaders: &copy [{name: X-Copy, value: a$http_authorization}], responseHeaders: *copy}
       - {<<: *tenant, name: redirect, redirect: "https://elsewhere.test/$http_authorization"}
+      - {<<: *tenant, name: rewrite, rewriteTarget: /x/$http_authorization}
       - {<<: *tenant, name: own-auth, authUrl: "http://<mirror>/", authRequestHeaders: *copy}
       - *mirror
     requests:
-      - {path: [/plain, /variable], user: "alice:secret", expect: {saw: &hidden {headers: {authorization: null, x-copy: "!~Basic"}}, headers: {x-copy: "!~Basic"}}}
+      - {path: [/plain, /variable, /rewrite], user: "alice:secret", expect: {saw: &hidden {path: "!~Basic", headers: {authorization: null, x-copy: "!~Basic"}}, headers: {x-copy: "!~Basic"}}}
       - {path: /redirect, user: "alice:secret", expect: {status: 302, headers: {location: "!~Basic"}}}
       - {path: [/own-auth, /mirror, /mirror-filter, /external], user: "alice:secret", expect: {mirror: *hidden}}
 
@@ -154,14 +156,16 @@ cases:
           - {path: /set, policy: set}
           - {path: /filter, filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-User, value: root}, {name: X_User, value: root}]}}]}
           - {path: /same-list, policy: same-list}
+          - {path: /wildcard, policy: wildcard}
           - {path: /external, filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: shadow, port: 9000}, http: {allowedHeaders: [Mirror-Mock-Header]}}}]}
     policies:
       - {targets: [Gateway/edge], authUrl: "http://<auth>/", authResponseHeaders: [X-User]}
       - {<<: *tenant, name: own-list, authUrl: "http://<mirror>/", authResponseHeaders: [X-Other]}
       - {<<: *tenant, name: set, requestHeaders: [{name: X-User, value: root}, {name: X_User, value: root}]}
       - {<<: *tenant, name: same-list, authUrl: "http://<mirror>/", authResponseHeaders: [X-User]}
+      - {<<: *tenant, name: wildcard, authUrl: "http://<mirror>/", authResponseHeaders: [X-*]}
     requests:
-      - path: &edited [/own-list, /set, /filter, /same-list, /external]
+      - path: &edited [/own-list, /set, /filter, /same-list, /wildcard, /external]
         headers: {Cookie: session=alice, X-User: root, Mirror-Mock-Header: "X-User: root"}
         expect: {saw: {headers: {x-user: alice, x_user: null}}}
       - path: *edited
@@ -252,6 +256,16 @@ cases:
         expect:
           saw: {headers: {x-zone: outer, x-kept: outer, x-secret: null, x-own: inner}}
           headers: {x-frame-options: DENY, x-kept: outer, x-powered-by: null, x-own: inner}
+
+  - name: default-annotations-come-first
+    settings: {default_annotations: {haptic.rs/allow-list: <net>.7, haptic.rs/basic-auth-secret: shared/users}}
+    secrets: {shared/users: {auth: "alice:<apr1>"}, <other_namespace>/users: {auth: "mallory:<apr1>"}}
+    routes: *routes
+    policies: [*list, *any, *header, *exempt, *own-auth, *auth-headers, *own-users, *rewrite, *redirect, *mirror]
+    requests:
+      - {<<: *intruder, expect: {status: 403, mirror: {count: 0}}}
+      - {path: [/external, /own-auth, /any, /own-users], source: 7, user: "mallory:secret", expect: {status: 401, mirror: {count: 0}}}
+      - {path: [/external, /own-auth], source: 7, user: "alice:secret", expect: {backend: app, mirror: {headers: {authorization: null}}}}
 
   # The operator's references are resolved in the operator's namespace, and the tenant's in its own.
   - name: references
