@@ -1,7 +1,10 @@
--- Deadlines and retries behind the hop of frontends/95-routing-timed, and a bounded wait for a body. All times are in milliseconds.
+-- Deadlines and retries behind the hop of frontends/95-routing-timed, and a bounded wait for a body.
+-- All times are in milliseconds.
 
 -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
 local FAR_AHEAD = 20 * 24 * 3600 * 1000
+-- This long after a deadline, the first hop has responded with 504.
+local ABANDONED_AFTER = 100
 local RETRY_STATUS = 425
 -- A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading.
 local NEARLY_FULL_BYTES = 17 * 1024
@@ -67,14 +70,14 @@ end, 1)
 local Deadlines = { id = "deadlines", flags = filter.FLT_CFG_FL_HTX }
 Deadlines.__index = Deadlines
 
-function Deadlines:new() return setmetatable({}, Deadlines) end
+function Deadlines:new() return setmetatable({}, self) end
 
 -- HAProxy calls this for the response's channel whenever an attempt has its connection, which may be after the deadline.
 function Deadlines:start_analyze(txn, channel)
   if not channel:is_resp() then return filter.CONTINUE end
   self.sent = now(txn)
   local left = self.received and time_left(txn, self.received)
-  return left and left < 0 and filter.ERROR or filter.CONTINUE
+  return left and left < -ABANDONED_AFTER and filter.ERROR or filter.CONTINUE
 end
 
 function Deadlines:http_headers(txn, message)
