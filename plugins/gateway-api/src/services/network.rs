@@ -23,7 +23,7 @@ impl Services {
         {
             report_kept(translation, &format!("the first IP family {first}"), "ip_families");
             families.reverse();
-            families[0] = first.to_owned();
+            first.clone_into(&mut families[0]);
         }
         let policy = match self.ip_family_policy.as_str() {
             // A cluster with one family rejects RequireDualStack.

@@ -34,15 +34,16 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
     }
     translation.wait()?;
     for name in names {
+        let closest = closest_certificates(&pairs, name);
         let mut filters = vec![name.to_owned()];
         if name.starts_with('*') {
-            // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one, and would request no client's.
-            let hosts: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([name])))?;
-            filters.extend(
-                hosts.iter().filter_map(|it| it["host"].as_str()).take(MAX_EXCLUSIONS).map(|it| format!("!{it}")),
-            );
+            // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one, and would lose its client CA too.
+            let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([name])))?;
+            let is_below = |host: &&str| with_wildcards(host).nth(1).is_some_and(|wildcard| wildcard == name);
+            let own = pairs.iter().flat_map(KeyPair::names).filter(|host| *host != name).filter(is_below);
+            let hosts = with_ca.iter().filter_map(|it| it["host"].as_str()).chain(own);
+            filters.extend(hosts.take(MAX_EXCLUSIONS).map(|host| format!("!{host}")));
         }
-        let closest = closest_certificates(&pairs, name);
         for pair in &closest {
             if closest.len() > 1 {
                 // Only a unit that declares two certificates can combine their key algorithms.

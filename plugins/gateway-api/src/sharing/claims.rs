@@ -84,6 +84,7 @@ pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()
     Ok(())
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn of_ingress(translation: &mut Translation, input: IngressInput) -> Result<()> {
     let IngressInput { metadata, spec, options, is_protected, untrusted_tenants } = input;
     let mut names = ingress_names(&spec, &options);

@@ -12,8 +12,8 @@ use super::{apply, backends, expect_condition, gateway, http_listener, open, rou
 const CLOSED: (&str, &str) = ("haptic.rs/allow-list", "192.0.2.0/24");
 const CHALLENGE: &str = "/.well-known/acme-challenge/token";
 
-/// Opens the shop with the shared Gateway `shared`, whose certificate is for `*.test`. Ingresses lead to `web-1`, and
-/// routes to `new-1`.
+/// Opens the shop with the shared Gateway `shared`, and returns its certificate. Ingresses lead to `web-1`, and routes
+/// to `new-1`.
 async fn open_shared(settings: &Value) -> Result<(Shop, Certificate)> {
     let shop = open(http_listener()).await?;
     shop.configure(&json!({ "shared_gateways": ["shop/shared", "shop/strict"] }))?;
@@ -24,7 +24,7 @@ async fn open_shared(settings: &Value) -> Result<(Shop, Certificate)> {
         listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
     }
     shop.apply("shared", &[gateway("shared", json!(listeners))])?;
-    let certificate = shop.issue("wide", "*.test")?;
+    let certificate = shop.issue("wide", "*.wide.test")?;
     Ok((shop, certificate))
 }
 
@@ -157,8 +157,8 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
     ] {
         assert_eq!(result(&shop, host, path).await?, expected, "{host}{path}");
     }
-    assert_eq!(certificate_of(&shop, "any.test").await?, *wide.der);
-    assert_ne!(certificate_of(&shop, "shop.localhost").await?, *wide.der);
+    assert_eq!(certificate_of(&shop, "a.wide.test").await?, *wide.der);
+    assert_ne!(certificate_of(&shop, "partial.test").await?, *wide.der);
     let forged = shop.curl("any.test", "/").header("ssl-client-verify: SUCCESS").reflect().await?;
     assert_eq!(forged.header("ssl-client-verify"), None);
 

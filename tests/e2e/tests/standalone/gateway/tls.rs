@@ -40,16 +40,18 @@ async fn expect_certificate(address: SocketAddr, host: &str, certificate: &Certi
 async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     let mut listeners = http_listener();
     listeners.as_array_mut().expect("a list").extend([
-        listener("any", "HTTPS", MIXED, None, &["first", "wide", "second"]),
-        listener("named", "HTTPS", MIXED, Some("named.test"), &["wide", "named"]),
+        listener("any", "HTTPS", MIXED, None, &["first", "second"]),
+        listener("named", "HTTPS", MIXED, Some("named.test"), &["named"]),
         listener("stream", "TLS", MIXED, Some("stream.test"), &["stream"]),
         listener("through", "TLS", MIXED, Some("shop.localhost"), &[]),
+        listener("longest", "HTTPS", MIXED, Some("app.shop.test"), &["wide", "exact"]),
     ]);
     let shop = open(listeners).await?;
     // The default certificate names the host of another listener, and must not be served for it.
     let first = shop.issue("first", "named.test")?;
     let [second, named, stream] = ["second", "named", "stream"].map(|name| shop.issue(name, &format!("{name}.test")));
-    shop.issue("wide", "*.test")?;
+    shop.issue("wide", "*.shop.test")?;
+    let exact = shop.issue("exact", "app.shop.test")?;
     let through = shop.issue("shop-tls", "shop.localhost")?;
     shop.apply("inner", &[service("inner", shop.https(), None)])?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
@@ -62,18 +64,19 @@ async fn listeners_share_a_port(haproxy: HaproxyBuild) -> Result<()> {
     ];
     apply(&shop, "routes", &routes).await?;
     let port = address(&shop, MIXED);
-    expect_certificate(port, "unknown.example", &first, "web-1").await;
+    expect_certificate(port, "unknown.test", &first, "web-1").await;
     expect_certificate(port, "second.test", &second?, "web-1").await;
     expect_certificate(port, "named.test", &named?, "web-2").await;
     expect_certificate(port, "stream.test", &stream?, "new-1").await;
     expect_certificate(port, "shop.localhost", &through, "web-").await;
+    assert_eq!(tls::get(port, Sni::Name("app.shop.test"), "app.shop.test").await?.1, exact.der);
     for host in ["named.test", "stream.test", "shop.localhost"] {
         assert_eq!(tls::get(port, Sni::Name("unknown.test"), host).await?.0.status, 421, "{host}");
     }
 
     let processes = haptic.processes()?;
     let (first, named) = (shop.issue("first", "named.test")?, shop.issue("named", "named.test")?);
-    expect_certificate(port, "unknown.example", &first, "web-1").await;
+    expect_certificate(port, "unknown.test", &first, "web-1").await;
     expect_certificate(port, "named.test", &named, "web-2").await;
     assert_eq!(haptic.processes()?, processes, "certificate rotation needs no reload");
 
