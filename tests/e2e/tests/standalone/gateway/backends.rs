@@ -105,7 +105,7 @@ async fn tls(shop: &Shop, haptic: &Haptic) -> Result<()> {
         expect_condition(haptic, &policy, "/ancestors/0", &format!("Accepted={accepted}")).await;
     }
     assert!(curl(shop, "listed.test", "/").reflect().await?.body.contains("x-haptic-note: note"));
-    expect_unavailable(haptic, "uri", "InvalidTLSSettings").await;
+    expect_unavailable(haptic, "uri", "InvalidBackendTLSPolicy").await;
 
     let processes = haptic.processes()?;
     shop.apply("system-service", &[service("system", endpoint(shop, 32, TLS_PORT)?, None)])?;
