@@ -112,8 +112,8 @@ impl ResolvedKey {
         if let Some(separator) = *join {
             self.demote();
             let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
+            self.line = JoinedLine::new(&in_line_order(&self.accepted), separator, overflow, limit);
             let join = |claims: &[Arc<KeyClaim>]| JoinedLine::new(&in_line_order(claims), separator, overflow, limit);
-            self.line = join(&self.accepted);
             self.avoid_quarantine(join, |line| {
                 let fragments = line.fragments.iter().map(|fragment| (&fragment.key, &fragment.value));
                 fragments
