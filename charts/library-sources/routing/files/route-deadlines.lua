@@ -6,6 +6,7 @@ local FAR_AHEAD = 20 * 24 * 3600 * 1000
 -- This long after a deadline, the first hop has responded with 504.
 local ABANDONED_AFTER = 100
 local RETRY_STATUS = 425
+local HOP_SHARE = 0.9
 -- A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading.
 local NEARLY_FULL_BYTES = 17 * 1024
 
@@ -22,6 +23,14 @@ local function time_left(txn, received)
   local deadline = number(txn, "deadline")
   return deadline and received + deadline - now(txn)
 end
+
+local max_connections
+
+-- The hop is a connection too. Near `maxconn` it would wait for the very clients that wait for it.
+core.register_fetches("can_hop", function(txn)
+  max_connections = max_connections or core.get_info().Maxconn
+  return txn.f:act_conn() < max_connections * HOP_SHARE and "yes" or "no"
+end)
 
 -- Waits before a retry, and shortens its timeout to the time that is left.
 core.register_action("back_off", { "http-req" }, function(txn)

@@ -8,6 +8,8 @@ use serde_json::Value;
 use translation::text_of;
 
 const DEFAULT_RETRIES: u64 = 2;
+/// Before HAProxy 3.4, a request keeps its connection during the pause even if the client has left.
+const MAX_BACKOFF_MILLISECONDS: u64 = 30_000;
 const RETRY_MARGIN_MILLISECONDS: u64 = 1000;
 /// The statuses that `retry-on` accepts in every supported version of HAProxy.
 const NATIVE_STATUSES: [u16; 10] = [401, 403, 404, 408, 425, 500, 501, 502, 503, 504];
@@ -62,7 +64,8 @@ pub(super) fn read(timeouts: &Timeouts, retry: Option<&Retry>) -> Result<RuleSet
 impl RuleSettings {
     /// Leaves the retries to the backend where it can do them, because that is cheaper and avoids the failed endpoint.
     fn add_retries(&mut self, retry: &Retry) -> Result<(), String> {
-        let backoff = milliseconds(&retry.backoff)?.filter(|it| *it > 0).map(|it| it.min(Filters::MAX_MILLISECONDS));
+        let pause = milliseconds(&retry.backoff)?.filter(|it| *it > 0);
+        let backoff = pause.map(|it| it.min(MAX_BACKOFF_MILLISECONDS));
         let Some(wanted) = (if retry.attempts.is_null() { Some(DEFAULT_RETRIES) } else { retry.attempts.as_u64() })
         else {
             self.limitation = Some("its retries, because retry.attempts is not a number from 0 to 10".to_owned());
@@ -74,6 +77,7 @@ impl RuleSettings {
         let invalid = retry.codes.iter().find(|code| status(code).is_none()).map(text_of);
         let missing = [
             (wanted > retries).then(|| format!("more than {retries} retries")),
+            (pause > backoff).then(|| "a backoff of more than 30s".to_owned()),
             invalid.map(|code| format!("retries on {code}, which is not a status from 400 to 599")),
         ];
         self.limitation = missing.into_iter().flatten().reduce(|first, second| format!("{first} and {second}"));
@@ -163,6 +167,7 @@ mod tests {
             (json!({ "attempts": 11 }), "10"),
             (json!({ "codes": [200, 503] }), "2 503"),
             (json!({ "attempts": -1 }), ""),
+            (json!({ "backoff": "31s" }), ""),
         ] {
             let (_, retry, limitation) = settings(json!({}), retry);
             assert_eq!((&*retry, limitation.is_some()), (of_backend, true));

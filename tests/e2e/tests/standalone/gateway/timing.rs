@@ -257,3 +257,23 @@ impl Scene {
         Ok(())
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_route_with_a_deadline_is_served_at_the_connection_limit() -> Result<()> {
+    const LIMIT: usize = 12;
+    let shop = super::open(super::http_listener()).await?;
+    shop.configure(&json!({ "max_connections": LIMIT }))?;
+    let rule = json!({ "backendRefs": backends("web-1"), "timeouts": { "request": "5s" } });
+    shop.apply("timed", &[route("timed", json!([rule]))])?;
+    let _haptic = Haptic::serve(&shop, &haptic_e2e::builds(&["3.4"])[0]).await?;
+    let mut connections = Vec::new();
+    for _ in 0..LIMIT {
+        let mut connection = haptic_e2e::Connection::open(address(&shop, PORT)).await?;
+        assert_eq!(connection.request("GET / HTTP/1.1\r\nHost: none.test\r\n\r\n").await?.status, 404);
+        connections.push(connection);
+    }
+    for connection in &mut connections {
+        assert_eq!(connection.request("GET / HTTP/1.1\r\nHost: timed.test\r\n\r\n").await?.status, 200);
+    }
+    Ok(())
+}
