@@ -111,6 +111,12 @@ cases:
       - {scheme: both, expect: {status: 302, backend: none}}
       - {path: /a, expect: {backend: app}}
 
+  - name: app-root-of-the-older-ingress-wins
+    ingresses: [{paths: [/], annotations: {app-root: /old}}, {paths: [/new], annotations: {app-root: /new}}]
+    findings: [IgnoredAnnotation ingress-2 ... app-root]
+    requests:
+      - {expect: {status: 302, headers: {location: "~/old$"}}}
+
   - name: server-snippet-covers-the-host
     paths: [/first]
     ingresses:
@@ -326,6 +332,15 @@ cases:
     requests:
       - headers: {X-Haptic-Depth: 1, X-Forwarded-Uri: /a, X-Forwarded-Prefix: //a}
         expect: {saw: {headers: {x-forwarded-uri: null, x-forwarded-prefix: null}}}
+
+  - name: included-rules-see-the-normalised-path
+    config:
+      templateSnippets:
+        ingress-retries: {template: "{% include 'own-rules' %}\n"}
+        own-rules: {template: "http-request deny if { path_beg /metrics }\n"}
+    reload: true
+    requests:
+      - {path: [/metrics, /%6detrics], expect: 403}
 
   - name: own-rules-see-the-normalised-path
     config:

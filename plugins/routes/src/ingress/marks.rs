@@ -85,6 +85,10 @@ impl Marks {
         }
         let own = Options::read(given)?;
         let mut options = Options::read(&given.clone().into_iter().chain(shared).collect())?;
+        if own.app_root.is_some() && own.app_root != options.app_root {
+            let message = format!("app-root has no effect on host {host}, because another Ingress sets it");
+            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "set it on one Ingress"));
+        }
         if is_on(options.server_block_closes) {
             let message = format!("the server snippet for host {host} may restrict access, and is not translated");
             let hint = "fix the findings of the oldest Ingress with a server snippet for this host";
