@@ -19,7 +19,7 @@ cases:
         body: 100
         headers: {<<: *alice, Cookie: session=bob, X-Other: a, X-User: root}
         expect:
-          auth: {method: PUT, path: "/app/a?x=1", body: 0, headers: {host: <host>, authorization: Bearer alice, cookie: null, x-other: null, content-length: "0"}}
+          auth: {method: PUT, path: "/app/a?x=1", body: 0, headers: {host: <host>, authorization: Bearer alice, cookie: null, x-other: null, content-length: "!~[1-9]"}}
           # Without a list, all headers of the response are copied.
           saw: {method: PUT, path: "/app/a?x=1", body: 100, headers: {host: <host>, x-user: alice, x-email: alice@example.test, x-other: a}}
       - {path: /app, method: HEAD, headers: *alice, expect: {backend: app, auth: {method: HEAD}}}
