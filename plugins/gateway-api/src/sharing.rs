@@ -6,6 +6,8 @@
 mod certificates;
 pub(crate) mod claims;
 pub(crate) mod holders;
+#[cfg(test)]
+mod tests;
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -32,7 +32,7 @@ impl Services {
 
     /// Adds the inherited settings that the operator has not set. `existing` is the current Service, or null.
     pub(super) fn inheriting(mut self, existing: &Value) -> Self {
-        self.kind = self.kind_for(existing).to_owned();
+        self.kind = String::from(self.kind_for(existing));
         if self.kind != LOAD_BALANCER {
             return self;
         }

@@ -2,28 +2,48 @@
 //! changes the handshake for the host of an Ingress.
 
 use serde_json::{Value, json};
-use translation::{Query, Result, Translation};
+use translation::{Finding, Query, Reason, Result, Translation, distinct};
 
-use super::claims::{INGRESS_CLAIMS, ROUTE_CLAIMS};
+use super::{
+    claims::{INGRESS_CERTIFICATES, INGRESS_CLAIMS, ROUTE_CLAIMS},
+    holders::wildcard_of,
+};
 use crate::{
     listeners::{KeyPair, MAX_EXCLUSIONS, closest_certificates},
     permissions::{covers, with_wildcards},
 };
 
 const OFFERS: &str = "_gateway-shared-certificates";
+/// For a wildcard, the hosts that stay with the Ingresses and have their own certificates.
+const KEPT: &str = "_gateway-kept-certificates";
+/// For a wildcard, the hosts that Gateways hold, each with the path of its certificate.
+const MOVED: &str = "_gateway-moved-certificates";
 
 pub(crate) fn offer_certificates(translation: &mut Translation, gateway: &str, host: &str, pairs: &[KeyPair]) {
     translation.emit(OFFERS, json!([gateway, host]), json!(pairs));
 }
 
+/// Keeps the wildcard certificates of listeners from replacing that of a name which stays with the Ingresses.
+pub(super) fn keep_certificate(translation: &mut Translation, name: &str) {
+    if let Some(wildcard) = wildcard_of(name)
+        && translation.value(Query::first(INGRESS_CERTIFICATES, json!([name]))) == true
+    {
+        translation.emit(KEPT, json!([wildcard]), json!(name));
+    }
+}
+
+/// Does the same for a name that a Gateway holds, because another listener can serve its wildcard.
+pub(super) fn keep_listener_certificate(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
+    let Some(wildcard) = wildcard_of(name) else { return Ok(()) };
+    for pair in closest_certificates(&offered(translation, gateway, name)?, name) {
+        translation.emit(MOVED, json!([wildcard]), json!([name, pair.path]));
+    }
+    Ok(())
+}
+
 /// Adds the certificates for a name to those of the Ingresses.
 pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, name: &str) -> Result<()> {
-    let hosts = with_wildcards(name).chain([String::new()]);
-    let offers =
-        hosts.map(|host| translation.get::<Option<Vec<KeyPair>>>(Query::first(OFFERS, json!([gateway, host]))));
-    let offers: Vec<_> = offers.collect::<Result<_>>()?;
-    translation.wait()?;
-    let pairs = offers.into_iter().flatten().next().unwrap_or_default();
+    let pairs = offered(translation, gateway, name)?;
     let mut names = vec![name];
     if name.starts_with('*') {
         // Hosts of Ingresses can be below a wildcard, so it gets only a certificate that is valid for them.
@@ -37,12 +57,7 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
         let closest = closest_certificates(&pairs, name);
         let mut filters = vec![name.to_owned()];
         if name.starts_with('*') {
-            // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one, and would lose its client CA too.
-            let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([name])))?;
-            let is_below = |host: &&str| with_wildcards(host).nth(1).is_some_and(|wildcard| wildcard == name);
-            let own = pairs.iter().flat_map(KeyPair::names).filter(|host| *host != name).filter(is_below);
-            let hosts = with_ca.iter().filter_map(|it| it["host"].as_str()).chain(own);
-            filters.extend(hosts.take(MAX_EXCLUSIONS).map(|host| format!("!{host}")));
+            filters.extend(exclusions(translation, name, &pairs)?);
         }
         for pair in &closest {
             if closest.len() > 1 {
@@ -53,6 +68,41 @@ pub(super) fn serve_certificates(translation: &mut Translation, gateway: &str, n
         }
     }
     Ok(())
+}
+
+/// Returns the certificates of the most specific listener for a name.
+fn offered(translation: &mut Translation, gateway: &str, name: &str) -> Result<Vec<KeyPair>> {
+    let hosts = with_wildcards(name).chain([String::new()]);
+    let offers =
+        hosts.map(|host| translation.get::<Option<Vec<KeyPair>>>(Query::first(OFFERS, json!([gateway, host]))));
+    let offers: Vec<_> = offers.collect::<Result<_>>()?;
+    translation.wait()?;
+    Ok(offers.into_iter().flatten().next().unwrap_or_default())
+}
+
+/// Returns the filters for the hosts below a wildcard that have their own certificates. HAProxy prefers a wildcard's
+/// ECDSA certificate to a host's own RSA one, and would lose its client CA too.
+fn exclusions(translation: &mut Translation, wildcard: &str, pairs: &[KeyPair]) -> Result<Vec<String>> {
+    let with_ca: Vec<Value> = translation.get(Query::collected("ingress-ca-hosts", json!([wildcard])))?;
+    let kept: Vec<String> = translation.get(Query::collected(KEPT, json!([wildcard])))?;
+    let moved: Vec<(String, String)> = translation.get(Query::collected(MOVED, json!([wildcard])))?;
+    let moved = moved.iter().filter(|(_, path)| pairs.iter().all(|pair| pair.path != *path)).map(|(host, _)| host);
+    let own = pairs.iter().flat_map(KeyPair::names).filter(|host| wildcard_of(host).is_some_and(|it| it == wildcard));
+    let hosts = with_ca
+        .iter()
+        .filter_map(|it| it["host"].as_str())
+        .chain(kept.iter().chain(moved).map(String::as_str))
+        .chain(own);
+    let hosts = distinct(hosts.map(str::to_owned).collect());
+    if let Some(host) = hosts.get(MAX_EXCLUSIONS) {
+        let message = format!(
+            "the listener's certificate for {wildcard} can replace that of {host}, because more than {MAX_EXCLUSIONS} \
+             hosts under it have their own"
+        );
+        let hint = "list the route's hosts instead of the wildcard, or give the listener an RSA certificate";
+        translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
+    }
+    Ok(hosts.iter().take(MAX_EXCLUSIONS).map(|host| format!("!{host}")).collect())
 }
 
 /// Returns whether any object claims `name`, or a wildcard for it that is narrower than `wildcard`.

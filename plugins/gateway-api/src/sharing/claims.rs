@@ -17,13 +17,16 @@ use crate::{
 };
 
 pub(super) const ROUTE_CLAIMS: &str = "_gateway-route-claims";
-/// The keys are a name, and `any` or `protected`.
+/// The keys are a name, and `any`, `protected` or `protected/NAMESPACE`.
 pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
+/// The keys are the names for which an Ingress has a certificate.
+pub(super) const INGRESS_CERTIFICATES: &str = "_gateway-ingress-certificates";
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Claim {
     /// The kind, namespace and name.
     pub(super) object: String,
+    pub(super) namespace: String,
     pub(super) created: String,
     /// `None` for an Ingress.
     pub(super) gateway: Option<String>,
@@ -55,6 +58,9 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: Input) -> Result<(
     let claim = json!({ "namespace": metadata.namespace, "age": metadata.age(), "has_default": false });
     for name in parent_names(translation, &input)?.iter().flat_map(|it| &it.names).filter(|it| !it.is_empty()) {
         translation.emit("ingress-host-claims", json!([host_of(name)]), claim.clone());
+        if name.starts_with('*') {
+            translation.emit("_ingress-domain-claims", json!([name, metadata.namespace]), claim.clone());
+        }
     }
     Ok(())
 }
@@ -71,7 +77,8 @@ pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()
             translation.warn(&Finding::warning(Reason::RouteConflict, message, "set spec.hostnames"));
         }
         let (created, gateway) = (metadata.created().to_owned(), Some(gateway.clone()));
-        let claim = json!(Claim { object: object.clone(), created, gateway, is_protected: false });
+        let namespace = metadata.namespace.clone();
+        let claim = json!(Claim { object: object.clone(), namespace, created, gateway, is_protected: false });
         for name in &*names {
             if foreign_owner(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
                 translation.emit(ROUTE_CLAIMS, json!([name]), claim.clone());
@@ -90,17 +97,23 @@ pub(crate) fn of_ingress(translation: &mut Translation, input: IngressInput) -> 
     let mut names = ingress_names(&spec, &options);
     names.retain(|name| foreign_owner(translation, untrusted_tenants, &metadata, name).is_none());
     let (object, created) = (format!("Ingress {}", metadata.id()), metadata.created().to_owned());
-    let claim = json!(Claim { object, created, gateway: None, is_protected });
+    let claim = json!(Claim { object, namespace: metadata.namespace.clone(), created, gateway: None, is_protected });
     for name in &names {
         translation.emit(INGRESS_CLAIMS, json!([name, "any"]), claim.clone());
         if is_protected {
             translation.emit(INGRESS_CLAIMS, json!([name, "protected"]), claim.clone());
+            translation.emit(INGRESS_CLAIMS, json!([name, format!("protected/{}", metadata.namespace)]), claim.clone());
         }
         for wildcard in with_wildcards(name).filter(|wildcard| wildcard != name && !name.contains('/')) {
             translation.emit("_gateway-covered-hosts", json!([wildcard]), json!(name));
         }
     }
     names.remove("");
+    for name in certified_names(&spec, &names) {
+        if foreign_owner(translation, untrusted_tenants, &metadata, name).is_none() {
+            translation.emit(INGRESS_CERTIFICATES, json!([name]), true.into());
+        }
+    }
     translation.emit("_gateway-ingress-names", json!([metadata.id()]), json!(names));
     Ok(())
 }
@@ -190,6 +203,18 @@ fn ingress_names(spec: &Value, options: &Value) -> BTreeSet<String> {
     }
     let others = ["host-aliases", "redirect-from"].into_iter().flat_map(|name| items(&options[name]));
     names.extend(others.filter_map(Value::as_str).flat_map(|host| names_of(host, &[])));
+    names
+}
+
+/// Returns the names that get a certificate of an Ingress. `served` has those that it serves.
+fn certified_names<'a>(spec: &'a Value, served: &'a BTreeSet<String>) -> BTreeSet<&'a str> {
+    let is_alias = |name: &str| items(&spec["rules"]).iter().all(|rule| rule["host"] != name);
+    let mut names = BTreeSet::new();
+    for tls in items(&spec["tls"]).iter().filter(|tls| tls["secretName"].as_str().is_some_and(|it| !it.is_empty())) {
+        let hosts = items(&tls["hosts"]);
+        names.extend(hosts.iter().filter_map(Value::as_str));
+        names.extend(served.iter().map(String::as_str).filter(|name| hosts.is_empty() || is_alias(name)));
+    }
     names
 }
 

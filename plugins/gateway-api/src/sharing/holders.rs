@@ -5,7 +5,7 @@ use serde_json::json;
 use translation::{Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
 
 use super::{
-    certificates::serve_certificates,
+    certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
     claims::{Claim, INGRESS_CLAIMS, ParentNames, ROUTE_CLAIMS, foreign_owner},
 };
 use crate::{
@@ -22,17 +22,21 @@ const INGRESSES: &str = "-";
 pub(crate) struct HolderEntry(&'static str, String, String);
 
 /// Decides a name that a route claims. The older object keeps it, but a route never ends the access control of an
-/// Ingress that has the same name, or of an older one that has its wildcard.
+/// Ingress of its own namespace that has the same name, or of an older one that has its wildcard.
 pub(crate) fn decide(translation: &mut Translation, input: Input) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
     let route: Option<Claim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
-    let protected = ingress(translation, &name, "protected")?;
     let same = ingress(translation, &name, "any")?;
     let wider = wildcard_of(&name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "protected"))?;
     let Some(route) = route else { return Ok(()) };
+    let protected = ingress(translation, &name, &format!("protected/{}", route.namespace))?;
     let is_older = |claim: &Claim| claim.created <= route.created;
     let holder = protected.or(same.filter(is_older)).or(wider.filter(is_older));
-    translation.emit(HOLDERS, json!([name]), json!(holder.unwrap_or(route)));
+    let holder = holder.unwrap_or(route);
+    if let Some(gateway) = &holder.gateway {
+        keep_listener_certificate(translation, gateway, &name)?;
+    }
+    translation.emit(HOLDERS, json!([name]), json!(holder));
     Ok(())
 }
 
@@ -47,6 +51,7 @@ pub(crate) fn of_ingress(translation: &mut Translation, input: Input) -> Result<
             let hint = "remove the host from the Ingress, or from the route to move it back";
             translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
         } else {
+            keep_certificate(translation, &name);
             entries.push(HolderEntry::new(&name, INGRESSES));
         }
     }
@@ -149,13 +154,15 @@ fn ingress(translation: &mut Translation, name: &str, which: &str) -> Result<Opt
 }
 
 /// Returns the wildcard with which an Ingress covers a host.
-fn wildcard_of(name: &str) -> Option<String> {
+pub(super) fn wildcard_of(name: &str) -> Option<String> {
     name.split_once('.').filter(|_| !name.contains(['*', '/'])).map(|(_, domain)| format!("*.{domain}"))
 }
 
 impl HolderEntry {
     fn new(name: &str, holder: &str) -> Self {
-        let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |it| ("shared-domains.map", it));
+        // The wildcard of an Ingress stands for one label, and that of a route for any number.
+        let domains = if holder == INGRESSES { "shared-parents.map" } else { "shared-domains.map" };
+        let (map, key) = name.strip_prefix("*.").map_or(("shared-hosts.map", name), |it| (domains, it));
         Self(map, key.to_owned(), holder.to_owned())
     }
 }

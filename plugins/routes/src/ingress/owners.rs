@@ -53,14 +53,16 @@ pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, 
     Ok(())
 }
 
-/// Decides a name. The oldest claim of it or of its wildcard wins.
+/// Decides a name. The oldest claim of it or of a wildcard that covers it wins.
 pub(crate) fn decide(translation: &mut Translation, host: String) -> Result<()> {
     let wildcard = if host.is_empty() || host.starts_with('.') { host.clone() } else { wildcard_of(&host) };
     let wider: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
     let widest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([""])))?;
     let claims: Vec<Claim> = translation.get(Query::collected("ingress-host-claims", json!([host])))?;
+    let domains = domain_claims(translation, &host)?;
     let Some(own) = claims.first() else { return Ok(()) };
-    let owner = &wider.as_ref().filter(|wider| wider.age < own.age).unwrap_or(own).namespace;
+    let older = wider.iter().chain(&domains).filter(|wider| wider.age < own.age);
+    let owner = &older.min_by_key(|wider| &wider.age).unwrap_or(own).namespace;
     translation.emit("ingress-host-owners", json!([host]), json!(owner));
     // The host's other paths must not reach another namespace's wildcard, or its rules without a host.
     let is_exposed = wider.iter().chain(&widest).any(|claim| claim.namespace != *owner);
@@ -70,6 +72,21 @@ pub(crate) fn decide(translation: &mut Translation, host: String) -> Result<()> 
         translation.guard_entry("host-default.map", &host, "haptic-default");
     }
     Ok(())
+}
+
+/// Returns the claims of routes whose wildcards cover a name. Unlike that of an Ingress, such a wildcard stands for any
+/// number of labels. It does not count if another namespace has claimed the same wildcard earlier.
+fn domain_claims(translation: &mut Translation, host: &str) -> Result<Vec<Claim>> {
+    let mut claims = Vec::new();
+    for (dot, _) in host.rmatch_indices('.').take_while(|(dot, _)| host.len() - dot < 253) {
+        let wildcard = format!("*{}", &host[dot..]);
+        let oldest: Option<Claim> = translation.get(Query::first("ingress-host-claims", json!([wildcard])))?;
+        if let Some(Claim { namespace, .. }) = oldest {
+            let query = Query::first("_ingress-domain-claims", json!([wildcard, namespace]));
+            claims.extend(translation.get::<Option<Claim>>(query)?);
+        }
+    }
+    Ok(claims)
 }
 
 /// Returns the spec with the rules and certificates for the hosts that the namespace owns.
@@ -116,4 +133,32 @@ pub(crate) fn restrict(
     }
     spec.extend([("rules".to_owned(), rules.into()), ("tls".to_owned(), certificates.into())]);
     Ok(spec)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use translation::testing::translate;
+
+    use crate::Routes;
+
+    #[test]
+    fn only_the_wildcard_of_a_route_covers_all_depths() {
+        let claim = |namespace: &str, age: &str| json!({ "namespace": namespace, "age": age, "has_default": false });
+        for (route, host, age, expected) in [
+            ("old", "a.b.test", "2025", "old"),
+            ("old", "*.b.test", "2025", "old"),
+            ("old", "a.b.test", "2019", "own"),
+            ("loser", "a.b.test", "2025", "own"),
+            ("loser", "b.test", "2025", "old"),
+        ] {
+            let world = json!({
+                "first ingress-host-claims *.test": claim("old", "2020"),
+                format!("first _ingress-domain-claims *.test {route}"): claim(route, "2021"),
+                format!("collected ingress-host-claims {host}"): [claim("own", age)],
+            });
+            let decision = translate::<Routes>("haptic_ingress_host_owner", &json!(host), &world);
+            assert_eq!(decision.emitted("ingress-host-owners"), [expected], "{route} {host} {age}");
+        }
+    }
 }

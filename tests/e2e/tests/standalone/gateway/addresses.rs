@@ -1,13 +1,17 @@
 //! Gateways on the ports of the Ingresses.
 
-use anyhow::Result;
+use std::{fs, net::UdpSocket, process::Command};
+
+use anyhow::{Context, Result, ensure};
 use haptic_e2e::{
     Certificate, HaproxyBuild, Haptic, Load, Shop, Target, builds, eventually, ingress, on_haproxy,
     tls::{self, Sni},
 };
 use serde_json::{Value, json};
 
-use super::{apply, backends, expect_condition, gateway, http_listener, open, route, tls::listener};
+use super::{
+    CONFIG, PORT, address, apply, backends, expect_condition, gateway, http_listener, open, route, tls::listener,
+};
 
 const CLOSED: (&str, &str) = ("haptic.rs/allow-list", "192.0.2.0/24");
 const CHALLENGE: &str = "/.well-known/acme-challenge/token";
@@ -44,6 +48,25 @@ fn newer(mut object: Value) -> Value {
     object
 }
 
+fn foreign(mut object: Value) -> Value {
+    object["metadata"]["namespace"] = "other".into();
+    newer(object)
+}
+
+/// Returns the Secret `rsa`, and an Ingress that uses it for `host`.
+fn site_with_rsa(host: &str) -> Result<[Value; 2]> {
+    let directory = tempfile::tempdir()?;
+    let arguments = "req -x509 -newkey rsa:2048 -nodes -keyout key -out crt -days 2 -subj /CN=rsa".split(' ');
+    let output = Command::new("openssl").args(arguments).current_dir(&directory).output()?;
+    ensure!(output.status.success(), "{output:?}");
+    let read = |file| fs::read_to_string(directory.path().join(file));
+    let data = json!({ "tls.crt": read("crt")?, "tls.key": read("key")? });
+    let metadata = json!({ "name": "rsa", "namespace": "shop" });
+    let mut site = site("rsa", host, "/", &[])?;
+    site["spec"]["tls"] = json!([{ "hosts": [host], "secretName": "rsa" }]);
+    Ok([json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data }), site])
+}
+
 /// Returns the backend that serves a request over HTTP and HTTPS, or else the status.
 async fn result(shop: &Shop, host: &str, path: &str) -> Result<String> {
     let mut results = Vec::new();
@@ -72,6 +95,7 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     shop.apply("moving", &[&moving])?;
     shop.apply("wild", &[site("wild", "*.wild.test", "/", &[])?])?;
     shop.apply("under", &[site("under", "a.under.test", "/", &[])?])?;
+    shop.apply("rsa", &site_with_rsa("rsa.wide.test")?)?;
     let haptic = Haptic::serve(&shop, &haproxy).await?;
     expect_condition(&haptic, "gateways/shop/shared", "", "Programmed=True/Programmed").await;
     let addresses = haptic.status("statuses/gateways/shop/shared")?["addresses"].take();
@@ -101,8 +125,14 @@ async fn hosts_move(haproxy: HaproxyBuild) -> Result<()> {
     assert_eq!(response.served_by(), Some("new-1"), "a connection for another host gets no 421");
     shop.remove("common/under.yaml")?;
     expect_result(&shop, "a.under.test", "new-1").await;
-    shop.apply("route", &[newer(shared_route("moved", &["*.under.test"]))])?;
+    let rsa = certificate_of(&shop, "rsa.wide.test").await?;
+    shop.apply("route", &[newer(shared_route("moved", &["*.under.test", "*.wide.test"]))])?;
     expect_result(&shop, "a.wild.test", "web-1").await;
+    let is_wide = async |host| certificate_of(&shop, host).await.ok().filter(|der| *der == *wide.der);
+    eventually("the wildcard's certificate", async || is_wide("a.wide.test").await).await;
+    assert_eq!(certificate_of(&shop, "rsa.wide.test").await?, rsa);
+    shop.remove("common/rsa.yaml")?;
+    eventually("the wildcard's certificate for the moved host", async || is_wide("rsa.wide.test").await).await;
     load.finish().await.assert_clean();
     assert!(haptic.processes()? == processes || haproxy.version != "3.4", "only new backends reload older versions");
     Ok(())
@@ -128,6 +158,7 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
         shared_route("wide", &["*.test"]),
         shared_route("hostless", &[]),
         shared_route("named", &["guarded.test", "taken.test"]),
+        foreign(site("intruder", "taken.test", "/", &[CLOSED])?),
         newer(shared_route("below", &["a.closed.test"])),
         solver,
         newer(site("guarded", "guarded.test", "/admin", &[CLOSED, ("haptic.rs/host-aliases", "alias.test")])?),
@@ -142,6 +173,9 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
     for (host, path, expected) in [
         ("any.test", "/", "new-1"),
         ("deep.in.any.test", "/", "new-1"),
+        ("1.2.3.4.5.6.7.8.9.10.test", "/", "new-1"),
+        ("1.2.3.4.5.6.7.8.9.10.example", "/", "404"),
+        ("deep.in.wild.test", "/", "new-1"),
         ("taken.test", "/", "new-1"),
         ("unknown.example", "/", "404"),
         ("guarded.test", "/admin", "403"),
@@ -166,7 +200,7 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
         let route = format!("httproutes/shop/{name}");
         expect_condition(&haptic, &route, "/parents/0", "Programmed=False/HostnameConflict").await;
     }
-    for object in ["Ingress shop/late", "HTTPRoute shop/hostless", "HTTPRoute shop/wide"] {
+    for object in ["Ingress shop/late", "Ingress other/intruder", "HTTPRoute shop/hostless", "HTTPRoute shop/wide"] {
         haptic.wait_for_message(0, &[object, "RouteConflict"]).await;
     }
     let reasons = ["False/UnsupportedValue", "False/UnsupportedProtocol", "True/Accepted", "False/PortUnavailable"];
@@ -180,19 +214,17 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
     let (shop, wide) = open_shared(&json!({ "untrusted_tenants": true, "tls_passthrough": true })).await?;
-    let foreign = |mut object: Value| {
-        object["metadata"]["namespace"] = "other".into();
-        newer(object)
-    };
     let passthrough = [("haptic.rs/tls-passthrough", "true")];
     shop.apply(
         "tenants",
         &[
-            shared_route("own", &["moved.test", "a.through.test"]),
+            shared_route("own", &["moved.test", "a.through.test", "*.own.test"]),
             site("wild", "*.wild.test", "/", &[])?,
             site("through", "*.through.test", "/", &passthrough)?,
             foreign(site("guarded", "moved.test", "/", &[CLOSED])?),
             foreign(site("diverted", "moved.test", "/", &passthrough)?),
+            foreign(site("deep", "a.b.own.test", "/", &[])?),
+            foreign(site("deep-wild", "*.c.own.test", "/", &[])?),
             foreign(shared_route("below", &["a.wild.test"])),
         ],
     )?;
@@ -201,8 +233,42 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
     for (host, expected) in [("moved.test", "new-1"), ("a.through.test", "new-1"), ("a.wild.test", "web-1")] {
         assert_eq!(result(&shop, host, "/").await?, expected, "{host}");
     }
+    for host in ["a.b.own.test", "a.c.own.test"] {
+        assert_eq!(result(&shop, host, "/").await?, "new-1", "{host}");
+    }
     assert_eq!(certificate_of(&shop, "moved.test").await?, *wide.der);
     expect_condition(&haptic, "httproutes/other/below", "/parents/0", "Programmed=False/HostnameConflict").await;
     haptic.wait_for_message(0, &["Ingress other/guarded", "RouteConflict"]).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn defaults_and_overrides_give_no_request_to_the_ingresses() -> Result<()> {
+    let defaults = json!({ "haptic.rs/deny-list": "192.0.2.1" });
+    let (shop, _) = open_shared(&json!({ "default_annotations": defaults, "http3": { "enabled": true } })).await?;
+    shop.add_libraries(&["annotations"])?;
+    let without_http3 = r#"  templateSnippets:
+    gateway-http-frontend:
+      template: |
+        {% from "routing-listeners" import with_listeners %}
+        frontend gateway from haptic
+          {{ render_each("gateway-http-binds", ports) }}
+          {{ with_listeners(hook("frontend")) }}
+          default_backend haptic-invalid
+"#;
+    shop.edit(CONFIG, "  templateSnippets:\n", without_http3)?;
+    let objects = [
+        gateway("own", json!([listener("https", "HTTPS", PORT + 1, None, &["wide"])])),
+        shared_route("named", &["plain.test", "guarded.test"]),
+        newer(site("plain", "plain.test", "/", &[("haptic.rs/max-body-size", "1m")])?),
+        newer(site("guarded", "guarded.test", "/", &[CLOSED])?),
+    ];
+    shop.apply("objects", &objects)?;
+    let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    assert_eq!(result(&shop, "plain.test", "/").await?, "new-1");
+    assert_eq!(result(&shop, "guarded.test", "/").await?, "403");
+    let own = address(&shop, PORT + 1);
+    assert_eq!(tls::get(own, Sni::Name("shop.localhost"), "shop.localhost").await?.0.status, 404);
+    UdpSocket::bind(own).context("a frontend without the rules for QUIC has no such socket")?;
     Ok(())
 }

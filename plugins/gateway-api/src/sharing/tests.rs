@@ -1,0 +1,80 @@
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use serde_json::{Value, json};
+use translation::testing::{Translated, translate};
+
+use crate::{GatewayApi, listeners::MAX_EXCLUSIONS};
+
+fn run(stage: &str, item: &Value, world: &Value) -> Translated {
+    let settings = json!({
+        "namespace": "haptic", "controller": "haptic.rs/gateway", "untrusted_tenants": false,
+        "unenforced_access_control": "close", "has_defaults": false,
+    });
+    let input = json!({ "item": item, "kind": "HTTPRoute", "settings": settings });
+    translate::<GatewayApi>(&format!("haptic_gateway_{stage}"), &input, world)
+}
+
+/// Returns the lookups for a route of 2020 that has `name`.
+fn with_route(name: &str) -> Value {
+    let claim = json!({
+        "object": "HTTPRoute shop/web", "namespace": "shop", "created": "2020", "gateway": "shop/edge",
+        "is_protected": false,
+    });
+    json!({
+        format!("first _gateway-route-claims {name}"): claim,
+        "first _gateway-shared-routes HTTPRoute shop/web": [{ "entry": {}, "gateway": "shop/edge", "names": [name] }],
+    })
+}
+
+/// Runs the stages of a protected Ingress that has a certificate for its host.
+fn add_ingress(world: &mut Value, namespace: &str, created: &str, host: &str) {
+    let metadata = json!({ "namespace": namespace, "name": host, "creationTimestamp": created });
+    let spec = json!({ "rules": [{ "host": host }], "tls": [{ "secretName": "own" }] });
+    let input =
+        json!({ "metadata": metadata, "spec": spec, "options": {}, "is_protected": true, "untrusted_tenants": false });
+    translate::<GatewayApi>("haptic_gateway_shared_ingress", &input, world).publish(world);
+    run("holder", &json!([host]), world).publish(world);
+    run("ingress_hosts", &json!({ "metadata": metadata }), world).publish(world);
+}
+
+#[test]
+fn a_newer_protected_ingress_wins_only_in_the_namespace_of_the_route() {
+    for (namespace, created, expected) in
+        [("shop", "2025", "Ingress"), ("other", "2025", "HTTPRoute"), ("other", "2019", "Ingress")]
+    {
+        let mut world = with_route("a.test");
+        add_ingress(&mut world, namespace, created, "a.test");
+        let holder = world["first _gateway-holders a.test"]["object"].as_str().unwrap();
+        assert!(holder.starts_with(expected), "{namespace} {created}: {holder}");
+    }
+}
+
+#[test]
+fn a_wildcard_certificate_excludes_the_hosts_of_ingresses_up_to_a_limit() {
+    let mut world = with_route("*.test");
+    world["first _gateway-shared-certificates shop/edge "] =
+        json!([{ "secret": ["tls", "shop", "wide"], "path": "wide.pem", "names": ["*.test"] }]);
+    for index in 0..=MAX_EXCLUSIONS {
+        add_ingress(&mut world, "other", "2019", &format!("h{index}.test"));
+        let route = run("route_hosts", &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
+        let filters = route.calls("crt_list_entry")[0].1["sni"].as_array().unwrap().clone();
+        let is_beyond = route.calls("warn").iter().any(|(message, _)| message.to_string().contains("can replace"));
+        assert_eq!(is_beyond, index == MAX_EXCLUSIONS);
+        assert_eq!(filters.contains(&json!(format!("!h{index}.test"))), !is_beyond);
+    }
+}
+
+#[test]
+fn a_wildcard_certificate_excludes_the_hosts_of_other_listeners() {
+    let mut world = with_route("*.test");
+    for (host, path) in [("", "wide.pem"), ("own.test", "own.pem")] {
+        world[format!("first _gateway-shared-certificates shop/edge {host}")] =
+            json!([{ "secret": ["tls", "shop", path], "path": path, "names": ["*.test"] }]);
+    }
+    for host in ["own.test", "plain.test"] {
+        world[format!("first _gateway-route-claims {host}")] = world["first _gateway-route-claims *.test"].clone();
+        run("holder", &json!([host]), &world).publish(&mut world);
+    }
+    let route = run("route_hosts", &json!({ "metadata": { "namespace": "shop", "name": "web" } }), &world);
+    assert_eq!(route.calls("crt_list_entry")[0].1["sni"], json!(["*.test", "!own.test"]));
+}
