@@ -74,8 +74,8 @@ pub(crate) fn assemble(
     let declared = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.declared)).unwrap_or_default();
     let dropped = shared.rejected_claims().filter(|(rejected, _)| rejected.claim.join.is_some());
     let dropped = dropped.filter_map(|(rejected, finding)| Some((rejected.origin.unit.as_ref()?, finding)));
-    let demoted = shared.demoted_claims().filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
-    let losses = Losses { dropped: dropped.collect(), demoted: demoted.collect() };
+    let shadowed = shared.shadowed_claims().filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
+    let losses = Losses { dropped: dropped.collect(), shadowed: shadowed.collect() };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
     let (layout, earlier) = match earlier {
         Some(Assembled { layout, config, config_record, plan, .. }) => {
@@ -97,7 +97,7 @@ pub(crate) fn assemble(
     let failed = layout.with_findings.iter().filter(|(_, unit)| unit.failed);
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
-    findings.extend(shared.rejected_claims().chain(shared.demoted_claims()).map(|(_, finding)| finding.clone()));
+    findings.extend(shared.rejected_claims().chain(shared.shadowed_claims()).map(|(_, finding)| finding.clone()));
     findings.extend(declared.findings().cloned());
     sensitive.mask(&mut findings);
     findings.sort();

@@ -75,7 +75,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     (
         "map_entry",
         "map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false, overflow=none, \
-         order_below_guards=none): adds a line to a map, or with `join` a part of a line; a key may be a list of parts; \
+         shadowed_by_guards=false): adds a line to a map, or with `join` a part of a line; a key may be a list of parts; \
          with `yields`, any other claim of the key wins",
     ),
     ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),

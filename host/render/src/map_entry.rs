@@ -21,8 +21,8 @@ pub(crate) struct MapClaim {
     /// The separator, if the claim shares the key with others.
     pub(crate) join: Option<char>,
     pub(crate) order: Box<[Part]>,
-    /// The order that applies instead if the claim would otherwise precede an older guard.
-    pub(crate) order_below_guards: Option<Box<[Part]>>,
+    /// Whether the claim gets a warning if a guard with a higher order is in its line.
+    pub(crate) shadowed_by_guards: bool,
     pub(crate) overflow: Option<Arc<Overflow>>,
     pub(crate) backends: Option<BackendNames>,
     /// Whether the entry restricts access.
@@ -47,7 +47,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     let value: Value = kwargs.get("value")?;
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
-    let order_below_guards = kwargs.get::<Option<Value>>("order_below_guards")?.map(sort_key).transpose()?;
+    let shadowed_by_guards = kwargs.get::<Option<Value>>("shadowed_by_guards")?.is_some_and(|it| it.is_true());
     let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|it| overflow(&it, join)).transpose()?;
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
     let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
@@ -68,7 +68,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
         let plain = MapClaim::plain(map, key.into(), value.into());
-        let claim = MapClaim { join, order, order_below_guards, overflow, backends, guard, yields, writer, ..plain };
+        let claim = MapClaim { join, order, shadowed_by_guards, overflow, backends, guard, yields, writer, ..plain };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -110,7 +110,7 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        let (join, order, order_below_guards, overflow, backends, guard, yields, writer) = Default::default();
-        Self { map, key, value, join, order, order_below_guards, overflow, backends, guard, yields, writer }
+        let (join, order, shadowed_by_guards, overflow, backends, guard, yields, writer) = Default::default();
+        Self { map, key, value, join, order, shadowed_by_guards, overflow, backends, guard, yields, writer }
     }
 }

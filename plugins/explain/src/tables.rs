@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, iter::repeat};
 
-use route_model::{Fragments, Target, text};
+use route_model::{CLOSED_BACKEND, Fragments, Target, text};
 use serde::Serialize;
 
 use crate::{
@@ -27,7 +27,10 @@ pub(crate) struct ListenerRoutes {
 struct Candidate {
     route: String,
     conditions: Vec<String>,
+    /// A pointer to a pattern has none.
     targets: Vec<WeightedTarget>,
+    #[serde(skip)]
+    is_guarded: bool,
     entry: MapEntry,
 }
 
@@ -73,9 +76,14 @@ pub(crate) fn host_names(host: &str) -> Vec<String> {
 fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &str) -> Vec<Candidate> {
     let mut candidates = Vec::new();
     for name in names {
+        let root = format!("{listener}|{name}|/");
         for entry in render.prefixes(ROUTES, &format!("{listener}|{name}|{path}/?")) {
-            for (text, entry) in pages(render, &entry).iter().flat_map(|it| it.value.split('^').zip(repeat(it))) {
-                let Some(candidate) = Candidate::parse(render, text, entry) else { continue };
+            let (pointers, others): (Vec<_>, _) =
+                of_line(render, &entry).into_iter().partition(|it| it.targets.is_empty());
+            for candidate in others {
+                if !pointers.is_empty() {
+                    candidates.extend(patterns_before(render, &root, &pointers, &candidate));
+                }
                 let is_final = candidate.conditions.is_empty();
                 candidates.push(candidate);
                 if is_final {
@@ -85,6 +93,33 @@ fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &
         }
     }
     candidates
+}
+
+/// Returns the candidates of a line, up to the first without conditions.
+fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
+    let mut candidates = Vec::new();
+    for (text, entry) in pages(render, entry).iter().flat_map(|it| it.value.split('^').zip(repeat(it))) {
+        candidates.extend(Candidate::parse(render, text, entry));
+        if candidates.last().is_some_and(|it| it.conditions.is_empty()) {
+            break;
+        }
+    }
+    candidates
+}
+
+/// Returns the patterns of the line `root` that can take requests from a prefix with these pointers.
+fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], prefix: &Candidate) -> Vec<Candidate> {
+    let mut patterns = render.entry(ROUTES, root).map(|entry| of_line(render, &entry)).unwrap_or_default();
+    let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|it| it.conditions == pattern.conditions);
+    patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
+    patterns.retain(|pattern| pattern.is_guarded || !prefix.is_guarded);
+    for pattern in &mut patterns {
+        if !is_pointed_at(pattern) {
+            pattern.conditions.push("a pattern that names the prefix matches too".to_owned());
+        }
+        pattern.conditions.extend(prefix.conditions.iter().cloned());
+    }
+    patterns
 }
 
 /// Returns the entries that hold the candidates of a line. They have the line's key, because it names their path.
@@ -119,10 +154,13 @@ impl Candidate {
             let target = expand(render, target);
             WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
         };
-        let targets = list.split('!').map(weighted).collect();
-        let words = |test: &str| test.split(':').filter(|word| !word.is_empty()).map(decode).collect::<Vec<_>>();
+        let is_guarded = list.split(['!', '*', '|', '&']).any(|part| part == "guard=1" || part == CLOSED_BACKEND);
+        let targets = list.split('!').filter(|text| !text.starts_with('|')).map(weighted).collect();
+        // A fifth field is the digest of the value.
+        let words = |test: &str| test.split(':').take(4).filter(|it| !it.is_empty()).map(decode).collect::<Vec<_>>();
         Some(Self {
             route,
+            is_guarded,
             conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),
             targets,
             entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{pattern, policy::is_default, text};
+use crate::{Fragments, pattern, policy::is_default, text};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -154,6 +154,11 @@ impl Test {
     }
 
     pub(crate) fn encode(&self) -> String {
+        self.encode_with(&mut |text| text)
+    }
+
+    /// Encodes the test. A value that `shorten` stores gets a digest, so that a comparison need not read it.
+    pub(crate) fn encode_with(&self, shorten: &mut dyn FnMut(String) -> String) -> String {
         let Self(subject, name, operator, value) = self;
         let (subject, name) = match subject {
             Subject::Method => ("method", String::new()),
@@ -161,8 +166,14 @@ impl Test {
             Subject::Header => ("header", name.to_ascii_lowercase()),
             Subject::Query => ("query", name.clone()),
         };
-        let operator = if *operator == Operator::Equals { "equals" } else { "matches" };
-        format!("{subject}:{}:{operator}:{}", text::encode(&name, ""), text::encode(value, ""))
+        let (name, encoded) = (shorten(text::encode(&name, "")), shorten(text::encode(value, "")));
+        match operator {
+            Operator::Matches => format!("{subject}:{name}:matches:{encoded}"),
+            Operator::Equals if Fragments::are_in(&encoded) => {
+                format!("{subject}:{name}:equals:{encoded}:{}", text::digest(value, 32))
+            }
+            Operator::Equals => format!("{subject}:{name}:equals:{encoded}"),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The prefixes of whole segments under which the route tables list a path pattern.
+//! The prefixes of whole segments that a path pattern names.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,8 @@ use regex_syntax::ast::{
 
 use crate::{regex, text};
 
-/// The limit for the alternatives of a pattern, and for its prefixes.
-const MAX_PREFIXES: usize = 16;
+const MAX_ALTERNATIVES: usize = 16;
+const MAX_PREFIXES: usize = 32;
 /// A class of up to this many characters counts as alternatives.
 const MAX_CLASS: usize = 4;
 const MAX_PREFIX_BYTES: usize = 1024;
@@ -35,26 +35,19 @@ enum Rest {
 
 type Starts = BTreeSet<Start>;
 
-/// Returns prefixes that end with `/`. Every path that the pattern matches is under one of them.
-pub(crate) fn of_pattern(pattern: &str) -> BTreeSet<String> {
-    let (mut needed, mut possible) = (BTreeSet::new(), BTreeSet::new());
+/// Returns the prefixes that the pattern names and their parents, except `/`. Each ends with `/`, and parents come first.
+pub(crate) fn of_pattern(pattern: &str) -> Vec<String> {
+    let ignores_case = regex!(r"\(\?[-s]*i").is_match(pattern);
+    let mut found = BTreeSet::new();
     for Start { text, rest } in parse(pattern).iter().filter(|start| start.can_be_path()) {
-        let (parent, whole) = (segments(text), segments(&format!("{text}/")));
-        // `/api.*` is also listed under `/api/`, where the plain prefix would otherwise hide it.
-        possible.extend((*rest == Rest::Unknown).then(|| whole.clone()));
-        needed.insert(if matches!(rest, Rest::Complete | Rest::End) { whole } else { parent });
-    }
-    if needed.is_empty() || regex!(r"\(\?[-s]*i").is_match(pattern) {
-        possible.append(&mut needed);
-        possible.extend(possible.clone().iter().map(|prefix| prefix.to_ascii_lowercase()));
-        needed.insert("/".to_owned());
-    }
-    for prefix in possible {
-        if needed.len() < MAX_PREFIXES {
-            needed.insert(prefix);
+        // `/api.*` names `/api/`, but `/api[0-9]` does not.
+        let named = if *rest == Rest::SameSegment { segments(text) } else { segments(&format!("{text}/")) };
+        for (depth, (end, _)) in named.match_indices('/').enumerate().skip(1) {
+            found.insert((depth, named[..=end].to_owned()));
+            found.extend(ignores_case.then(|| (depth, named[..=end].to_ascii_lowercase())));
         }
     }
-    needed
+    found.into_iter().take(MAX_PREFIXES).map(|(_, prefix)| prefix).collect()
 }
 
 /// Returns false if no match of the pattern starts with `/`.
@@ -94,13 +87,13 @@ fn starts(node: &Ast) -> Starts {
         Ast::Alternation(alternation) => alternation.asts.iter().flat_map(starts).collect(),
         Ast::Concat(concat) => concat.asts.iter().fold(empty(Rest::Complete), append),
     };
-    if found.len() > MAX_PREFIXES { empty(Rest::Unknown) } else { found }
+    if found.len() > MAX_ALTERNATIVES { empty(Rest::Unknown) } else { found }
 }
 
 fn append(heads: Starts, node: &Ast) -> Starts {
     let open = heads.iter().filter(|head| head.rest == Rest::Complete).count();
     let tails = if open == 0 { return heads } else { starts(node) };
-    let tails = if heads.len() - open + open * tails.len() > MAX_PREFIXES { empty(Rest::Unknown) } else { tails };
+    let tails = if heads.len() - open + open * tails.len() > MAX_ALTERNATIVES { empty(Rest::Unknown) } else { tails };
     let (open, mut joined): (Starts, Starts) = heads.into_iter().partition(|head| head.rest == Rest::Complete);
     for head in open {
         joined.extend(tails.iter().map(|tail| Start { text: head.text.clone() + &tail.text, rest: tail.rest }));

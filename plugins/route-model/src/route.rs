@@ -7,6 +7,8 @@ use crate::{CLOSED_BACKEND, Fragments, Lookup, Match, PathType, Target, Test, pr
 /// The sizes above which the long texts in the targets or the tests of a candidate become fragments.
 const INLINE_TARGET_BYTES: usize = 1024;
 const INLINE_TEST_BYTES: usize = 2048;
+/// Pointers precede all other candidates of their line.
+const POINTER_ORDER: [i64; 1] = [-1_000_000];
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -57,9 +59,6 @@ pub struct RouteEntries {
     /// The route's parts of the lines of `routes.map`, in the format `Fragments`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub candidates: Vec<Candidate>,
-    /// The order of an open path pattern if it would otherwise precede an older route with access control.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub order_below_guards: Option<Vec<i64>>,
     #[serde(skip_serializing_if = "Fragments::is_empty")]
     pub fragments: Fragments,
 }
@@ -68,6 +67,10 @@ pub struct RouteEntries {
 pub struct Candidate {
     pub keys: Vec<String>,
     pub value: String,
+    /// The order of a pointer to a path pattern, which replaces that of the route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<[i64; 1]>,
+    pub shadowed_by_guards: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -120,8 +123,6 @@ impl Route {
         for spelling in decoded.map(|path| Lookup { path, ..lookup.clone() }).iter().chain([lookup]) {
             self.add_candidates(listener, spelling, &mut entries)?;
         }
-        let is_open_pattern = self.matching.path_pattern().is_some() && !entries.guard && !self.yields;
-        entries.order_below_guards = is_open_pattern.then(|| [&[0], &entries.order[1..]].concat());
         Ok(entries)
     }
 
@@ -139,9 +140,18 @@ impl Route {
             return Ok(());
         }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
-        let pattern = self.matching.path_pattern().filter(|_| key == "/");
-        for path in pattern.map_or_else(|| [key].into(), prefixes::of_pattern) {
-            entries.candidates.push(Candidate { keys: keys(&path), value: self.value(path.len(), &tests, &targets) });
+        let value = self.value(key.len(), &tests, &targets);
+        entries.candidates.push(Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false });
+        let pattern = self.matching.path_pattern().filter(|_| key == "/" && !self.yields);
+        // A pointer has the tests of its pattern and no targets.
+        let pointer = format!("|{}", text::encode(&self.name, "/"));
+        for path in pattern.into_iter().flat_map(prefixes::of_pattern) {
+            entries.candidates.push(Candidate {
+                keys: keys(&path),
+                value: self.value(path.len(), &tests, &pointer),
+                order: Some(POINTER_ORDER),
+                shadowed_by_guards: !entries.guard,
+            });
         }
         Ok(())
     }
@@ -196,7 +206,7 @@ impl Route {
     fn stored_texts(&self, lookup: &Lookup, fragments: &mut Fragments) -> Result<(Vec<String>, String), String> {
         let mut tests: Vec<_> = self.matching.tests.iter().map(Test::encode).collect();
         if tests.iter().map(String::len).sum::<usize>() > INLINE_TEST_BYTES {
-            tests = tests.into_iter().map(|test| fragments.shorten(test)).collect();
+            tests = self.matching.tests.iter().map(|test| test.encode_with(&mut |it| fragments.shorten(it))).collect();
         }
         let mut targets = self.weighted(self.encode_targets(lookup, &mut |value| value));
         if targets.len() > INLINE_TARGET_BYTES {

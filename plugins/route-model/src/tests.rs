@@ -96,7 +96,7 @@ fn the_largest_rule_has_a_short_candidate_and_its_settings_once() {
         let matching = json!({ "path": "/app", "tests": tests });
         let mut route = entries(json!({ "listener": "l", "match": matching, "targets": targets })).unwrap();
         let value = route.candidates.remove(0).value;
-        assert!(route.guard && value.starts_with("??5&@") && value.len() < 2500, "{value}");
+        assert!(route.guard && value.starts_with("??5&header:h0:equals:@") && value.len() < 4500, "{value}");
         fragments.extend(route.fragments);
         assert_eq!(fragments.values().filter(|text| text.contains("hhhh")).count(), 1);
         let expand = |text: &str| Fragments::expand(text, |key| fragments[key].clone());
@@ -123,42 +123,42 @@ fn a_target_must_fit_into_the_buffers() {
 }
 
 #[test]
-fn a_path_test_is_listed_under_the_prefixes_that_it_names() {
+fn a_path_test_names_prefixes_and_their_parents() {
     for (pattern, expected) in [
         ("/api/[0-9]+/.*", "/api/"),
         ("^/api/v[0-9]+", "/api/"),
         ("/api(/.*)?", "/api/"),
         ("/api(/|$)(.*)", "/api/"),
-        ("/api.*", "/ /api/"),
-        ("/apis?/x", "/api/x/ /apis/x/"),
-        ("/(a|b)/v[12]/.+", "/a/v1/ /a/v2/ /b/v1/ /b/v2/"),
-        ("/a/b|/c/.*", "/a/b/ /c/"),
-        ("/v1.0/.*", "/ /v1.0/ /v1/"),
-        ("(?i)/API/.*", "/ /API/ /api/"),
-        (r".*\.php", "/"),
+        ("/api.*", "/api/"),
+        ("/apis?/x", "/api/ /apis/ /api/x/ /apis/x/"),
+        ("/(a|b)/v[12]/.+", "/a/ /b/ /a/v1/ /a/v2/ /b/v1/ /b/v2/"),
+        ("/a/b|/c/.*", "/a/ /c/ /a/b/"),
+        ("/v1.0/.*", "/v1.0/ /v1/"),
+        ("(?i)/API/.*", "/API/ /api/"),
+        (r".*\.php", ""),
         ("/a/%2f/b//c", "/a/"),
     ] {
-        let found: Vec<_> = prefixes::of_pattern(pattern).into_iter().collect();
-        assert_eq!(found.join(" "), expected, "{pattern}");
+        assert_eq!(prefixes::of_pattern(pattern).join(" "), expected, "{pattern}");
     }
-    assert!(prefixes::of_pattern(&format!("/x{}", "/[ab]".repeat(50))).len() <= 16);
+    assert!(prefixes::of_pattern(&format!("/x{}", "/[ab]/c".repeat(50))).len() <= 32);
     assert!([r"\.php$", "api/.*", "[a-z]+", ""].iter().all(|pattern| !can_match_path(pattern)));
 }
 
 #[test]
-fn every_match_of_a_path_test_is_under_one_of_its_prefixes() {
-    let pieces =
-        ["/", "a", "/a", ".", ".*", "a?", "/?", "(/|$)", "(a|/b)+", "[^/]+", "[a/]", "[^a]", "(?i)", "|/", "a*"];
-    let grow = |texts: Vec<String>, parts: &[&str]| -> Vec<String> {
-        texts.iter().flat_map(|text| parts.iter().map(move |part| format!("{text}{part}"))).collect()
+fn a_path_pattern_stays_on_the_root_and_its_prefixes_get_pointers() {
+    let route = |fields: Value| {
+        let matching = json!({ "tests": [["path", "", "matches", "/a/b"]] });
+        let route = json!({ "listener": "l", "match": matching, "targets": [fields["target"]], "yields": fields["yields"] == true });
+        entries(route).unwrap().candidates
     };
-    let paths = (0..4).fold(vec!["/".to_owned()], |texts, _| grow(texts, &["", "/", "a", "B"]));
-    for pattern in (0..3).fold(vec!["/".to_owned()], |texts, _| grow(texts, &pieces)) {
-        let (regex, found) = (crate::Regex::new(&format!("^(?:{pattern})$")).unwrap(), prefixes::of_pattern(&pattern));
-        for path in paths.iter().filter(|path| !found.iter().any(|prefix| format!("{path}/").starts_with(prefix))) {
-            assert!(!regex.is_match(path), "{pattern} matches {path}, which is not under {found:?}");
-        }
-    }
+    let open = route(json!({ "target": { "backend": "web" } }));
+    assert!(open.iter().map(|it| format!("{} {} {}", it.keys[0], it.value, it.shadowed_by_guards)).eq([
+        "l|a.test|/ ?1&path::matches:%2Fa%2Fb>1*web|shop/web false",
+        "l|a.test|/a/ ?3&path::matches:%2Fa%2Fb>|shop/web true",
+        "l|a.test|/a/b/ ?5&path::matches:%2Fa%2Fb>|shop/web true",
+    ]));
+    assert!(route(json!({ "target": { "backend": "haptic-closed" } })).iter().all(|it| !it.shadowed_by_guards));
+    assert_eq!(route(json!({ "target": { "backend": "web" }, "yields": true })).len(), 1);
 }
 
 #[test]

@@ -48,6 +48,12 @@ local function charge(budget, seconds)
   end
 end
 
+-- Charges other work than matching to a tenant's budget, and waits if it has used up its slice.
+function checks.spend(budget, seconds)
+  charge(budget, seconds)
+  if budget.is_slow then wait_for_turn(budget) end
+end
+
 local function is_anchored(pattern)
   local outer = pattern:gsub("^%(%?i%)", ""):gsub("\\.", "x"):gsub("%[%^?.[^%]]*%]", "x")
   return outer:find("^%^[^?*{]") and not outer:gsub("%b()", ""):find("|", 1, true) and not pattern:find("\\Q", 1, true)

@@ -5,19 +5,29 @@ local routes = Map.new("maps/routes.map", Map._beg)
 
 local MAX_HOST = 253
 local MAX_KEY_PATH = 4096
-local MAX_CACHED_BYTES = 4 * 1024 * 1024
--- The limit for the fragments that one request reads.
-local MAX_READ_BYTES = 8 * 1024 * 1024
+local MAX_CACHED_BYTES = 8 * 1024 * 1024
+-- The limit for the texts that one lookup uses, cached or not. They must fit into the cache, or each request would parse them.
+local MAX_READ_BYTES = 3 * 1024 * 1024
+-- Estimates of the work. A clock would also count the requests that run while a script pauses.
+local SECONDS_PER_PARSED_BYTE = 1e-7
+local SECONDS_PER_TEST = 2e-6
+local MIN_CHARGED_SECONDS = 0.001
 -- Up to this number of candidates, trying each is cheaper than an index.
 local FEW_CANDIDATES = 8
 -- Every buffer holds a target of this size.
 local SHORT_TARGET_BYTES = 4096
+local DIGEST_BYTES = 16
 local MAX_ATTEMPTS = 4
 local STALE = "the route has changed during the lookup"
 
-local function decode(text)
-  return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
-end
+local escapes = setmetatable({}, {
+  __index = function(known, escape)
+    known[escape] = string.char(tonumber(escape:sub(2), 16))
+    return known[escape]
+  end,
+})
+
+local function decode(text) return (text:gsub("%%%x%x", escapes)) end
 
 -- Returns the host names that match a host, the most specific first.
 local function host_names(host)
@@ -39,13 +49,30 @@ local function find_listener(socket, host)
   return "-"
 end
 
+local function budget_of(request, tenant)
+  request.budgets = request.budgets or {}
+  request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
+  return request.budgets[tenant]
+end
+
+-- Charges the request's work to a tenant once it is worth counting. An older override of route-checks.lua lacks `spend`.
+local function charge(request, tenant)
+  if request.work < MIN_CHARGED_SECONDS or not checks.spend then return end
+  checks.spend(budget_of(request, tenant), request.work)
+  request.work = 0
+end
+
+local function count_bytes(request, bytes)
+  request.read_bytes = request.read_bytes + bytes
+  assert(request.read_bytes <= MAX_READ_BYTES, "the routes of a path are too large")
+end
+
 -- Replaces each key of a fragment with its text.
 local function read_fragments(request, text)
   if not text:find("@", 1, true) then return text end
   return (text:gsub("@%x+", function(key)
     local fragment = routes:lookup(key) or error(STALE, 0)
-    request.read_bytes = (request.read_bytes or 0) + fragment:len()
-    assert(request.read_bytes <= MAX_READ_BYTES, "the routes of a path are too large")
+    count_bytes(request, fragment:len())
     return fragment
   end))
 end
@@ -54,22 +81,31 @@ local cache, cached_bytes = {}, 0
 
 -- Parses a text, or the fragments whose keys it starts with. A key is a digest, so no result becomes outdated.
 local function parsed(request, text, parse)
-  local result = cache[text]
+  local result, before = cache[text], request.read_bytes
+  count_bytes(request, result and result.bytes or text:len())
   if result then return result end
-  local whole = text:find("^@") and read_fragments(request, text:match("^[^|]*")) or text
-  result = parse(whole)
+  result = parse(text:find("^@") and read_fragments(request, text:match("^[^|]*")) or text, request)
+  result.bytes = request.read_bytes - before
+  request.work = request.work + result.bytes * SECONDS_PER_PARSED_BYTE
   if cached_bytes > MAX_CACHED_BYTES then cache, cached_bytes = {}, 0 end
-  cache[text], cached_bytes = result, cached_bytes + whole:len()
+  cache[text], cached_bytes = result, cached_bytes + result.bytes
   return result
 end
 
-local function parse_test(text)
-  local source, subject, name, operator, value = text:match("^((%a+):([^:]*)):(%a+):(.*)$")
-  local test = { source = source, subject = subject, name = decode(name) }
-  if operator == "equals" then
+local function parse_pattern(text) return { pattern = "^(?:" .. decode(text) .. ")\\z" } end
+
+-- Reads no stored value. An equality compares its digest, and a pattern is read when a request has its subject.
+local function parse_test(text, request)
+  local source, subject, name, operator, value, digest = text:match("^((%a+):([^:]*)):(%a+):([^:]*):?(.*)$")
+  local test = { source = source, subject = subject, name = decode(read_fragments(request, name)) }
+  if digest ~= "" then
+    test.source, test.value, test.is_digest = source .. ":digest", decode((digest:gsub("..", "%%%0"))), true
+  elseif operator == "equals" then
     test.value = decode(value)
+  elseif value:find("^@") then
+    test.stored = value
   else
-    test.pattern = "^(?:" .. decode(value) .. ")\\z"
+    test.pattern = parse_pattern(value).pattern
   end
   return test
 end
@@ -84,19 +120,27 @@ local function parse_targets(text)
 end
 
 -- Returns a list of tests, with the candidate's other fields.
-local function parse_candidate(text)
+local function parse_candidate(text, request)
   if text:find("^%?@") then return { page = text:sub(2) } end
   local length, tests, targets = text:match("^%?%??(%d+)([^>]*)>(.*)$")
   if not length then return { target = text } end
   local candidate = { key_length = tonumber(length), targets = targets, tenant = checks.tenant(targets:match("|([^|!]*)")) }
-  for test in tests:gmatch("[^&]+") do table.insert(candidate, test:find("^@") and { stored = test } or parse_test(test)) end
+  candidate.is_pointer, candidate.tests_path = targets:find("^|"), tests:find("&path:", 1, true)
+  for test in tests:gmatch("[^&]+") do table.insert(candidate, parse_test(test, request)) end
   return candidate
 end
 
 -- Returns the candidates of a line or a page. Their positions are in `index`, by a value that they need, or in `others`.
-local function parse_candidates(text)
-  local candidates, by_source = { index = {}, others = {} }, {}
-  for part in (text == "?" and "" or text):gmatch("[^^]+") do table.insert(candidates, parse_candidate(part)) end
+-- `tenant` has the largest share of the text.
+local function parse_candidates(text, request)
+  local candidates, by_source, shares = { index = {}, others = {}, tenant = "" }, {}, { [""] = 0 }
+  for part in (text == "?" and "" or text):gmatch("[^^]+") do
+    local candidate = parse_candidate(part, request)
+    local tenant = candidate.tenant or ""
+    shares[tenant] = (shares[tenant] or 0) + part:len()
+    if shares[tenant] > shares[candidates.tenant] then candidates.tenant = tenant end
+    table.insert(candidates, candidate)
+  end
   for position, candidate in ipairs(candidates) do
     local positions, equality = candidates.others, nil
     for _, test in ipairs(candidate) do equality = test.value and test or equality end
@@ -132,22 +176,23 @@ function subjects.query(txn, name, request)
 end
 
 local function value_of(txn, test, request)
-  if request[test.source] == nil then request[test.source] = subjects[test.subject](txn, test.name, request) or false end
+  if request[test.source] == nil then
+    local value = subjects[test.subject](txn, test.name, request)
+    request[test.source] = value and test.is_digest and txn.sc:sha2(value):sub(1, DIGEST_BYTES) or value or false
+  end
   return request[test.source]
-end
-
-local function matches(request, tenant, pattern, value)
-  request.budgets = request.budgets or {}
-  request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
-  return checks.match(request.budgets[tenant], pattern, value)
 end
 
 local function passes(txn, candidate, request)
   for _, test in ipairs(candidate) do
-    if test.stored then test = parsed(request, test.stored, parse_test) end
+    request.work = request.work + SECONDS_PER_TEST
     local value = value_of(txn, test, request)
     if not value then return false end
-    if value ~= test.value and not (test.pattern and matches(request, candidate.tenant, test.pattern, value)) then
+    local pattern = test.stored and parsed(request, test.stored, parse_pattern).pattern or test.pattern
+    if pattern then
+      charge(request, candidate.tenant)
+      if not checks.match(budget_of(request, candidate.tenant), pattern, value) then return false end
+    elseif value ~= test.value then
       return false
     end
   end
@@ -157,6 +202,7 @@ end
 -- Returns the positions of the candidates that may pass their tests, in order.
 local function shortlist(txn, candidates, request)
   local positions
+  request.work = request.work + rawlen(candidates.index) * SECONDS_PER_TEST
   for _, group in ipairs(candidates.index) do
     local found = group.by_value[value_of(txn, group.test, request)]
     if found then
@@ -175,60 +221,87 @@ local function draw_target(targets, request)
   end
 end
 
+local function is_guarded(target) return target:find("[|&]guard=1") or target:find("^haptic%-closed") end
+
 -- Returns the target whose access control applies to another reading of the path, so that it does not depend on a draw.
 local function guarded_target(targets, request)
   local backend, same_backend, other = request.routed:match("^[^|]*"), nil, nil
   for _, weighted in ipairs(targets) do
     local target = weighted.target
-    local is_guarded = target:find("[|&]guard=1") or target:find("^haptic%-closed")
     if target:match("^[^|]*") == backend then
       if read_fragments(request, target) == request.routed then return request.routed end
-      same_backend = same_backend or is_guarded and target
+      same_backend = same_backend or is_guarded(target) and target
     end
-    other = other or is_guarded and target
+    other = other or is_guarded(target) and target
   end
   return read_fragments(request, same_backend or other or targets[1].target)
 end
 
 -- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
-local function choose(txn, value, request)
+-- It adds the line's pointers to the list `pointers`. Without a list, it tries only candidates that test the path.
+local function choose(txn, value, request, pointers)
   local candidates = parsed(request, value, parse_candidates)
-  local length = candidates[1] and candidates[1].key_length or 0
+  charge(request, candidates.tenant)
+  local length, target = candidates[1] and candidates[1].key_length or 0, nil
   for _, position in ipairs(shortlist(txn, candidates, request)) do
     local candidate = candidates[position]
-    local target = candidate.target
     if candidate.page then
-      target, length = choose(txn, candidate.page, request)
-    elseif candidate.targets and passes(txn, candidate, request) then
+      target, length = choose(txn, candidate.page, request, pointers)
+    elseif candidate.is_pointer then
+      request.work = request.work + SECONDS_PER_TEST
+      table.insert(pointers, candidate)
+    elseif candidate.target then
+      target = pointers and candidate.target
+    elseif (pointers or candidate.tests_path) and passes(txn, candidate, request) then
       local targets = parsed(request, candidate.targets, parse_targets)
       target = (request.routed and guarded_target or draw_target)(targets, request)
     end
-    if target then return target end
+    if target then break end
   end
-  return nil, length
+  charge(request, candidates.tenant)
+  return target, length
+end
+
+-- If a pointer of a prefix passes its tests, the host's first pattern that does replaces the prefix's target.
+local function follow(txn, root, request, pointers, target)
+  for _, pointer in ipairs(pointers) do
+    if passes(txn, pointer, request) then
+      local patterns = routes:lookup(root)
+      local other = patterns and choose(txn, patterns, request)
+      return other and (is_guarded(other) or not is_guarded(target)) and other or target
+    end
+    charge(request, pointer.tenant)
+  end
+  return target
+end
+
+local function try_line(txn, value, request)
+  local line = { value = value, pointers = {} }
+  line.target, line.length = choose(txn, value, request, line.pointers)
+  return line
 end
 
 -- Tries shorter paths and then wider host names. It steps from entry to entry, so a long path costs no more.
 local function search(txn, listener, request, tried)
   local full_path = (request.path and request.path .. "/?" or txn:get_var("txn.route_path") or ""):sub(1, MAX_KEY_PATH)
   for _, name in ipairs(host_names(txn:get_var("txn.host") or "")) do
-    local path = full_path
+    local host, path = listener .. "|" .. name .. "|", full_path
     while path ~= "" do
-      local value = routes:lookup(listener .. "|" .. name .. "|" .. path)
+      local value = routes:lookup(host .. path)
       if not value then break end
-      local target, length
-      if value == tried.value then length = tried.length else target, length = choose(txn, value, request) end
-      if target then return target end
-      path = path:sub(1, math.max(0, math.min(length, path:len()) - 1))
+      local line = value == tried.value and tried or try_line(txn, value, request)
+      if line.target then return follow(txn, host .. "/", request, line.pointers, line.target) end
+      path = path:sub(1, math.max(0, math.min(line.length, path:len()) - 1))
     end
   end
 end
 
--- `value` is the line that the rules have found, if any.
+-- `value` is the line that the rules have found, if any. Its pointers need the host name, which only the search knows.
 local function choose_or_search(txn, listener, request, value)
-  local target, length
-  if value then target, length = choose(txn, value, request) end
-  return target or listener and search(txn, listener, request, { value = value, length = length })
+  request.read_bytes, request.work = 0, 0
+  local tried = value and try_line(txn, value, request) or {}
+  if tried.target and not tried.pointers[1] then return tried.target end
+  return listener and search(txn, listener, request, tried)
 end
 
 -- A script can pause, and a change can delete a fragment of its line meanwhile. The search then starts again.

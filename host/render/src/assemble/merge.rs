@@ -41,7 +41,7 @@ pub(super) struct SharedFiles {
     /// The maps that exist even without claims, and whether each is ordered.
     declared_maps: BTreeMap<FilePath, bool>,
     pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,
-    /// The subset of `resolved_keys` with rejected or demoted claims.
+    /// The subset of `resolved_keys` with rejected or shadowed claims.
     keys_with_findings: OrdMap<(FilePath, Arc<str>), Arc<ResolvedKey>>,
 }
 
@@ -228,9 +228,9 @@ impl SharedFiles {
         self.keys_with_findings.values().flat_map(|key| &key.rejected)
     }
 
-    /// Returns the map claims that rank lower than they asked for, each with the reason.
-    pub(super) fn demoted_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
-        self.keys_with_findings.values().flat_map(|key| &key.demoted)
+    /// Returns the map claims that a guard shadows, each with the reason.
+    pub(super) fn shadowed_claims(&self) -> impl Iterator<Item = &(Arc<KeyClaim>, Finding)> {
+        self.keys_with_findings.values().flat_map(|key| &key.shadowed)
     }
 
     /// Remembers the claims of a map key, or forgets them.

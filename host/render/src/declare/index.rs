@@ -42,10 +42,10 @@ pub(crate) struct DeclarationIndex {
     declarations: Declarations,
 }
 
-/// The parts of joined map lines that the merge has changed, each with its unit and the reason.
+/// The parts of joined map lines that do not apply in full, each with its unit and the reason.
 pub(crate) struct Losses<'a> {
     pub(crate) dropped: Vec<(&'a Arc<str>, &'a Finding)>,
-    pub(crate) demoted: Vec<(&'a Arc<str>, &'a Finding)>,
+    pub(crate) shadowed: Vec<(&'a Arc<str>, &'a Finding)>,
 }
 
 #[derive(Clone, PartialEq)]
@@ -136,13 +136,13 @@ impl DeclarationIndex {
         let (mut failures, emptied) = (BTreeMap::new(), self.emptied_units(losses));
         let failed = self.failed_units.iter().map(|unit| (unit, None, false));
         let dropped = losses.dropped.iter().map(|(unit, finding)| (*unit, Some(*finding), false));
-        let demoted = losses.demoted.iter().map(|(unit, finding)| (*unit, Some(*finding), true));
-        for (unit, loss, is_demoted) in failed.chain(dropped).chain(demoted) {
+        let shadowed = losses.shadowed.iter().map(|(unit, finding)| (*unit, Some(*finding), true));
+        for (unit, loss, is_shadowed) in failed.chain(dropped).chain(shadowed) {
             let declared = self.by_unit.get(unit).map(|claimant| &*claimant.declared);
             let Some(declared) = declared.filter(|declared| !declared.statuses.is_empty()) else { continue };
             let remains = declared.failure.is_none() && !emptied.contains(unit);
             let is_partial = remains && declared.statuses.iter().any(|claim| claim.is_partial);
-            if failures.contains_key(unit) || (is_demoted && !is_partial) {
+            if failures.contains_key(unit) || (is_shadowed && !is_partial) {
                 continue;
             }
             let Some(mut finding) = declared.failure.as_deref().or(loss).cloned() else { continue };

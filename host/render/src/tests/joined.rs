@@ -208,17 +208,17 @@ fn a_full_line_ends_with_the_replacement_of_its_skipped_claims() {
 }
 
 #[test]
-fn only_the_older_guard_of_another_object_demotes_a_claim() {
-    let claim = "{% for value in item.parts %}{{ map_entry('m.map', key='k', value=value, join='^', guard=value == 'guard', \
-                 order=[value != 'first'], order_below_guards=[1] if value == 'first' else none) }}{% endfor %}";
+fn any_guard_with_a_higher_order_shadows_a_claim() {
+    let claim = "{% for value in item.parts %}{{ map_entry('m.map', key='k', value=value, join='^', guard='guard' in value, \
+                 order=['first' not in value], shadowed_by_guards=value == 'first') }}{% endfor %}";
     let step = |young: &[&str], old: &[&str]| things(&[json!({ "parts": young }), json!({ "parts": old })]);
     let steps = [
         step(&["first"], &["open"]),
         step(&["first"], &["guard"]),
         step(&["guard"], &["first"]),
         step(&["guard", "first"], &[]),
+        step(&["first-guard"], &["first"]),
     ];
     let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
-    let results = rendered.iter().map(|it| format!("{} {}", text(it, "maps/m.map").trim(), it.findings.len()));
-    assert!(results.eq(["k first^open 0", "k guard^first 1", "k first^guard 0", "k first^guard 0"]));
+    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 1, 1, 0]));
 }

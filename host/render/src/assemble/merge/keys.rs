@@ -20,7 +20,7 @@ const MAX_JOINED_LINE: usize = 15_000;
 pub(in crate::assemble) type ResolvedKeys = OrdMap<Arc<str>, Arc<ResolvedKey>>;
 
 /// A claim and its claimant.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(in crate::assemble) struct KeyClaim {
     pub(in crate::assemble) claim: MapClaim,
     pub(in crate::assemble) origin: Arc<Origin>,
@@ -38,8 +38,8 @@ pub(in crate::assemble) struct ResolvedKey {
     pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
     /// The claims that lost, each with the reason.
     pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
-    /// The claims whose `order_below_guards` applies, each with the reason.
-    pub(super) demoted: Vec<(Arc<KeyClaim>, Finding)>,
+    /// The claims with `shadowed_by_guards` that a guard follows, each with the reason.
+    pub(super) shadowed: Vec<(Arc<KeyClaim>, Finding)>,
     line: JoinedLine,
     backends: Option<BackendNames>,
     guard: bool,
@@ -110,7 +110,6 @@ impl ResolvedKey {
         let Some(oldest) = self.accepted.first().cloned() else { return };
         let MapClaim { map, key, value, join, .. } = &oldest.claim;
         if let Some(separator) = *join {
-            self.demote();
             let limit = MAX_JOINED_LINE.min(top_level.map_line_limit);
             self.line = JoinedLine::new(&in_line_order(&self.accepted), separator, overflow, limit);
             let join = |claims: &[Arc<KeyClaim>]| JoinedLine::new(&in_line_order(claims), separator, overflow, limit);
@@ -134,32 +133,23 @@ impl ResolvedKey {
             let finding = Finding::error(FindingCode::UnsafeValue, message).at(map.as_str(), 0, 0);
             self.reject(&skipped, finding.hint("reduce the number of objects that share this key"));
         }
+        self.report_shadowed();
     }
 
-    /// Applies `order_below_guards` to each claim that would otherwise precede the older guard of another unit.
-    fn demote(&mut self) {
-        // The oldest guard of each order.
-        let mut guards: Vec<Arc<KeyClaim>> = Vec::new();
-        for next in &mut self.accepted {
-            if let Some(lower) = next.claim.order_below_guards.clone()
-                && let Some(guard) = guards.iter().find(|it| {
-                    it.origin.unit != next.origin.unit && next.claim.order < it.claim.order && it.claim.order <= lower
-                })
-            {
-                let message = format!(
-                    "its part of {} ranks below that of {}, which is older and restricts access",
-                    next.entry_name(),
-                    guard.claimant()
-                );
-                let finding = Finding::warning(FindingCode::RouteConflict, message)
-                    .about(next.origin.object.clone())
-                    .hint("move it into that object, restrict its access too, or make it more specific");
-                Arc::make_mut(next).claim.order = lower;
-                self.demoted.push((Arc::clone(next), finding));
-            }
-            if next.claim.guard && guards.iter().all(|it| it.claim.order != next.claim.order) {
-                guards.push(Arc::clone(next));
-            }
+    /// Warns about each claim with `shadowed_by_guards` whose order is lower than that of a guard.
+    fn report_shadowed(&mut self) {
+        let Some(guard) = self.accepted.iter().rfind(|it| it.claim.guard) else { return };
+        for next in self.accepted.iter().filter(|it| it.claim.shadowed_by_guards && it.claim.order < guard.claim.order)
+        {
+            let message = format!(
+                "its part of {} gets no requests that {} takes there with access control",
+                next.entry_name(),
+                guard.claimant()
+            );
+            let finding = Finding::warning(FindingCode::RouteConflict, message)
+                .about(next.origin.object.clone())
+                .hint("restrict its access too, or use an exact path or a longer prefix");
+            self.shadowed.push((Arc::clone(next), finding));
         }
     }
 
@@ -207,7 +197,7 @@ impl ResolvedKey {
     }
 
     pub(super) fn has_findings(&self) -> bool {
-        !(self.rejected.is_empty() && self.demoted.is_empty())
+        !(self.rejected.is_empty() && self.shadowed.is_empty())
     }
 }
 

@@ -172,7 +172,10 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
     let split = json!([{ "name": "web-1", "port": 80, "weight": 9 }, { "name": "web-2", "port": 80 }]);
     let mut wide = route("wide", json!([{ "backendRefs": split }]));
     wide["spec"]["hostnames"] = json!(["*.test"]);
-    shop.apply("routes", &[canary, wide])?;
+    let rule = |kind: &str, path: &str| json!({ "matches": [{ "path": { "type": kind, "value": path } }], "backendRefs": backends("web-1") });
+    let patterns = ["/.*/1", "/cart/.*", ".*"].map(|path| rule("RegularExpression", path));
+    let patterns = route("patterns", json!([&patterns[..], &[rule("PathPrefix", "/cart")]].concat()));
+    shop.apply("routes", &[canary, wide, patterns])?;
     let explain = |host: &str| {
         let arguments = ["--host", host, "--path", "/cart/1", "--output", "json"];
         Command::new(binary()).args(["explain", "--standalone"]).arg(shop.manifests()).args(arguments).output()
@@ -193,6 +196,12 @@ async fn explain_lists_the_candidates_in_order() -> Result<()> {
         (&json!("HTTPRoute shop/wide"), &json!(9))
     );
     assert_eq!(second["targets"][1]["backend"]["total"], 1);
+    let result: Value = serde_json::from_slice(&explain("patterns.test")?.stdout)?;
+    let candidates = result["listeners"][0]["candidates"].as_array().into_iter().flatten();
+    assert_eq!(
+        candidates.map(|it| it["conditions"].clone()).collect::<Value>(),
+        json!([["path matches /.*/1", "a pattern that names the prefix matches too"], ["path matches /cart/.*"], []])
+    );
     assert_eq!(explain("other.example")?.status.code(), Some(1));
     Ok(())
 }

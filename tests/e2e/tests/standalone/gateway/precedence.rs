@@ -1,4 +1,5 @@
-//! Compares random routes and requests with a direct implementation of the specification's precedence.
+//! Compares random routes and requests with a direct implementation of the specification's precedence, and of
+//! haptic's for path patterns.
 
 use std::{cmp::Reverse, fmt::Write as _};
 
@@ -23,12 +24,20 @@ const HOSTS: [&str; 8] = [
     "other.net",
 ];
 const PATHS: [&str; 8] = ["/", "/a", "/a/", "/ab", "/a/b", "/a/b/", "/a/b/c", "/b"];
+/// Each pattern with the prefixes that it names, and the paths that it matches.
+const PATTERNS: [(&str, &[&str], &[&str]); 4] = [
+    ("/[^/]+/b.*", &[], &["/a/b", "/a/b/", "/a/b/c"]),
+    ("/a/.*", &["/a"], &["/a/", "/a/b", "/a/b/", "/a/b/c"]),
+    ("/a/b/[a-z]*", &["/a", "/a/b"], &["/a/b/", "/a/b/c"]),
+    ("/(ab|b)", &["/ab", "/b"], &["/ab", "/b"]),
+];
 const NAMES: [&str; 2] = ["one", "two"];
 const VALUES: [&str; 2] = ["x", "y:^!*>"];
 
 struct Route {
     name: String,
     created: u8,
+    guarded: bool,
     listener: Option<usize>,
     hosts: Vec<&'static str>,
     rules: Vec<Vec<Match>>,
@@ -37,6 +46,8 @@ struct Route {
 struct Match {
     path: &'static str,
     exact: bool,
+    /// An index of `PATTERNS`, which replaces the path.
+    pattern: Option<usize>,
     method: Option<&'static str>,
     headers: Vec<(&'static str, &'static str)>,
     query: Vec<(&'static str, &'static str)>,
@@ -48,12 +59,14 @@ async fn agrees_with_the_specification(haproxy: HaproxyBuild) -> Result<()> {
         json!({ "name": format!("l{index}"), "protocol": "HTTP", "port": PORT, "hostname": hostname })
     };
     let shop = open(LISTENERS.iter().enumerate().map(listener).collect()).await?;
+    shop.add_libraries(&["annotations"])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
     let (mut served, mut missed) = (0, 0);
     for seed in 0..if is_long_run() { 100 } else { 8 } {
         let rng = &mut Rng::with_seed(seed);
         let routes: Vec<_> = (0..rng.usize(3..14)).map(|number| Route::random(rng, number)).collect();
-        apply(&shop, "random", &routes.iter().map(Route::manifest).collect::<Vec<_>>()).await?;
+        let objects = routes.iter().map(Route::manifest).chain(routes.iter().filter_map(Route::policy));
+        apply(&shop, "random", &objects.collect::<Vec<_>>()).await?;
         let mut connection = Connection::open(address(&shop, PORT)).await?;
         for _ in 0..300 {
             let (host, request) = (pick(rng, &HOSTS), Match::random(rng, 3));
@@ -77,13 +90,20 @@ fn expected_rule(routes: &[Route], host: &str, request: &Match) -> Option<String
         let Some(host_rank) = hosts.iter().filter_map(|name| specificity(name, host)).max() else { continue };
         for (index, rule) in route.rules.iter().enumerate() {
             for found in rule.iter().filter(|found| found.accepts(request)) {
-                let path = (found.exact, found.path.trim_end_matches('/').len());
+                let stem = if found.pattern.is_some() { "" } else { found.path.trim_end_matches('/') };
+                let path = (found.pattern.is_none() && found.exact, stem, found.pattern.is_some());
                 let tests = (found.method.is_some(), found.headers.len(), found.query.len());
-                candidates.push((Reverse((host_rank, path, tests)), route.created, &route.name, index));
+                let rank = (Reverse((host_rank, path, tests)), route.created, &route.name, index);
+                candidates.push((rank, route.guarded, found.pattern));
             }
         }
     }
-    candidates.into_iter().min().map(|(_, _, name, index)| format!("{name}/{index}"))
+    candidates.sort_unstable();
+    let best @ ((Reverse((host_rank, (exact, stem, _), _)), ..), guarded, _) = candidates.first()?;
+    let mut patterns = candidates.iter().filter(|(rank, _, pattern)| pattern.is_some() && rank.0.0.0 == *host_rank);
+    let is_named = !exact && patterns.clone().filter_map(|it| it.2).any(|index| PATTERNS[index].1.contains(stem));
+    let ((_, _, name, index), ..) = patterns.next().filter(|first| is_named && (first.1 || !guarded)).unwrap_or(best);
+    Some(format!("{name}/{index}"))
 }
 
 /// Ranks a host name for a host, or returns `None` if it does not match.
@@ -103,10 +123,18 @@ impl Route {
         Self {
             name: format!("route-{number}"),
             created: rng.u8(1..4),
+            guarded: rng.u8(..3) == 0,
             listener: rng.bool().then(|| rng.usize(..LISTENERS.len())),
             hosts: (0..rng.usize(..3)).map(|_| pick(rng, &ROUTE_HOSTS)).collect(),
             rules: (0..rng.usize(1..4))
-                .map(|_| (0..rng.usize(1..3)).map(|_| Match::random(rng, 1)).collect())
+                .map(|_| {
+                    (0..rng.usize(1..3))
+                        .map(|_| Match {
+                            pattern: (rng.u8(..3) == 0).then(|| rng.usize(..PATTERNS.len())),
+                            ..Match::random(rng, 1)
+                        })
+                        .collect()
+                })
                 .collect(),
         }
     }
@@ -124,6 +152,15 @@ impl Route {
         route["metadata"]["creationTimestamp"] = format!("2026-02-0{}T00:00:00Z", self.created).into();
         route
     }
+
+    /// Returns the access control of a guarded route, which admits the test's requests.
+    fn policy(&self) -> Option<Value> {
+        let target = json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": self.name });
+        let mut policy =
+            object("RoutePolicy", &self.name, json!({ "targetRefs": [target], "denyList": ["192.0.2.1"] }));
+        policy["apiVersion"] = "haptic.rs/v1alpha1".into();
+        self.guarded.then_some(policy)
+    }
 }
 
 // === impl Match ===
@@ -138,6 +175,7 @@ impl Match {
         Self {
             path: pick(rng, &PATHS),
             exact: rng.u8(..4) == 0,
+            pattern: None,
             method: (rng.u8(..4) < odds).then(|| pick(rng, &["GET", "DELETE"])),
             headers: pairs(rng),
             query: pairs(rng),
@@ -147,7 +185,8 @@ impl Match {
     fn accepts(&self, request: &Self) -> bool {
         let rest = request.path.strip_prefix(self.path.trim_end_matches('/'));
         let is_below = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        (if self.exact { self.path == request.path } else { is_below })
+        let is_literal = if self.exact { self.path == request.path } else { is_below };
+        self.pattern.map_or(is_literal, |index| PATTERNS[index].2.contains(&request.path))
             && self.method.is_none_or(|method| method == request.method.unwrap_or("GET"))
             && self.headers.iter().all(|header| request.headers.contains(header))
             && self.query.iter().all(|parameter| request.query.contains(parameter))
@@ -157,8 +196,10 @@ impl Match {
         let pairs = |pairs: &[(&str, &str)]| -> Vec<Value> {
             pairs.iter().map(|(name, value)| json!({ "name": name, "value": value })).collect()
         };
+        let literal = (if self.exact { "Exact" } else { "PathPrefix" }, self.path);
+        let (kind, value) = self.pattern.map_or(literal, |index| ("RegularExpression", PATTERNS[index].0));
         json!({
-            "path": { "type": if self.exact { "Exact" } else { "PathPrefix" }, "value": self.path },
+            "path": { "type": kind, "value": value },
             "method": self.method, "headers": pairs(&self.headers), "queryParams": pairs(&self.query),
         })
     }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use haptic_e2e::{CONFIG, Connection, HaproxyBuild, Haptic, HttpResponse, Load, Shop, Target, builds, on_haproxy};
 use serde_json::{Value, json};
 
-use super::{PORT, address, apply, backends, expect_condition, http_listener, label, open, route};
+use super::{PORT, address, apply, backends, expect_condition, http_listener, label, object, open, route};
 
 async fn get(shop: &Shop, host: &str, path: &str, headers: &str) -> Result<HttpResponse> {
     let mut connection = Connection::open(address(shop, PORT)).await?;
@@ -68,6 +68,10 @@ fn largest_route() -> Value {
     largest
 }
 
+fn wide_value(number: usize) -> String {
+    format!("{number}{}", "/".repeat(4000))
+}
+
 async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(http_listener()).await?;
     let tenants = |number: u32| {
@@ -76,6 +80,14 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
     };
     let mut objects: Vec<_> = (0..20).map(tenants).collect();
     let long = "l ".repeat(2047) + "l";
+    // Together, these values exceed what one lookup may read.
+    let wide = |number: usize, kind: &str| {
+        let test =
+            |index| json!({ "headers": [{ "type": kind, "name": kind, "value": wide_value(number * 64 + index) }] });
+        let name = format!("wide-{}-{number}", kind.len());
+        route_on("wide", &name, 3, json!([rule(&name, (0..64).map(test).collect())]))
+    };
+    objects.extend((0..5).flat_map(|number| [wide(number, "Exact"), wide(number, "RegularExpression")]));
     let oversized = [with_headers(rule("", json!([prefix("/admin")])), 16, "o"), rule("rest", json!([]))];
     objects.extend([
         largest_route(),
@@ -100,6 +112,10 @@ async fn large_routes_fit_and_change_without_a_reload(haproxy: HaproxyBuild) -> 
         ("large-15", "/v1/16/0", "", "404"),
         ("long", "/", &format!("X-3: {long}\r\n"), "3"),
         ("long", "/", &format!("X-3: {long}l\r\n"), "404"),
+        ("wide", "/", "", "404"),
+        ("wide", "/", &format!("Exact: {}\r\n", wide_value(319)), "wide-5-4"),
+        ("wide", "/", &format!("Exact: {}\r\n", wide_value(320)), "404"),
+        ("wide", "/", &format!("RegularExpression: {}\r\n", wide_value(1)), "wide-17-0"),
         ("oversized", "/admin", "", "500"),
         ("oversized", "/", "", "rest"),
     ] {
@@ -158,11 +174,24 @@ async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
     let plain = json!([rule("prefix", json!(prefixes)), rule("longer", json!([prefix("/api/2"), exact]))]);
     let mut closed = route_on("site", "closed", 1, json!([rule("closed", json!([prefix("/admin")]))]));
     closed["metadata"]["annotations"] = json!({ "haptic.rs/allow-list": "10.0.0.0/8" });
+    let mut sections = json!([
+        rule("guarded", json!([prefix("/admin"), pattern("/[^/]+/admin/.*")])),
+        rule("open", json!([pattern("/(admin|app|shop)/.*")])),
+        rule("prefix", json!([prefix("/shop")])),
+    ]);
+    sections[0]["name"] = "guarded".into();
+    let target =
+        json!({ "group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "one", "sectionName": "guarded" });
+    let mut policy = object("RoutePolicy", "one", json!({ "targetRefs": [target], "allowList": ["10.0.0.0/8"] }));
+    policy["apiVersion"] = "haptic.rs/v1alpha1".into();
     let objects = [
+        route_on("one", "one", 1, sections),
+        policy,
+        route_on("site", "deep", 1, json!([rule("deep", json!([pattern("/admin/open/.*")]))])),
         route_on("site", "plain", 1, plain),
         route_on("site", "patterns", 2, json!([rule("pattern", json!(patterns))])),
         closed,
-        route_on("site", "newer", 2, json!([rule("newer", json!([pattern("/admin/.*"), pattern("/admin/open/.*")]))])),
+        route_on("site", "newer", 2, json!([rule("newer", json!([pattern("/admin/.*")]))])),
         route("dead", json!([rule("dead", json!([pattern(r"\.php$"), prefix("/a")]))])),
     ];
     apply(&shop, "routes", &objects).await?;
@@ -170,14 +199,17 @@ async fn patterns_rank_with_their_prefix_and_keep_guards() -> Result<()> {
         ("pattern", &["/api/7/x", "/app", "/web/x", "/docs/x", "/DOCS/x", "/api/v1.0/x", "/x/a.css"][..]),
         ("prefix", &["/api/x", "/apple", "/docs", "/api/a.css"]),
         ("longer", &["/api/2/x", "/api/1/"]),
-        ("newer", &["/admin/open/x"]),
-        ("403", &["/admin/x", "/admin/a.css", "/api/7/..%2F..%2Fadmin/x", "/x/..%2Fweighted"]),
+        ("403", &["/admin/x", "/admin/open/x", "/admin/a.css", "/api/7/..%2F..%2Fadmin/x", "/x/..%2Fweighted"]),
     ] {
         for path in paths {
             assert_eq!(rule_of(&shop, "site", path, "").await?, expected, "{path}");
         }
     }
-    for name in ["newer", "dead"] {
+    for (path, status) in [("/admin/x", 403), ("/shop/admin/x", 403), ("/app/admin/x", 403), ("/shop/x", 200)] {
+        let response = get(&shop, "one", path, "").await?;
+        assert_eq!((response.status, response.header("x-rule") == Some("open")), (status, status == 200), "{path}");
+    }
+    for name in ["newer", "deep", "one", "dead"] {
         for condition in ["Accepted=True/Accepted", "PartiallyInvalid=True/UnsupportedValue"] {
             expect_condition(&haptic, &format!("httproutes/shop/{name}"), "/parents/0", condition).await;
         }
