@@ -22,7 +22,7 @@ spec:
           {% do result_of(close_paths, spec, "failed-and-restricted") %}
           {% from "_annotations" import read_options %}
           {% set state.summary = {"options": {}, "closed": true, "guarded": true, "handled": annotations | list} %}
-          {% call try_part(field="metadata.annotations") %}{% set state.summary = result_of(read_options, item, false) %}{% endcall %}
+          {% call try_part(field="metadata.annotations") %}{% set state.summary = result_of(read_options, item, annotations, false) %}{% endcall %}
         {% endif %}
         {% if state.summary %}
           {% if state.summary.guarded %}{% do result_of(close_paths, spec, "failed") %}{% endif %}
@@ -145,7 +145,10 @@ spec:
           {% set request = options.get("check-request") or ["GET", options["check-path"]] %}
         option httpchk {{ request[0] }} {{ request[1] | literal }}
         {% endif %}
-        {% if "check-timeout" in options %}
+        {% if "outlier-errors" in options %}
+          {% from "_outliers" import outlier_rules %}
+          {{ outlier_rules(options.get("check-timeout")) }}
+        {% elif "check-timeout" in options %}
         timeout check {{ options["check-timeout"] }}
         {% endif %}
     annotation-service:
@@ -160,7 +163,7 @@ spec:
       template: |
         {# Loaded from the start, so that selecting one of them needs no reload on HAProxy 3.4. #}
         {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] %}
-          {% for options in [{}, {"affinity-cookie": true}] %}
+          {% for options in [{}, {"affinity-cookie": true}, {"outlier-errors": 1}, {"affinity-cookie": true, "outlier-errors": 1}] %}
             {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
               {% include "ingress-retries" %}
               {% with visible = [options] %}{% include "_backend-rules" %}{% endwith %}

@@ -482,6 +482,19 @@ spec:
             min: 1
             max: 1000
             text: The failed checks after which a server is down. The default is 3.
+          slow-start:
+            form: duration
+            max: 3600000
+            text: Raises a new endpoint's share of the requests from nothing to all of it over this time.
+          outlier-errors:
+            form: integer
+            max: 1000
+            text: Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects.
+          outlier-ejection-time:
+            form: duration
+            min: 1000
+            max: 3600000
+            text: How long `outlier-errors` ejects an endpoint. The default is 30 s.
           fallback-service:
             form: service
             text: Serves the requests while a backend has no ready endpoints, and the pages of `error-statuses`.
@@ -626,7 +639,13 @@ spec:
     _annotations-reader:
       template: |
         {% from "_annotations" import read_options, translate %}
-        {% set summary, annotations = result_of(read_options, item), item.metadata.annotations or {} %}
+        {% set read = {"annotations": item.metadata.annotations or {}, "closed": false} %}
+        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) %}
+          {% from "_ingress-policies" import with_policies %}
+          {% set read = result_of(with_policies, read.annotations, false) %}
+        {% endif %}
+        {% set summary, annotations = result_of(read_options, item, read.annotations), read.annotations %}
+        {% set summary = dict(summary, closed=true, guarded=true) if read.closed else summary %}
         {{ emit("ingress-options", key=[item.metadata.namespace, item.metadata.name], value=summary) }}
         {% if summary.options | dig("canary") %}
           {% set namespace_name, state = item.metadata.namespace, namespace(closed=summary.closed, handled=summary.handled) %}
@@ -649,8 +668,7 @@ spec:
         {% endmacro %}
 
         {# Reports the findings of an Ingress's annotations, and returns their summary. #}
-        {% macro read_options(ingress, publishes=true) %}
-          {% set all = ingress.metadata.annotations or {} %}
+        {% macro read_options(ingress, all, publishes=true) %}
           {% set keys = all | reject("startingwith", "kubectl.kubernetes.io/") | list %}
           {{ translate("haptic_ingress_options", {"metadata": select_keys(ingress.metadata, ["namespace", "name", "creationTimestamp"]),
               "spec": ingress.spec, "annotations": select_keys(all, keys), "claimed": hook("handled-annotations") | split | list,
@@ -661,14 +679,17 @@ spec:
       template: |
         {% from "_filters" import translate %}
         {% do result_of(translate, "haptic_default_access", dict(item, namespace=installation.namespace)) %}
+    units/38-default-annotations:
+      template: |
+        {% from "_annotations" import tables_with, translate, settings %}
+        {% do result_of(translate, "haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
+            "namespace": installation.namespace, "tables": result_of(tables_with, (default_annotations or {}) | map("basename") | list)}) %}
     units/40-annotations:
       template: |
         {# Reads all annotations before any route is rendered, because canaries and client CAs concern other Ingresses too. #}
-        {% from "_annotations" import tables_with, translate, settings %}
         {% from "ingress-classes" import each_ingress %}
-        {% do result_of(translate, "haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
-            "namespace": installation.namespace, "tables": result_of(tables_with, (default_annotations or {}) | map("basename") | list)}) %}
-        {{ each_ingress("_annotations-reader", none if annotation_vocabularies | length > 1 or default_annotations else "metadata.annotations") }}
+        {% set concerns_all = annotation_vocabularies | length > 1 or default_annotations or collected_keys("_route-policy-kinds", "ingress") %}
+        {{ each_ingress("_annotations-reader", none if concerns_all else "metadata.annotations") }}
     units/41-default-access:
       template: |
         {# The routes of Gateways get the access control of `default_annotations`. Client certificates need a listener's own validation. #}

@@ -53,6 +53,10 @@ spec:
       request_headers:
       - User-Agent
       log_format: ''
+    request_tracing:
+      enabled: false
+      sample_percent: 100
+      trusted_sources: []
     https_redirect: false
     public_https_port: 443
     hsts: ''
@@ -201,6 +205,8 @@ spec:
             - server_address
             - request_id
             - route
+            - trace_id
+            - span_id
         request_headers:
           description: Up to four request headers to add as fields.
           type: array
@@ -213,6 +219,24 @@ spec:
           type: string
           maxLength: 4096
           pattern: ^[^\x00-\x1f]*$
+    request_tracing:
+      description: Request tracing with W3C Trace Context.
+      type: object
+      properties:
+        enabled:
+          description: Sends `traceparent` to backends. The agent exports the spans to its `OTEL_EXPORTER_OTLP_ENDPOINT`.
+          type: boolean
+        sample_percent:
+          description: The percentage of requests that get a span, such as `0.5`, unless a trusted source has decided.
+          type: number
+          minimum: 0
+          maximum: 100
+        trusted_sources:
+          description: The networks of clients whose `traceparent` decides whether a request gets a span.
+          type: array
+          items:
+            type: string
+            format: network
     https_redirect:
       description: Redirects HTTP requests to HTTPS with 308.
       type: boolean
@@ -359,12 +383,36 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
+    _span-record:
+      template: |
+        {# The record from which the agent builds a request's span: `\x1e- span KEY=VALUE,…`, with percent-encoded values. A frontend
+           has one log format, so every request has this record. Only that of a sampled request starts with `trace=`. #}
+        {% macro save_request() %}
+          {%- set fields = ["trace=%[var(txn.trace_id)]", "span=%[var(txn.span_id)]", "parent=%[var(req.traceparent),field(3,-)]",
+              "state=%[var(req.tracestate),url_enc]", "received_us=%[date(0,us)]", "method=%[method,bytes(0,32),url_enc]",
+              "scheme=%[var(txn.scheme)]", "host=%[req.fhdr(host),bytes(0,256),url_enc]", "path=%[path,bytes(0,512),url_enc]",
+              "protocol=%[req.ver,url_enc]", "client=%[src]", "user_agent=%[req.fhdr(user-agent),bytes(0,256),url_enc]",
+              "request_id=%[var(txn.request_id),bytes(0,128),url_enc]"] -%}
+        http-request set-var-fmt(txn.span) {{ fields | join(",") | literal }}
+        {%- endmacro %}
+
+        {# The start of a log format. `labels` are those of the traffic metrics. A hop inside HAProxy reports its values in
+           `txn.hop_*`. The agent adds up the numbers of a repeated key, and takes the first text that is not missing. #}
+        {% macro span_record(labels) %}
+          {%- set fields = ["%[var(txn.span)]", "end_us=%[date(0,us)]", "status=%ST", "bytes_received=%U", "bytes_sent=%B",
+              "request_ms=%TR", "queue_ms=%Tw", "connect_ms=%Tc", "response_ms=%Tr", "retries=%rc", "retries=%[var(txn.hop_retries)]",
+              "termination_state=%[var(txn.hop_state)]", "termination_state=%ts", "backend=%[var(txn.hop_backend)]", "backend=%b",
+              "server_address=%[var(txn.hop_address)]", "server_address=%si", "route=%[var(txn.route),url_enc]", labels] -%}
+        \x1e-\ span\ {{ fields | join(",") | literal }}\n
+        {%- endmacro %}
     access-log:
       template: |
         {# A backend's name is NAMESPACE_INGRESS_SERVICE_PORT. Client text is truncated, so that an escaped line always fits. #}
         {% from "log-macros" import log_target, log_line, log_errors %}
+        {% from "_span-record" import span_record %}
         {% set owner = {"namespace": "%[var(txn.backend),field(-4,_),url_enc]",
             "ingress": "%[var(txn.backend),field(-3,_),url_enc]", "service": "%[var(txn.backend),field(-2,_),url_enc]"} %}
+        {# Behind a hop inside HAProxy, `txn.hop_NAME` has the value. For other requests, the first expression sets it and prints nothing. #}
         {% set formats = {
             "time": ["%[request_date(ms),ms_utime(%Y-%m-%dT%H:%M:%S.%3NZ)]", "word"],
             "client": ["%ci", "word"],
@@ -383,16 +431,19 @@ spec:
             "queue_ms": ["%Tw", "number"],
             "connect_ms": ["%Tc", "number"],
             "response_ms": ["%Tr", "number"],
-            "termination_state": ["%ts", "word"],
-            "retries": ["%rc", "word"],
+            "termination_state": ["%{-M}[txn.sess_term_state,set-var(txn.hop_state,ifnotexists),field(9,|)]%[var(txn.hop_state)]", "word"],
+            "retries": ["%rc%{-M}[var(txn.hop_retries),regsub(^,+)]", "word"],
             "namespace": [owner.namespace, "word"],
             "ingress": [owner.ingress, "word"],
             "service": [owner.service, "word"],
-            "backend": ["%b", "word"],
-            "server": ["%s", "word"],
-            "server_address": ["%si:%sp", "word"],
+            "backend": ["%{-M}[be_name,set-var(txn.hop_backend,ifnotexists),field(9,|)]%[var(txn.hop_backend)]", "word"],
+            "server": ["%{-M}[srv_name,set-var(txn.hop_server,ifnotexists),field(9,|)]%[var(txn.hop_server,<NOSRV>)]", "word"],
+            "server_address": ["%{-M}[bc_dst,set-var(txn.hop_address,ifnotexists),field(9,|)]%[var(txn.hop_address)]:"
+                ~ "%{-M}[bc_dst_port,set-var(txn.hop_port,ifnotexists),field(9,|)]%[var(txn.hop_port)]", "word"],
             "route": ["%[var(txn.route)]", "word"],
-            "request_id": ["%[var(txn.request_id)]", "word"]} %}
+            "request_id": ["%[var(txn.request_id)]", "word"],
+            "trace_id": ["%[var(txn.trace_id)]", "word"],
+            "span_id": ["%[var(txn.span_id)]", "word"]} %}
         {# The request is gone by the time that it is logged. #}
         {% set saved = {"host": "req.fhdr(host),bytes(0,256)", "path": "path,bytes(0,768)", "query": "query,bytes(0,384)",
             "protocol": "req.ver,url_enc"} %}
@@ -410,8 +461,10 @@ spec:
         http-request set-var(txn.log_header_{{ name }}) req.fhdr({{ header }}),bytes(0,256)
           {% endfor %}
         {% endif %}
-        {{ log_target() }}
-        log-format \x1e{{ ("%ST %Ta namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service) | literal }}
+        {% set labels = "namespace=" ~ owner.namespace ~ ",ingress=" ~ owner.ingress ~ ",service=" ~ owner.service %}
+        {# The limit covers both records. #}
+        {{ log_target() | replace("16384", "24576") if request_tracing.enabled else log_target() }}
+        log-format {% if request_tracing.enabled %}{{ span_record(labels) }}{% endif %}\x1e{{ ("%ST %Ta " ~ labels) | literal }}
           {%- if access_log.enabled %}\ {{ access_log.log_format | literal if access_log.log_format else log_line(line.fields) }}{% endif +%}
         {{ log_errors() }}
     defaults/20-error-pages:
@@ -433,13 +486,16 @@ spec:
         {# The file has a fixed name, so that changing the networks needs no reload. #}
         {% if proxy_protocol_sources %}
         {% set sources = file("proxy-protocol-sources.list", proxy_protocol_sources | join("\n") ~ "\n") %}
-        tcp-request connection expect-proxy layer4 if { src -f {{ sources }} } !{ so_name quic }
+        tcp-request connection expect-proxy layer4 if { src -f {{ sources }} } !{ so_name -m beg quic }
         {% endif %}
     frontend/00-access-log:
       template: |
         {# A frontend has one format for all its log targets, so the built-in log would replace that of the configuration's own. #}
         {% if not (hook("global") ~ hook("defaults")) | regex_match("(?m)^\\s*(?:log|log-format|option\\s+httplog)\\s") %}
         {% include "access-log" %}
+        {% elif request_tracing.enabled %}
+        {{ warn("the access log, the traffic metrics and the spans of requests are off, because a snippet of the hook global or defaults configures logging",
+            hint="remove that snippet, or set extraContext.request_tracing.enabled to false") }}
         {% elif access_log.enabled %}
         {{ warn("the access log and the traffic metrics are off, because a snippet of the hook global or defaults configures logging",
             hint="remove that snippet, or set extraContext.access_log.enabled to false") }}
@@ -468,6 +524,36 @@ spec:
         http-request set-log-level silent if haptic_health
         http-request return status 503 content-type text/plain string "draining\n" if haptic_health { var(proc.haptic_draining) -m found }
         http-request return status 200 content-type text/plain string "ok\n" if haptic_health
+        {% endif %}
+    frontend/00-identify-trace:
+      template: |
+        {# W3C Trace Context. A valid `traceparent` keeps its trace ID and gets a new span ID. Any other request starts a trace. #}
+        {% if request_tracing.enabled %}
+        acl haptic_traceparent req.fhdr(traceparent) -m reg '^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-|$)'
+        {# The reserved version, more text in version 00, or an ID of zeros. #}
+        acl haptic_bad_traceparent req.fhdr(traceparent) -m reg '^(ff|00.{54}|..-0{32}|.{36}0{16})'
+        http-request set-var(req.traceparent) req.fhdr(traceparent) if { req.fhdr_cnt(traceparent) eq 1 } haptic_traceparent !haptic_bad_traceparent
+        http-request del-header tracestate unless { var(req.traceparent) -m found }
+        http-request set-var(txn.trace_id) var(req.traceparent),field(2,-)
+        http-request set-var(txn.trace_id) uuid,regsub(-,,g) unless { var(req.traceparent) -m found }
+        {# The fourth group of a UUID is never zero. #}
+        http-request set-var(txn.span_id) uuid,field(4,-,0),regsub(-,)
+        {# Flag 1 is `sampled`. It is not derived from the trace ID, which the client chooses. Flag 2 belongs to the trace ID. #}
+        http-request set-var(req.trace_flags) int(0)
+        http-request set-var(req.trace_flags) int(1) if { rand(1000000) lt {{ (request_tracing.sample_percent * 10000) | round | int }} }
+        http-request set-var(req.trace_flags) var(req.traceparent),field(4,-),hex2i,and(2),or(req.trace_flags)
+        {% if request_tracing.trusted_sources %}
+        {% set trusted = file("trace-sources.list", request_tracing.trusted_sources | join("\n") ~ "\n") %}
+        http-request set-var(req.trace_flags) var(req.traceparent),field(4,-),hex2i,and(3) if { src -f {{ trusted }} }
+        http-request set-var(req.tracestate) req.fhdr(tracestate) if { src -f {{ trusted }} } { req.fhdr_cnt(tracestate) eq 1 } { req.fhdr(tracestate) -m len le 512 }
+        {% endif %}
+        http-request set-header traceparent 00-%[var(txn.trace_id)]-%[var(txn.span_id)]-0%[var(req.trace_flags)]
+        {% from "_span-record" import save_request %}
+        {{ save_request() }} if { var(req.trace_flags),and(1) eq 1 }
+        {% if "access-log" not in find_templates("_span-record") %}
+        {{ warn("requests get a traceparent but no span, because the override of the snippet access-log writes no span records",
+            hint="remove the override, or base it on the current snippet") }}
+        {% endif %}
         {% endif %}
     frontend/00-identify:
       template: |

@@ -12,10 +12,53 @@ spec:
         {% if id and item | dig("metadata", "labels", "haptic.rs/owner") and item | dig("spec", "type") != "ExternalName" %}
           {{ emit("_gateway-existing-services", key=[id], value=item.metadata.name) }}
         {% endif %}
+    _gateway-holder:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "holder") %}
+    _gateway-ingress-hosts:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% for map, key, value in result_of(run_stage, "ingress_hosts") %}{{ map_entry(map, key=key, value=value) }}{% endfor %}
     _gateway-keep-service:
       template: |
         {% from "_gateway" import run_stage %}
         {% if result_of(run_stage, "kept_service") %}{{ keep_resources("gateway-service", item) }}{% endif %}
+    _gateway-route-hosts:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% for map, key, value in result_of(run_stage, "route_hosts", item.kind) %}{{ map_entry(map, key=key, value=value) }}{% endfor %}
+    _gateway-shared-ingress:
+      template: |
+        {# Claims the hosts of an Ingress. A canary serves nothing without its main Ingress. #}
+        {% set annotations = item | dig("metadata", "annotations") or {} %}
+        {% from "_ingress-filters" import translate, metadata, close_paths %}
+        {% set summary = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) %}
+        {% if not summary | dig("options", "canary") %}
+          {# Without a summary, the names of the annotations decide whether the Ingress restricts access. #}
+          {% set guarded = summary.guarded if summary
+              else (annotations or default_annotations) and result_of(close_paths, item.spec, "failed-and-restricted") %}
+          {% if guarded and summary and default_annotations and not summary.closed %}
+            {# Routes get the access control of the defaults too, so only what the Ingress adds to it counts. #}
+            {% set own = namespace(restricts=(summary | dig("services") or {}) | items | map("last") | selectattr("restricts") | list
+                or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name)) %}
+            {% for name in annotations | map("basename") if name is endingwith("snippet") or name is startingwith("config-")
+                or annotation_vocabularies | items | map("last") | map("dig", "keys", name, "access") | select | list %}
+              {% set own.restricts = true %}
+            {% endfor %}
+            {% set guarded = own.restricts %}
+          {% endif %}
+          {% do result_of(translate, "haptic_gateway_shared_ingress", {"metadata": metadata, "spec": item | dig("spec"),
+              "options": summary | dig("options"), "is_protected": guarded | bool, "untrusted_tenants": untrusted_tenants}) %}
+        {% endif %}
+    _gateway-shared-route:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "shared_route", item.kind) %}
+    _gateway-shared-tenant:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "shared_tenant", item.kind) %}
     gateway-binds:
       template: |
         {# `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one
@@ -34,8 +77,11 @@ spec:
           {% set tls.options = {"ssl": true, "crt_list": crt_list_file(list), "strict_sni": not default,
               "alpn": alpn if mode == "https" else none, "no_alpn": mode != "https"} %}
           {% if default %}
-            {# HAProxy sets the default only when it loads. The option keeps the entry on its own line, and the comment causes the reload. #}
-            {{- crt_list_entry(list, default, sni=["*"], options="ssl-min-ver " ~ minimum_tls_version) }}
+            {# The first entry of a bind is its default, so that entry has a list of its own, whose keyword sorts before `crt_list`.
+               HAProxy sets the default only when it loads, and the comment causes the reload. #}
+            {% set first = port.files ~ "_" ~ mode ~ "_default.crtlist" %}
+            {% set tls.options = dict(tls.options, **{"crt-list": crt_list_file(first)}) %}
+            {{- crt_list_entry(first, default, sni=["*"]) }}
           # default certificate {{ (default | sha256)[:16] }}
           {% endif %}
           {% if port.client_validation %}
@@ -49,6 +95,16 @@ spec:
           {% endif %}
         {% endif %}
           {{ bind(frontend, none if hop else port.bind_port, name=name, **dict(place, **tls.options)) }}
+        {% if port.second_address and not hop %}
+          {{ bind(frontend, port.bind_port, address=port.second_address, name=name, **tls.options) }}
+        {% endif %}
+        {# An override of the frontend can lack the rule that finds the listeners of a QUIC socket. #}
+        {% if mode == "https" and port.http3 and collected_keys("_gateway-quic-frontends", frontend) %}
+          {% for address in [port.address] + ([port.second_address] if port.second_address else []) %}
+          {{ bind(frontend, port.bind_port, address=address, dual_stack=true, quic=true, name="quic/" ~ name, **dict(tls.options, alpn="h3")) }}
+          {% endfor %}
+          {{- map_entry("http3-ports.map", key=name, value=port.port | string) }}
+        {% endif %}
         {% endmacro %}
 
         {% macro binds(key, frontend, wanted) %}
@@ -56,7 +112,9 @@ spec:
         {% set by_sni = "passthrough" in modes or "terminate" in modes %}
         {% set failed = [{"type": "Programmed", "status": "False", "reason": "Invalid"}] %}
         {% for mode in modes + (["sni"] if by_sni else []) if mode in wanted %}
-          {% for rank, own, name, listener in collected("gateway-sockets", key) %}
+          {{- emit("_gateway-bound-sockets", key=[key[0], key[1], mode]) }}
+          {# The oldest listeners get the cause of a failure. The others find the socket missing, so their number costs nothing here. #}
+          {% for rank, own, name, listener in collected("gateway-sockets", key)[:64] %}
         {{- status((resources.listenersets if rank else resources.gateways).get_single(own, name),
                 {"conditions": failed, "listeners": [{"name": listener, "conditions": failed}]}, when="failed") -}}
           {% endfor %}

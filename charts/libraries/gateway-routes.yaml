@@ -6,43 +6,140 @@ metadata:
 spec:
   revision: '1'
   templateSnippets:
+    _gateway-backend-problem:
+      template: |
+        {# Reports to its routes why the backend with the key `item` has no usable server. #}
+        {% set problem = collected("_gateway-backend-problems", *item) | first if collected("_gateway-rendered-backends", *item) | length
+            else ["RenderFailed", "the backend " ~ item[0] ~ " failed to render or was rejected by HAProxy; another finding has the error"] %}
+        {% for user in (collected("_gateway-backend-users", *item) if problem else []) %}
+          {% set conditions = [{"type": "BackendsAvailable", "status": false, "reason": problem[0], "message": problem[1]}] %}
+          {% for parent in user.parents %}
+            {{ status(resources[user.resource].get_single(user.namespace, user.name), {"parents": [dict(parent, conditions=conditions)]}) }}
+          {% endfor %}
+          {# Endpoints come and go, and a route reports an invalid policy itself. #}
+          {% if problem[0] not in ["NoReadyEndpoints", "InvalidBackendTLSPolicy"] %}
+            {{ emit("_gateway-route-problems", key=[user.resource, user.namespace, user.name], value=problem[1]) }}
+          {% endif %}
+        {% endfor %}
     _gateway-host-claims:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "host_claims") %}
+    _gateway-protocol:
+      template: |
+        {# Sets `target.options` to the server keywords of a backend, or sets `target.problem`. #}
+        {% set policy = collected("gateway-policies", namespace_name, name, port.name or "") | first
+            or collected("gateway-policies", namespace_name, name, "") | first if protocol != "tcp" else none %}
+        {% set given = variant.policy or {} %}
+        {% set chosen = given.protocol or (port.appProtocol or "") | lower if is_http else "" %}
+        {% set http2 = protocol == "grpc" or chosen in ["kubernetes.io/h2c", "h2c", "http2", "h2", "grpc", "grpcs"] %}
+        {% set is_tls = policy or chosen in ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"] %}
+        {% set target.options = {} %}
+        {% if policy and policy.problem %}
+          {% set target.problem = ["InvalidBackendTLSPolicy",
+              "BackendTLSPolicy " ~ namespace_name ~ "/" ~ policy.name ~ " is invalid: " ~ policy.problem[1]] %}
+        {% elif given %}
+          {% set state = namespace(policy=dict(select_keys(given, ["client", "client_optional"]) if policy else given,
+              protocol=("h2" if http2 else "https") if is_tls else "h2c" if http2 else "http")) %}
+          {% include "ingress-protocol" %}
+          {% set target.problem = target.problem or target.options is none and ["InvalidTLSSettings", "the TLS settings are not usable"] %}
+        {% elif is_tls %}
+          {# Without a policy, a port that declares TLS is encrypted but not verified. #}
+          {% set target.options = {"ssl": true, "sni": "str(" ~ target.server_name ~ ")", "verify": "none",
+              "check_sni": target.server_name if target.keywords.check else none, "alpn": "h2" if http2 else "http/1.1" if is_http else none} %}
+        {% endif %}
+        {% if is_tls and not target.problem %}
+          {% from "_secrets" import find, join_pem, declare_key_pair %}
+          {% if policy %}
+            {% set target.options = dict(target.options, sni="str(" ~ policy.hostname ~ ")", verify="required", verifyhost=policy.hostname,
+                check_sni=policy.hostname if target.keywords.check else none, ca_file="@system-ca" if policy.uses_system_authorities
+                else ca_file("gateway_" ~ namespace_name ~ "_" ~ policy.name ~ "_ca.pem", result_of(join_pem, policy.authorities, "ca.crt"))) %}
+          {% endif %}
+          {% if client and not target.options.crt %}
+            {# The Gateway has checked its use of `client`. #}
+            {% set target.options = dict(target.options,
+                crt=result_of(declare_key_pair, result_of(find, "secrets", *client.split("/")), keep_last=false)) %}
+          {% endif %}
+        {% endif %}
+        {# Few servers accept WebSockets over HTTP/2, and a port that declares it usually speaks HTTP/1.1 too. #}
+        {% set websockets = "h1" if protocol == "http" and not given.protocol and chosen in ["kubernetes.io/h2c", "h2c", "http2"] else none %}
+        {% set target.options = dict(target.keywords, **dict(target.options or {}, proto="h2" if http2 else none, ws=websockets)) %}
+    _gateway-retries:
+      template: |
+        {# The backend's rules for `retry`, which has the number of retries and their conditions. #}
+        {% from "_routing-hops" import wait_for_small_body %}
+        {% set parts = retry | split | list %}
+        retries {{ parts[0] }}
+        {% if parts[0] != "0" %}
+        retry-on {{ (["conn-failure", "empty-response"] + parts[1:]) | words }}
+        {# The retries stop when the client is gone or the deadline has passed. #}
+        option abortonclose
+        {{ wait_for_small_body() }}
+        {% endif %}
+    _gateway-route-problem:
+      template: |
+        {# Repeats the problems of its backends as findings about the route `item`, because a backend's unit has no object. #}
+        {% for message in collected("_gateway-route-problems", item.kind | lower ~ "s", item.metadata.namespace, item.metadata.name) | unique %}
+          {{ warn(message, reason="UnresolvedReference", hint="fix the Service or the route's policies; until then its requests fail") }}
+        {% endfor %}
+    _gateway-variant:
+      template: |
+        {# The rules of a backend for `variant`, through the snippets of an Ingress. The rule's own `retry` wins over the policy's. #}
+        {% set options = select_keys(variant.rules, variant.rules | reject("in", ["retries", "retry-on"]) | list) if retry else variant.rules %}
+        {% include "_backend-rules" %}
+        {% for option in ["timeout-server", "timeout-connect", "request-header"] if option in options %}
+          {% set annotations, state = {"haptic.rs/" ~ option: options[option] | string}, namespace(policy={}) %}
+          {% from "ingress-annotations" import settings %}
+          {{ settings }}
+        {% endfor %}
+        {% if variant.directives %}
+          {{ variant.directives | raw }}
+        {% endif %}
     gateway-backend:
       template: |
-        {# Renders the backend with the key `item`. While its BackendTLSPolicy is invalid, it has no servers. #}
+        {# Renders the backend with the key `item`. While its TLS settings are not usable, it has no servers. #}
         {% set namespace_name, name, number, protocol, client, retry, backend_name = item %}
         {% set check, service, is_http = none, resources.services.get_single(namespace_name, name), protocol in ["http", "grpc"] %}
         {% from "route-declarations" import declare_backend %}
         {% from "ingress-names" import shortened %}
         {% from "ingress-endpoints" import endpoint_servers %}
-        {% set port = service.spec.ports | selectattr("port", "eq", number) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first %}
-        {% set declared = (port.appProtocol or "") | lower if is_http else "" %}
-        {% set policy = collected("gateway-policies", namespace_name, name, port.name or "") | first
-            or collected("gateway-policies", namespace_name, name, "") | first if protocol != "tcp" else none %}
-        {% set http2, is_invalid = protocol == "grpc" or declared in ["kubernetes.io/h2c", "h2c", "http2", "grpc", "grpcs"], policy and policy.problem %}
-        {% set options = {"proto": "h2" if http2 else none} %}
-        {% if not is_invalid and (policy or declared in ["https", "wss", "kubernetes.io/wss", "grpcs"]) %}
-          {# Without a policy, a port that declares TLS is encrypted but not verified. The Gateway has checked its use of `client`. #}
-          {% from "_secrets" import find, join_pem, declare_key_pair %}
-          {% set server_name = policy.hostname if policy else name ~ "." ~ namespace_name ~ ".svc" %}
-          {% set options = dict(options, ssl=true, sni="str(" ~ server_name ~ ")", alpn="h2" if http2 else "http/1.1" if is_http else none,
-              verify="required" if policy else "none", verifyhost=server_name if policy else none,
-              ca_file=ca_file("gateway_" ~ namespace_name ~ "_" ~ policy.name ~ "_ca.pem", result_of(join_pem, policy.authorities, "ca.crt")) if policy else none,
-              crt=result_of(declare_key_pair, result_of(find, "secrets", *client.split("/")), keep_last=false) if client else none) %}
-        {% endif %}
-        {% call declare_backend(backend_name, mode="http" if is_http else "tcp", balance="roundrobin" if is_http else "leastconn") %}
-          {% if retry %}
-            retries {{ retry | split | first }}
-            retry-on conn-failure empty-response{% for condition in (retry | split | list)[1:] %} {{ condition }}{% endfor +%}
-          {% elif is_http %}
-            {% include "ingress-retries" %}
+        {% set port = (service.spec.ports or []) | selectattr("port", "eq", number) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first or {} %}
+        {% set external, variant = is_http and service | dig("spec", "type") == "ExternalName", collected("gateway-backends", *item) | first %}
+        {% set variant = variant if variant is mapping else {"balance": "roundrobin" if is_http else "leastconn", "keywords": {}, "rules": {}} %}
+        {% set cluster_ip = service | dig("spec", "clusterIP") %}
+        {% set target = namespace(name=name, port=port, number=number, keywords=variant.keywords,
+            address=cluster_ip if variant.is_upstream and cluster_ip != "None" else none,
+            server_name=(service.spec.externalName or "") | lower | regex_replace("\\.$", "") if external
+                else name ~ "." ~ namespace_name ~ ".svc") %}
+        {% include "_gateway-protocol" %}
+        {% set settings %}
+          {% if retry %}{% include "_gateway-retries" %}
+          {% elif is_http and "retry-on" not in variant.rules %}{% include "ingress-retries" %}
           {% endif %}
-          {% if is_http %}{% include "routing-backend" %}{% endif %}
-          {% if not is_invalid %}{{ endpoint_servers({"name": name}, service, port, options) }}{% endif %}
-        {% endcall %}
+          {% if variant.rules or variant.directives %}{% include "_gateway-variant" %}
+          {% elif is_http %}{% include ["route-policies-backend", "routing-backend"] %}
+          {% endif %}
+        {% endset %}
+
+        {% macro declare_one(name, ref) %}
+          {% call declare_backend(name, mode="http" if is_http else "tcp", balance=variant.balance) %}
+            {{ settings }}
+            {% if not target.problem %}
+              {% with visible = [ref, service, external, endpoint_servers, namespace_name] %}{% include "_target-servers" %}{% endwith %}
+            {% endif %}
+          {% endcall %}
+        {% endmacro %}
+
+        {% set found = namespace() %}
+        {{ declare_one(backend_name, {"name": name, "found": found}) }}
+        {% if found.topology %}
+          {% from "_nearby-backends" import declare_nearby %}
+          {{ declare_nearby(backend_name, {"name": name}, found.topology, variant.balance, settings, declare_one) }}
+        {% endif %}
+        {% set problem = target.problem or found.is_empty and
+            ["NoReadyEndpoints", "Service " ~ namespace_name ~ "/" ~ name ~ " has no ready endpoint for port " ~ number] %}
+        {{ emit("_gateway-rendered-backends", key=[backend_name]) }}
+        {% if problem %}{{ emit("_gateway-backend-problems", key=[backend_name], value=problem) }}{% endif %}
     gateway-grpcroute:
       template: |
         {% set kind = "GRPCRoute" %}
@@ -77,8 +174,23 @@ spec:
       template: |
         {% set kind = "TLSRoute" %}
         {% include "gateway-route" %}
+    routed/10-closed-routes:
+      template: |
+        {# The backend of a route may be in another namespace, which routed/10-closed-paths would take for the owner. #}
+        {% set owner, closed = "var(txn.route),field(2,/)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
+        acl haptic_closed_route {{ (owner ~ ",concat(|,txn.host,/)," ~ closed) | literal }} -m found
+        acl haptic_closed_route {{ (owner ~ ",concat(|,txn.listener,|)," ~ closed) | literal }} -m found
+        http-request deny deny_status 403 if { var(txn.listener) -m found } { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_route
     units/59-gateway-host-owners:
       template: |
         {% for name in ["httproutes", "grpcroutes", "tlsroutes"] if untrusted_tenants and resources[name] is defined %}
           {{ render_each("_gateway-host-claims", resources[name].list()) }}
         {% endfor %}
+    units/68-gateway-backend-problems:
+      template: |
+        {# A unit that fails emits nothing, so its backend is found by its absence. An older override of the snippet emits nothing at all. #}
+        {% set rendered, wanted = collected("_gateway-rendered-backends") | length, collected_keys("gateway-backends") %}
+        {% set has_failed = rendered < wanted | length and "gateway-backend" in find_templates("_gateway-rendered-backends") %}
+        {{ render_each("_gateway-backend-problem", collected_keys("_gateway-backend-users" if has_failed else "_gateway-backend-problems")) }}
+        {% macro route_of(key) %}{{ returns(resources[key[0]].get_single(key[1], key[2])) }}{% endmacro %}
+        {{ render_each("_gateway-route-problem", results_of(route_of, collected_keys("_gateway-route-problems"))) }}

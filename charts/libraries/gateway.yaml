@@ -29,6 +29,7 @@ spec:
       status:
         ownConditions:
         - Accepted
+        - SupportedVersion
     gateways:
       apiVersions:
       - gateway.networking.k8s.io/v1
@@ -67,6 +68,19 @@ spec:
       resources: httproutes
       kind: HTTPRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - NoMatchingParent
+        - NotAllowedByListeners
+        - NoMatchingListenerHostname
+        - ListenerNotUsable
+        - HostnameConflict
+        - RouteConflict
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+        - BackendNotFound
       ignoreFields:
       - status
       status:
@@ -78,11 +92,26 @@ spec:
         - Accepted
         - ResolvedRefs
         - PartiallyInvalid
+        - Programmed
+        - BackendsAvailable
     grpcroutes:
       apiVersion: gateway.networking.k8s.io/v1
       resources: grpcroutes
       kind: GRPCRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - NoMatchingParent
+        - NotAllowedByListeners
+        - NoMatchingListenerHostname
+        - ListenerNotUsable
+        - HostnameConflict
+        - RouteConflict
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+        - BackendNotFound
       ignoreFields:
       - status
       status:
@@ -94,6 +123,8 @@ spec:
         - Accepted
         - ResolvedRefs
         - PartiallyInvalid
+        - Programmed
+        - BackendsAvailable
     tlsroutes:
       apiVersions:
       - gateway.networking.k8s.io/v1
@@ -102,6 +133,19 @@ spec:
       resources: tlsroutes
       kind: TLSRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - NoMatchingParent
+        - NotAllowedByListeners
+        - NoMatchingListenerHostname
+        - ListenerNotUsable
+        - HostnameConflict
+        - RouteConflict
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+        - BackendNotFound
       ignoreFields:
       - status
       status:
@@ -113,6 +157,8 @@ spec:
         - Accepted
         - ResolvedRefs
         - PartiallyInvalid
+        - Programmed
+        - BackendsAvailable
     tcproutes:
       apiVersions:
       - gateway.networking.k8s.io/v1
@@ -120,6 +166,19 @@ spec:
       resources: tcproutes
       kind: TCPRoute
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - NoMatchingParent
+        - NotAllowedByListeners
+        - NoMatchingListenerHostname
+        - ListenerNotUsable
+        - HostnameConflict
+        - RouteConflict
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+        - BackendNotFound
       ignoreFields:
       - status
       status:
@@ -131,6 +190,8 @@ spec:
         - Accepted
         - ResolvedRefs
         - PartiallyInvalid
+        - Programmed
+        - BackendsAvailable
     referencegrants:
       apiVersions:
       - gateway.networking.k8s.io/v1
@@ -145,6 +206,13 @@ spec:
       resources: backendtlspolicies
       kind: BackendTLSPolicy
       optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - Conflicted
+        - TargetNotFound
+        - NoValidCACertificate
+        - UnresolvedReference
       ignoreFields:
       - status
       status:
@@ -178,11 +246,21 @@ spec:
       labels: {}
       annotations: {}
       external_traffic_policy: ''
+      ip_family_policy: ''
+      ip_families: []
+      load_balancer_class: ''
+      source_ranges: []
+      inherited:
+        type: ''
+        load_balancer_class: ''
+        source_ranges: []
+        annotations: {}
       aliases: false
     gateway_ports:
       first: 20000
       count: 1000
     gateway_addresses: []
+    shared_gateways: []
   extraContextSchema:
     gateway_controller:
       description: The `spec.controllerName` of the GatewayClasses to serve.
@@ -224,6 +302,57 @@ spec:
           - ''
           - Cluster
           - Local
+        ip_family_policy:
+          description: The `ipFamilyPolicy` of the Services.
+          type: string
+          enum:
+          - ''
+          - SingleStack
+          - PreferDualStack
+          - RequireDualStack
+        ip_families:
+          description: The `ipFamilies` of the Services.
+          type: array
+          maxItems: 2
+          items:
+            type: string
+            enum:
+            - IPv4
+            - IPv6
+        load_balancer_class:
+          description: The `loadBalancerClass` of new Services of the type LoadBalancer.
+          type: string
+        source_ranges:
+          description: The `loadBalancerSourceRanges` of Services of the type LoadBalancer.
+          type: array
+          items:
+            type: string
+            minLength: 1
+        inherited:
+          description: Settings for Services that have no load balancer yet. A load balancer keeps those that it was created with. The chart derives them from the Service of the Ingresses.
+          type: object
+          properties:
+            type:
+              description: Replaces `type`.
+              type: string
+              enum:
+              - ''
+              - NodePort
+              - ClusterIP
+            load_balancer_class:
+              description: The default of `load_balancer_class`.
+              type: string
+            source_ranges:
+              description: The default of `source_ranges`.
+              type: array
+              items:
+                type: string
+                minLength: 1
+            annotations:
+              description: Defaults for `annotations`.
+              type: object
+              additionalProperties:
+                type: string
         aliases:
           description: Also creates an ExternalName Service in the Gateway's namespace. Needs `ownedResources.services` with the scope `Cluster`.
           type: boolean
@@ -248,6 +377,12 @@ spec:
       items:
         type: string
         minLength: 1
+    shared_gateways:
+      description: Gateways, as `NAMESPACE/NAME`, that get no Service. Their HTTP and HTTPS listeners share the addresses and ports of the Ingresses.
+      type: array
+      items:
+        type: string
+        pattern: ^[a-z0-9-]+/[a-z0-9.-]+$
   validationTests:
     gateway-routes-need-a-grant-for-other-namespaces:
       extraContext:
@@ -358,11 +493,21 @@ spec:
         {% from "_gateway-clients" import mark_socket %}
         {% set port = collected("gateway-ports", item) | first %}
         {% if collected("gateway-ports", item[0]) | selectattr("client_validation") | list %}
-        acl gateway_identifies so_name -m str {{ port.socket }}
+        acl gateway_identifies so_name -m str {{ port.socket }}{% if port.http3 %} quic/{{ port.socket }}{% endif +%}
         {% endif %}
         {% if port.client_validation %}
         {{ mark_socket(port, port.socket) }}
         {% endif %}
+    _gateway-http3:
+      template: |
+        {# The QUIC bind of a port is named `quic/` and then like its TCP bind. The map has the public port of each such socket. #}
+        {% set public_port = "var(txn.socket),map_str(" ~ map_file("http3-ports.map") ~ ")" %}
+        {% set quic %}
+        http-request set-var(txn.socket) so_name,field(2,/,0) if { so_name -m beg quic/ }
+        http-after-response set-header Alt-Svc 'h3=":%[{{ public_port }}]"; ma=86400' if { {{ public_port }} -m found }
+        #listener-lookup
+        {% endset %}
+        {% macro with_http3(rules) %}{{ rules | replace("#listener-lookup", quic) }}{% endmacro %}
     _gateway-stream-clients:
       template: |
         {% from "_gateway-clients" import mark_socket %}
@@ -379,7 +524,11 @@ spec:
           {{ translate("haptic_gateway_" ~ name, {"item": item, "kind": kind, "settings": {"namespace": installation.namespace,
               "controller": gateway_controller, "bind_address": bind_address, "untrusted_tenants": untrusted_tenants,
               "unenforced_access_control": unenforced_access_control,
-              "has_defaults": annotation_vocabularies is defined and default_annotations | bool}}) }}
+              "has_defaults": annotation_vocabularies is defined and default_annotations | bool,
+              "http3": http3 is defined and http3.enabled is true,
+              "sharing": {"gateways": shared_gateways, "http_port": http_port, "https_port": https_port | default(none),
+                  "public_https_port": public_https_port, "tls_passthrough": tls_passthrough is true,
+                  "ingress_status": installation | dig("ingress_status")} if shared_gateways else {} }}) }}
         {% endmacro %}
 
         {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
@@ -388,12 +537,37 @@ spec:
         {%- endmacro %}
     backends/60-gateway:
       template: |
-        {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. #}
+        {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. With policies, `backends/52-annotated` has the others. #}
         {% call profile(from="haptic", balance="roundrobin") %}
           {% include "ingress-retries" %}
           {% include "routing-backend" %}
         {% endcall %}
         {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
+    frontend/49-shared-gateways:
+      template: |
+        {# On the ports of the Ingresses, a host that a shared Gateway holds is looked up in that Gateway's tables. The most specific
+           name decides, and its value is the Gateway, or `-` for the Ingresses. The names of the maps sort after those of the routes, so
+           that a host is added after its routes and deleted before them. #}
+        {% if shared_gateways %}
+        {% from "routing-listeners" import lookup %}
+        {% set hosts, parents, domains = map_file("shared-hosts.map"), map_file("shared-parents.map"), map_file("shared-domains.map") %}
+        http-request set-var(req.shared_host) req.hdr(host),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
+        http-request set-var(req.challenge) path if { path -m beg /.well-known/acme-challenge/ }
+        http-request set-var(req.holder) var(req.shared_host),concat(,req.challenge),map_str({{ hosts }})
+        http-request set-var(req.holder) var(req.shared_host),map_str({{ hosts }}) if { var(req.challenge) -m found } !{ var(req.holder) -m found }
+        http-request set-var(req.holder) var(req.shared_host),field(2,.,0),map_str({{ parents }}) unless { var(req.holder) -m found }
+        {% for label in range(2, 10) %}
+        http-request set-var(req.holder) var(req.shared_host),field({{ label }},.,0),map_str({{ domains }}) unless { var(req.holder) -m found }
+        {% endfor %}
+        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 }
+        http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] if { var(req.holder) -m sub / }
+        {# No listener on these ports validates clients, but its backends may also be behind one that does. #}
+        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
+        http-request del-header {{ prefix }} -m beg if { var(req.holder) -m sub / }
+        {% endfor %}
+        {{ lookup }}
+        #has-listeners
+        {% endif %}
     frontends/79-gateway-services:
       template: |
         {% if gateway_services.enabled and resources.gateways is defined %}
@@ -455,6 +629,11 @@ spec:
         {% from "routing-listeners" import with_listeners %}
         {% from "_gateway-clients" import verify_clients, with_identity %}
         {% set rules = hook("frontend") ~ hook("frontend-gateway") %}
+        {% if http3 is defined and http3.enabled and "https" in modes %}
+          {% from "_gateway-http3" import with_http3 %}
+          {% set rules = with_http3(rules) %}
+          {{- emit("_gateway-quic-frontends", key=["gateway"]) }}
+        {%- endif %}
         frontend gateway from haptic
           {{ render_each("gateway-http-binds", ports) }}
           {% if "mtls" in modes %}
@@ -484,6 +663,7 @@ spec:
           {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
           {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}
           {{ select_target(tcp_rule(), "none") }}
+          {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
     gateway-tls-frontend:
       template: |
@@ -500,9 +680,33 @@ spec:
           {{ find_route(tcp_rule(), "req.ssl_sni,lower", "str(/)", "none") }}
           {{ select_target(tcp_rule(), "none") }}
           tcp-request content set-log-level silent if { var(txn.backend) -m beg gateway-hop: }
+          {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
 
         {{ render_each("gateway-hops", gateways) }}
+    global/93-shared-gateways:
+      template: |
+        {# Finds the holder of a host that has more labels than the rules in frontend/49-shared-gateways try. #}
+        {% if shared_gateways %}
+        {% set script %}
+        local domains = Map.new("{{ map_file("shared-domains.map") }}", Map._str)
+        local MAX_HOST = 253
+
+        core.register_action("find_holder", { "http-req" }, function(txn)
+          local host = txn:get_var("req.shared_host"):sub(-MAX_HOST)
+          for start in host:gmatch("%.()") do
+            local holder = domains:lookup(host:sub(start))
+            if holder then return txn:set_var("req.holder", holder) end
+          end
+        end)
+        {% endset %}
+        lua-load-per-thread {{ file("shared-gateways.lua", script) }}
+        {% endif %}
+    units/45-gateway-shared-tenants:
+      template: |
+        {% for name in ["httproutes", "grpcroutes"] if shared_gateways and untrusted_tenants and resources[name] is defined %}
+          {{ render_each("_gateway-shared-tenant", resources[name].list()) }}
+        {% endfor %}
     units/60-gateway-policies:
       template: |
         {% if resources.backendtlspolicies is defined and collected_keys("gateway-classes") %}
@@ -537,6 +741,9 @@ spec:
         {% if classes %}
           {% set gateways = resources.gateways.select("spec.gatewayClassName", classes) %}
           {{ render_each("gateway-service", gateways if gateway_services.enabled else []) }}
+          {# An override of one of these snippets does not emit the sockets that it has bound. #}
+          {% set binders = ["gateway-binds", "gateway-http-binds", "gateway-tcp-binds", "gateway-tls-binds"] %}
+          {% if not binders | reject("in", find_templates("_gateway-bound-sockets|import binds")) | list %}{{ emit("_gateway-tracks-binds") }}{% endif %}
           {{ render_each("gateway-status", gateways) }}
           {{ render_each("gateway-set-status", resources.listenersets.list() if resources.listenersets is defined else []) }}
           {{ render_each("gateway-policy-status", resources.backendtlspolicies.list() if resources.backendtlspolicies is defined else []) }}
@@ -545,4 +752,23 @@ spec:
       template: |
         {% if gateway_services.enabled and resources.gateways is defined %}
           {{ render_each("_gateway-keep-service", resources.gateways.list()) }}
+        {% endif %}
+    units/68-gateway-shared-hosts:
+      template: |
+        {% if shared_gateways %}
+          {% from "ingress-classes" import each_ingress %}
+          {% set kinds = ["httproutes", "grpcroutes"] %}
+          {{ each_ingress("_gateway-shared-ingress") }}
+          {% for name in kinds if resources[name] is defined %}{{ render_each("_gateway-shared-route", resources[name].list()) }}{% endfor %}
+          {{ render_each("_gateway-holder", collected_keys("_gateway-route-claims")) }}
+          {{ each_ingress("_gateway-ingress-hosts") }}
+          {% for name in kinds if resources[name] is defined %}{{ render_each("_gateway-route-hosts", resources[name].list()) }}{% endfor %}
+          {% for id in shared_gateways if not collected_keys("gateways", id) %}
+            {{ warn("shared_gateways lists " ~ id ~ ", which is not a Gateway of haptic's classes", reason="UnresolvedReference",
+                hint="create the Gateway, or fix the name") }}
+          {% endfor %}
+          {% if hook("frontend-gateway") | trim %}
+            {{ warn("the hook frontend-gateway does not apply to the listeners on the ports of the Ingresses",
+                hint="move its rules to the hook routed, with the condition `{ var(txn.listener) -m found }`") }}
+          {% endif %}
         {% endif %}

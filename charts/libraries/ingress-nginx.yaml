@@ -718,24 +718,24 @@ spec:
             class: unsupported
             harmless:
             - 'false'
-            text: HAProxy creates no spans. It passes trace headers on.
+            text: Tracing applies to all routes. Use the setting `request_tracing`.
           opentelemetry-trust-incoming-span:
             class: unsupported
             harmless:
             - 'false'
-            text: HAProxy creates no spans. It passes trace headers on.
+            text: Tracing applies to all routes. Use the setting `request_tracing`.
           opentelemetry-operation-name:
             class: unsupported
             harmless:
             - 'false'
-            text: HAProxy creates no spans. It passes trace headers on.
+            text: Tracing applies to all routes. Use the setting `request_tracing`.
   templateSnippets:
     _original-path:
       template: |
         {# Restores the path that the client has sent, unless a rule has edited it. Rules that run later must not test it. #}
         {% set fetch = ".*[\\s{](?:path|pathq|url|base)(?:_\\w+)?[\\s,(]" %}
         {% set in_backends = find_templates("(?m)^\\s*(?:http-request|acl|use-server)\\s" ~ fetch)
-            | map("regex_search", "^(?:ingress|route-declarations|defaults/|routing-backend|route-policies-backend).*") | select | list %}
+            | map("regex_replace", "^(?:frontend[a-z-]*|routing-path|routed|filters)/.*", "") | select | list %}
         {% set in_frontends = find_templates("(?m)^\\s*(?:use_backend|acl)\\s" ~ fetch) | reject("eq", "frontend/00-health") | list %}
         {% if not (in_backends or in_frontends) %}
         {% if is_shortcut is defined %}#shortcut:{% endif %}http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
@@ -765,7 +765,10 @@ spec:
         acl haptic_has_body req.body_len gt 0
         acl haptic_has_body internal.htx.has_eom -m int 0
         http-request set-var(txn.buffered) int(1) if { var(txn.nginx) -m found } haptic_has_body !haptic_streams
-        http-request wait-for-body time {{ tunnel_timeout }} if { var(txn.buffered) -m found }
+        {# A body that takes more than 10 s is streamed, like a large one. Only `wait-for-body` answers `Expect: 100-continue`. #}
+        http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.buffered) -m found } { req.fhdr(expect) -m found }
+        http-request lua.await_body 10000 if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
+        http-request wait-for-body time {{ tunnel_timeout }} if { var(txn.buffered) -m found } !{ var(txn.slow_body) -m found }
         http-request unset-var(txn.buffered) if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
     filters/99-ingress-nginx:
       template: |
@@ -817,12 +820,12 @@ spec:
         {% if not nginx_defaults.backend_server_header %}
         http-response del-header Server if haptic_nginx !{ var(txn.nginx) -m sub server }
         {% endif %}
-        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request set-header X-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request set-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
         http-request del-header X-Original-Forwarded-Host if haptic_nginx
         {% for name in ["for", "host"] %}
         {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
-        http-request add-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
+        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
         {% endfor %}
 
         {# `filters/69-ingress-nginx` passes on the headers of a trusted proxy, or of a request to an authentication URL. #}

@@ -40,6 +40,29 @@ spec:
       - metadata.namespace
       - metadata.labels['kubernetes.io/service-name']
       debounceInterval: '0'
+    haptic_routepolicies:
+      apiVersion: haptic.rs/v1alpha1
+      resources: routepolicies
+      kind: RoutePolicy
+      optional: true
+      enableValidationWebhook: true
+      lenientAdmission:
+        warnReasons:
+        - Conflicted
+        - TargetNotFound
+        - UnresolvedReference
+        - ReferenceNotPermitted
+        - RefNotPermitted
+      ignoreFields:
+      - status
+      status:
+        ownEntries:
+        - list: ancestors
+          field: controllerName
+          setting: ingress_controller
+        ownConditions:
+        - Accepted
+        - ResolvedRefs
   extraContext:
     ingress_controller: haptic.rs/ingress
     server_weight: 100
@@ -362,6 +385,17 @@ spec:
           {% set plan = none if known else result_of(plan_routes, {"rules": [{"host": host, "http": {"paths": [path]}}]}, balance, summary) %}
           {{ returns(known or dict(plan.paths[0], annotated=plan.annotated)) }}
         {% endmacro %}
+    _ingress-policies:
+      template: |
+        {# Returns the `annotations` of the Ingress `item` with those of its RoutePolicies, and whether its routes are `closed`. #}
+        {% from "_filters" import translate %}
+        {% macro with_policies(annotations, reports) %}
+          {{ returns({"annotations": annotations, "closed": true}) }}
+          {% call try_part(field="the list of its RoutePolicies") %}
+            {{ translate("haptic_policy_annotations",
+                {"namespace": item.metadata.namespace, "name": item.metadata.name, "annotations": annotations, "reports": reports}) }}
+          {% endcall %}
+        {% endmacro %}
     _ingress-routes:
       template: |
         {# Translates the paths, and declares them through `ingress-rules` and `ingress-path`. #}
@@ -449,6 +483,8 @@ spec:
           {% elif kind == "setting-keys" %}{{ returns((extraContext | dig(name, *path) or {}) | list) }}
           {% elif kind == "hook" %}{{ returns(hook("handled-annotations") | split | list) }}
           {% elif kind == "filter" %}{{ returns(key[:1] | map(name, *key[1:]) | first | dig(*path) if name is filter else none) }}
+          {% elif kind == "translation" %}{% from "_filters" import translate %}{{ returns(result_of(translate, name, key[0] | fromjson)) }}
+          {% elif kind == "templates" %}{{ returns(find_templates(name)) }}
           {% elif kind == "tables" %}{% from "_annotations" import tables_with %}{{ returns(result_of(tables_with, key)) }}
           {% elif kind == "raw-text" %}{{ returns(result_of(allows_raw_text, name)) }}
           {% else %}{% from "_secrets" import inspect %}{{ returns(result_of(inspect, kind, name, *key)) }}
@@ -463,6 +499,69 @@ spec:
             {{ "" | raw }}{{ returns(true) }}
           {% endcall %}
         {% endmacro %}
+    _nearby-backends:
+      template: |
+        {# Declares a copy of the backend `name` for each zone and node that prefers some of its endpoints. `declare_one` gets the name
+           of each copy and the reference to its endpoints. `routed/99-nearby` selects the copy for the HAProxy pod. #}
+        {% macro declare_nearby(name, ref, topology, balance, settings, declare_one) %}
+          {% from "ingress-names" import shortened %}
+          {% set service, adds_backends = topology.service, haproxy.at_least(3, 4) %}
+          {% set distribution = service | dig("spec", "trafficDistribution") %}
+          {% set mode = service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode") or "disabled" %}
+          {% set is_requested = distribution or mode | lower != "disabled" %}
+          {# Pods in different zones must select the same server for a cookie or hash, and other directives may not work in a copy. #}
+          {% set obstacle = balance | regex_search("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") or settings | regex_findall("(?m)^\\s*([^#\\s]+)")
+              | reject("in", ["http-request", "http-response", "http-after-response", "option", "retries", "retry-on", "timeout"]) | first %}
+          {% if obstacle and is_requested %}
+            {{ warn("the traffic distribution of Service " ~ service.metadata.namespace ~ "/" ~ ref.name ~ " has no effect on a backend with `"
+                ~ obstacle ~ "`", reason="UnsupportedValue", hint="remove the affinity, hashing or directive, or accept requests across zones") }}
+          {% elif not obstacle and (is_requested or adds_backends) %}
+            {% call try_part(field="the traffic distribution of Service " ~ ref.name, severity="warning") %}
+              {% for group in {"distribution": distribution, "slices": topology.slices, "adds_backends": adds_backends} | haptic_nearby_endpoints %}
+                {% set copy = shortened(name ~ ":" ~ group.name) | string %}
+                {{ declare_one(copy, dict(ref, slices=group.slices)) }}
+                {% if group.place %}{{ map_entry("nearby.map", key=[name, "|", group.place], value=copy, backends=[copy]) }}{% endif %}
+              {% endfor %}
+            {% endcall %}
+          {% endif %}
+        {% endmacro %}
+    _outliers:
+      template: |
+        {# Outlier detection. HAProxy ejects even the last server, so each endpoint is also a backup server that is not observed. #}
+        {% macro outlier_rules(check_timeout=none) %}
+        option allbackups
+        {# Otherwise a check may last as long as its interval. #}
+        timeout check {{ check_timeout or 5000 }}
+        {% endmacro %}
+
+        {# `downinter` marks checks that only end ejections. A cookie of its own lets affinity leave an ejected endpoint. #}
+        {% macro spare_server(name, address, port, disabled, options) %}
+          {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **dict(options, backup=true,
+              check=not options.downinter, observe=none, error_limit=none, on_error=none, downinter=none, fastinter=none, rise=none,
+              slowstart=none, cookie=(name | hmac_sha256(affinity_cookie_key | default("haptic")))[:16])) }}
+        {% endmacro %}
+    _route-policy-status:
+      template: |
+        {% from "_filters" import translate %}
+        {% do result_of(translate, "haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
+            "targets": item | dig("spec", "targetRefs"), "controller": ingress_controller}) %}
+    _route-policy:
+      template: |
+        {# The targets are emitted apart from the options, and leniently, so that a policy with an error closes its routes. #}
+        {% from "_filters" import translate %}
+        {% set listed = item | dig("spec", "targetRefs") or item | dig("spec", "targetRef") or [] %}
+        {% for target in (listed if listed is sequence and listed is not mapping else [listed]) if target is mapping %}
+          {% set kind, section = (target.kind or "") | string | lower, (target.sectionName or "") | string %}
+          {{ emit("_route-policy-targets", key=[item.metadata.namespace, kind, (target.name or "") | string, section],
+              value={"name": item.metadata.name, "section": section}) }}
+          {% if kind == "ingress" %}{{ emit("_route-policy-kinds", key=[kind]) }}{% endif %}
+        {% endfor %}
+        {% call try_part(field="spec") %}
+          {% set known = namespace(settings=none) %}
+          {% if annotation_vocabularies is defined %}{% from "_annotations" import settings %}{% set known.settings = settings %}{% endif %}
+          {% do result_of(translate, "haptic_policy_options",
+              {"metadata": select_keys(item.metadata, ["namespace", "name"]), "spec": item | dig("spec"), "settings": known.settings}) %}
+        {% endcall %}
     _secrets:
       template: |
         {# Reads keys and certificates, which never reach a plugin. #}
@@ -507,22 +606,47 @@ spec:
     _service-backend:
       template: |
         {# Declares the servers of a Service port outside of an Ingress. #}
-        {% macro service_servers(service, protocol=none, mode="http", options={}) %}
+        {% macro service_servers(service, protocol=none, mode="http", options={}, ref={}) %}
           {% set namespace_name, check, state = service.namespace, none, namespace(policy={"protocol": protocol} if protocol else {}) %}
           {% from "ingress-names" import shortened %}
           {% from "ingress-endpoints" import endpoint_servers %}
           {% from "ingress-service" import servers %}
-          {{ servers({"name": service.name, "port": {"name" if service.port is string else "number": service.port}}, mode, options) }}
+          {{ servers(dict(ref, name=service.name, port={"name" if service.port is string else "number": service.port}), mode, options) }}
         {% endmacro %}
 
-        {% macro service_body(service, protocol) %}
+        {# Implements `declare_backend` without a call block. #}
+        {% macro declare_service(name, service, protocol, balance, mode, options) %}
+          {% from "route-declarations" import declare_backend %}
           {% if protocol not in [none, "http", "https", "h2c", "h2", "grpc", "grpcs"] %}
             {{ fail("the protocol " ~ protocol ~ " is unknown", hint="use http, https, h2c, h2, grpc or grpcs") }}
           {% endif %}
-          {% include "ingress-retries" %}
-          {% include ["route-policies-backend", "routing-backend"] ignore missing %}
-          {{ service_servers(service, protocol) }}
+          {% set checked, found = options | haptic_backend_resilience if options else {"keywords": {}}, namespace() %}
+          {% if checked.error %}{{ fail(checked.error, hint="fix the options of declare_backend") }}{% endif %}
+          {% macro declare_one(name, ref) %}
+            {% call declare_backend(name, balance=balance, mode=mode) %}
+              {% include "ingress-retries" %}
+              {% include ["route-policies-backend", "routing-backend"] ignore missing %}
+              {% if checked.keywords.observe %}{% from "_outliers" import outlier_rules %}{{ outlier_rules() }}{% endif %}
+              {{ service_servers(service, protocol, options=checked.keywords, ref=ref) }}
+            {% endcall %}
+          {% endmacro %}
+          {{ declare_one(name, {"found": found}) }}
+          {% if found.topology %}
+            {% from "_nearby-backends" import declare_nearby %}
+            {{ declare_nearby(name, {"name": service.name}, found.topology, balance, "", declare_one) }}
+          {% endif %}
         {% endmacro %}
+    _target-servers:
+      template: |
+        {# Declares the servers of `target`, a port of `service`, with the keywords `target.options`. #}
+        {% if external %}
+          {% set target.options = dict(target.options, check=none, observe=none) %}
+          {% include "ingress-external-name" %}
+        {% elif target.address %}
+          {{ server(target.name, target.address, target.number, weight=server_weight, **target.options) }}
+        {% else %}
+          {{ endpoint_servers(ref, service, target.port, target.options) }}
+        {% endif %}
     backends/40-ingress-closed:
       template: |
         backend haptic-closed from haptic
@@ -572,11 +696,19 @@ spec:
             {% call declare_backend(name) %}http-request return status 421{% endcall %}
             {{ map_entry("https-redirect.map", key=name, value="true") }}
           {% elif not state.closed and name not in state.declared %}
-            {% call declare_backend(name, balance=balance) %}
-              {% if not has_own_retries %}{% include "ingress-retries" %}{% endif %}
-              {{ settings }}
-              {{ servers(ref) }}
-            {% endcall %}
+            {% macro declare_one(name, ref) %}
+              {% call declare_backend(name, balance=balance) %}
+                {% if not has_own_retries %}{% include "ingress-retries" %}{% endif %}
+                {{ settings }}
+                {{ servers(ref) }}
+              {% endcall %}
+            {% endmacro %}
+            {% set found = namespace() %}
+            {{ declare_one(name, dict(ref, found=found)) }}
+            {% if found.topology %}
+              {% from "_nearby-backends" import declare_nearby %}
+              {{ declare_nearby(name, ref, found.topology, balance, settings, declare_one) }}
+            {% endif %}
             {% for field, map in [["redirect", "https-redirect.map"], ["hsts", "hsts.map"]] if field in state.policy %}
               {{ map_entry(map, key=name, value=state.policy[field]) }}
             {% endfor %}
@@ -599,15 +731,19 @@ spec:
         {% endmacro %}
     ingress-endpoints:
       template: |
-        {# `endpoint_servers(ref, service, service_port, options)` declares one server for each endpoint of a Service port. #}
+        {# `endpoint_servers(ref, service, service_port, options)` declares one server for each endpoint of a Service port.
+           `ref.slices` replaces the Service's EndpointSlices, and the namespace `ref.found` gets the facts that the caller needs. #}
         {% macro endpoint_servers(ref, service, service_port, options={}) %}
-          {% set slices, wanted = resources.endpointslices.fetch(namespace_name, ref.name), service_port.name or "" %}
-          {% set options, seen = dict({"check": check}, **options), namespace(port=false) %}
+          {% set is_whole, wanted = ref.slices is undefined, service_port.name or "" %}
+          {% set slices = resources.endpointslices.fetch(namespace_name, ref.name) if is_whole else ref.slices %}
+          {% set options, seen = dict({"check": check}, **options), ref.found | default(namespace()) %}
+          {% set seen.port, seen.is_empty, has_spares = false, true, options.observe and is_whole %}
           {% if slices | length > 1 %}
             {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
             {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
           {% endif %}
-          {% set has_ready = [] | chain(*slices | map("dig", "endpoints") | select) | map("dig", "conditions", "ready") | reject("false") | list %}
+          {% set endpoints = [] | chain(*slices | map("dig", "endpoints") | select) | list %}
+          {% set has_ready = endpoints | map("dig", "conditions", "ready") | reject("false") | list %}
           {% for slice in slices if slice.addressType in ["IPv4", "IPv6"] %}
             {% for port in slice.ports or [] if port | dig("port") is not none and (port.protocol or "TCP") == "TCP" and (port.name or "") == wanted %}
               {% set seen.port = true %}
@@ -615,13 +751,23 @@ spec:
                 {% set conditions, name = endpoint.conditions or {}, endpoint | dig("targetRef", "name") or endpoint.addresses[0] ~ "-" ~ port.port %}
                 {% if conditions.ready is not false or conditions.terminating %}
                   {# A terminating endpoint is drained, unless it still serves and no other is ready. #}
+                  {% set disabled = conditions.ready is false and (conditions.serving is false or has_ready | bool) %}
+                  {% set seen.is_empty = seen.is_empty and disabled %}
                   {{ server(shortened(name) if name | length > 250 else name, endpoint.addresses[0], port.port, weight=server_weight, merge=true,
-                      disabled=conditions.ready is false and (conditions.serving is false or has_ready | bool), **options) }}
+                      disabled=disabled, **options) }}
+                  {% if has_spares %}
+                    {% from "_outliers" import spare_server %}
+                    {{ spare_server(shortened(name ~ ":spare"), endpoint.addresses[0], port.port, disabled, options) }}
+                  {% endif %}
                 {% endif %}
               {% endfor %}
             {% endfor %}
           {% endfor %}
-          {% if has_ready and not seen.port %}
+          {% if service | dig("spec", "trafficDistribution") or service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode")
+              or endpoints | map("dig", "hints") | select | list %}
+            {% set seen.topology = {"service": service, "slices": slices} %}
+          {% endif %}
+          {% if has_ready and is_whole and not seen.port %}
             {% set meant = wanted | closest_name([] | chain(*slices | map("dig", "ports") | select) | map("dig", "name") | select | reject("eq", wanted) | list) %}
             {{ warn("no IPv4 or IPv6 EndpointSlice of Service " ~ namespace_name ~ "/" ~ ref.name ~ " has a TCP port "
                 ~ ("named `" ~ wanted ~ "`" if wanted else "without a name") ~ ("; did you mean `" ~ meant ~ "`?" if meant else ""),
@@ -635,8 +781,9 @@ spec:
         {% set host = target.server_name %}
         {% set owner = host | regex_search("([^.]+)\\.(?:svc|pod)\\." ~ external_names.cluster_domain | replace(".", "\\.") ~ "$") %}
         {% if owner not in [none, namespace_name] and not (external_names.cross_namespace or dns_servers) %}
-          {{ warn("Service " ~ namespace_name ~ "/" ~ target.name ~ " is an ExternalName for another namespace: " ~ host,
-              reason="UnresolvedReference", hint="set extraContext.external_names.cross_namespace; until then clients get 503") }}
+          {% set target.problem = ["ExternalNameNotAllowed",
+              "Service " ~ namespace_name ~ "/" ~ target.name ~ " is an ExternalName for another namespace: " ~ host] %}
+          {{ warn(target.problem[1], reason="UnresolvedReference", hint="set extraContext.external_names.cross_namespace; until then clients get 503") }}
         {% elif not host | regex_match("^[a-z0-9_][a-z0-9._-]{0,252}$") %}
           {{ fail("the externalName of Service " ~ namespace_name ~ "/" ~ target.name ~ " is not a DNS name", hint="fix the Service") }}
         {% else %}
@@ -739,13 +886,14 @@ spec:
         {% endif %}
     ingress-protocol:
       template: |
-        {# Sets `target.options` to the server keywords for the protocol of `target.port`, or to none if a Secret is missing. #}
+        {# Sets `target.options` to the server keywords for the protocol of `target.port`, or to none with a `target.problem`. #}
         {% from "_secrets" import find, read, declare_key_pair %}
         {% set protocol = {"policy": state.policy, "app_protocol": target.port | dig("appProtocol") if use_app_protocol else none,
             "namespace": namespace_name, "service": target.name, "server_name": target.server_name,
             "has_check": (check or target.keywords | dig("check")) | bool} | haptic_backend_protocol %}
         {% set target.options = protocol.keywords %}
         {% if protocol.problem %}
+          {% set target.problem = ["InvalidTLSSettings", protocol.problem.message] %}
           {{ warn(protocol.problem.message, reason="InvalidValue", severity="error", hint=protocol.problem.hint) }}
         {% endif %}
         {% for wanted in protocol.files %}
@@ -753,8 +901,8 @@ spec:
           {% set pem = result_of(read, secret, wanted.key) %}
           {% if secret and not pem and wanted.is_optional %}{% continue %}{% endif %}
           {% if not pem %}
-            {{ warn("Secret " ~ wanted.secret | join("/") ~ " does not exist or has no " ~ wanted.key, reason="UnresolvedReference",
-                hint="create the Secret and load the library ssl; until then clients get 503") }}
+            {% set target.problem = ["SecretNotFound", "Secret " ~ wanted.secret | join("/") ~ " does not exist or has no " ~ wanted.key] %}
+            {{ warn(target.problem[1], reason="UnresolvedReference", hint="create the Secret and load the library ssl; until then clients get 503") }}
           {% endif %}
           {% set path = pem and (result_of(declare_key_pair, secret, wanted.name) if wanted.keyword == "crt" else ca_file(wanted.name, pem)) %}
           {% set target.options = dict(target.options, **{wanted.keyword: path}) if path and target.options else none %}
@@ -776,16 +924,12 @@ spec:
       template: |
         {# `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`. #}
         {# An include inside a macro sees only the variables that the macro names. #}
-        {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check) %}
+        {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check,
+            endpoint_servers=endpoint_servers) %}
           {% include "ingress-protocol" %}
-          {% set target.options = none if target.options is none else dict(target.keywords, **target.options) %}
-          {% if target.options is not none and external %}
-            {% set target.options = dict(target.options, check=none) %}
-            {% include "ingress-external-name" %}
-          {% elif target.options is not none and target.address %}
-            {{ server(target.name, target.address, target.number, weight=server_weight, **target.options) }}
-          {% elif target.options is not none %}
-            {{ endpoint_servers(ref, service, target.port, target.options) }}
+          {% if target.options is not none %}
+            {% set target.options = dict(target.keywords, **target.options) %}
+            {% with visible = [ref, service, external] %}{% include "_target-servers" %}{% endwith %}
           {% endif %}
         {% endmacro %}
 
@@ -861,6 +1005,12 @@ spec:
         {# Renders one Ingress, `item`. It prints nothing; it declares backends, map entries and certificates.
            Each `ingress-*` snippet can be overridden on its own. It sees the variables and macros that are defined above its import. #}
         {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
+        {% set policies = collected("_route-policy-targets", namespace_name, "ingress", item.metadata.name) %}
+        {% if policies %}
+          {% from "_ingress-policies" import with_policies %}
+          {% set policies = result_of(with_policies, annotations, true) %}
+          {% set annotations = policies.annotations %}
+        {% endif %}
         {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
         {% set state = namespace(closed=false, declared=[], policy={}, options=none, summary=none) %}
         {% from "_ingress-filters" import owned_spec, close_paths, plan_routes %}
@@ -870,6 +1020,10 @@ spec:
           {% include "_annotated-options" %}
         {% elif annotations or default_annotations %}
           {% do result_of(close_paths, spec, "failed-and-restricted") %}
+        {% endif %}
+        {% if policies and policies.closed %}
+          {% do result_of(close_paths, spec, "failed") %}
+          {% set state.closed, state.policy = true, {} %}
         {% endif %}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}
@@ -897,7 +1051,9 @@ spec:
         {% macro encode_route(route) %}
           {% set support = "policies" if annotation_vocabularies is defined
               else "filters" if "routing-rules" in find_templates("txn\\.filters") else "backends" %}
-          {{ returns([route, normalize_paths is true, support] | haptic_route_entries) }}
+          {# An override of routing.lua may be older than fragments. #}
+          {% set format = "fragments" if route.listener and find_templates("function\\sread_fragments") else "inline" %}
+          {{ returns([route, normalize_paths is true, support, format] | haptic_route_entries) }}
         {% endmacro %}
 
         {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
@@ -915,18 +1071,28 @@ spec:
                 order=none if entry.value else declared.order, backends=none if entry.value else declared.backends,
                 yields=route.yields and not entry.join) }}
           {% endfor %}
+          {% for candidate in declared.candidates or [] %}
+            {% for key in candidate["keys"] %}
+              {{ map_entry("routes.map", key=key, value=candidate.value, join="^", guard=declared.guard, backends=declared.backends,
+                  order=candidate.order or declared.order, shadowed_by_guards=candidate.shadowed_by_guards is true,
+                  overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
+            {% endfor %}
+          {% endfor %}
+          {% for key in declared.fragments or [] %}{{ map_entry("routes.map", key=key, value=declared.fragments[key]) }}{% endfor %}
           {% if route.listener and route.hosts | select("startingwith", "*.") | list %}
             {{ emit("routing-wildcards", key=["routes.map", route.listener]) }}
           {% endif %}
         {% endmacro %}
 
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
-        {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http") %}
-          {% set body = caller if caller is defined else none %}
-          {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
-              hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}
-            {% if body %}{{ body() }}{% else %}{% from "_service-backend" import service_body %}{{ service_body(service, protocol) }}{% endif %}
-          {% endcall %}
+        {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http", options={}) %}
+          {% if caller is defined %}
+            {% set body = caller %}
+            {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
+                hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}{% endcall %}
+          {% else %}
+            {% from "_service-backend" import declare_service %}{{ declare_service(name, service, protocol, balance, mode, options) }}
+          {% endif %}
         {% endmacro %}
 
         {# Sends the requests for a host name to a listener. `socket` is the name of a bind and starts with `routes:`. #}
@@ -944,6 +1110,18 @@ spec:
         acl haptic_closed_path {{ (owner ~ "," ~ key ~ "," ~ closed) | literal }} -m found
         {% endfor %}
         http-request deny deny_status 403 if { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_path
+    routed/99-nearby:
+      template: |
+        {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics. #}
+        {% for place in (["node"] if haproxy.at_least(3, 4) else []) + ["zone"] %}
+          {% set copy %}var(txn.backend),concat(|{{ place }}:"${HAPTIC_{{ place | upper }}-}"),map_str({{ map_file("nearby.map") }}){% endset %}
+        use_backend %[{{ copy }}] if { {{ copy }},nbsrv gt 0 }
+        {% endfor %}
+    units/39-route-policies:
+      template: |
+        {% if resources.haptic_routepolicies is defined %}
+          {{ render_each("_route-policy", resources.haptic_routepolicies.list()) }}
+        {% endif %}
     units/46-ingress-host-owners:
       template: |
         {% if untrusted_tenants %}
@@ -960,4 +1138,9 @@ spec:
         {% from "ingress-classes" import each_ingress %}
         {% if not untrusted_tenants %}
           {{ each_ingress("_ingress-sharing") }}
+        {% endif %}
+    units/69-route-policy-statuses:
+      template: |
+        {% if resources.haptic_routepolicies is defined %}
+          {{ render_each("_route-policy-status", resources.haptic_routepolicies.list()) }}
         {% endif %}

@@ -70,9 +70,13 @@ spec:
         function access.check_certificate(request, wanted)
           local txn = request.txn
           local exact, wildcard = txn:get_var("sess.client_ca"), txn:get_var("sess.wildcard_ca")
-          if txn.sf:ssl_fc_protocol() ~= "" and txn.sf:ssl_fc_sni():lower() ~= txn:get_var("txn.host") then request:reply(421) end
-          request.verified = txn:get_var("sess.client_verified") and (exact == wanted.ca or wildcard == wanted.ca)
-            and (exact == wildcard or exact == "-" or wildcard == "-")
+          if wanted.ca == "" then
+            request.verified = txn:get_var("sess.gateway_client")
+          else
+            if txn.sf:ssl_fc_protocol() ~= "" and txn.sf:ssl_fc_sni():lower() ~= txn:get_var("txn.host") then request:reply(421) end
+            request.verified = txn:get_var("sess.client_verified") and (exact == wanted.ca or wildcard == wanted.ca)
+              and (exact == wildcard or exact == "-" or wildcard == "-")
+          end
           if wanted.required and not request.verified then
             if wanted.error_page then request:redirect(302, request:expand(wanted.error_page)) end
             request:reply(400, nil, "a client certificate is required\n")
@@ -121,6 +125,16 @@ spec:
           return 401, { ["www-authenticate"] = { 'Basic realm="' .. basic.realm:gsub('["\\]', "\\%0") .. '"' } }
         end
 
+        -- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
+        local function describe_request(request, names, headers)
+          local method, allowed = request:variable("request_method"), {}
+          -- The service could resolve such a path to one outside of its prefix.
+          local has_dots = Request.decode(request.target:match("^[^?]*") .. "/"):find("[/\\]%.%.[/\\;]")
+          if has_dots or not method:find("^[%u_-]+$") then request:reply(400) end
+          for _, name in ipairs(names) do allowed[name] = headers[name] end
+          return method, allowed
+        end
+
         local function call_auth_service(request, auth)
           local blocks, headers, path, query = { auth, auth.block }, request:forwardable_headers(), request.path, request.query
           rules.run(request, blocks, auth.block and auth.block.rules)
@@ -136,12 +150,15 @@ spec:
             end
             headers[name] = value ~= "" and { value } or nil
           end
-          for name, text in pairs(AUTH_HEADERS) do set(name, text) end
+          local method = auth.method or "GET"
+          if request.hidden_password then headers.authorization = { request.hidden_password } end
+          if auth.only then method, headers = describe_request(request, auth.only, headers) end
+          for name, text in pairs(auth.only and {} or AUTH_HEADERS) do set(name, text) end
           for _, block in ipairs(blocks) do
             for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
           end
           headers["x-haptic-depth"] = { tostring(depth) }
-          return request:subrequest(auth.destination, auth.method or "GET", headers, auth.relay)
+          return request:subrequest(auth.destination, method, headers, auth.relay)
         end
 
         -- A name may end with `*`. A lone `*` stands for the headers that the service has `returned`, except those of its message.
@@ -158,20 +175,30 @@ spec:
           return false
         end
 
+        -- A header that an earlier authentication decides on stays as it is.
+        local function may_copy(request, auth, name, returned)
+          for _, earlier in ipairs(request.authentications or {}) do
+            if is_copied(earlier.auth, name, earlier.headers[name:gsub("_", "-")]) then return false end
+          end
+          return is_copied(auth, name, returned)
+        end
+
         local function check_external(request)
           local auth = request.policy.auth
           local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
           if not auth or is_exempt(request.path) and is_exempt(request.target) then return nil end
           local status, headers, body = call_auth_service(request, auth)
           if not status then return 500 end
-          request.auth_headers, request.cookies = headers, headers["set-cookie"] or {}
-          request.cookie_edit = auth.always_set_cookie and "always" or "add"
+          if auth.only and status > 200 and status < 300 then return 403 end
+          request.auth_headers = headers
+          for _, cookie in ipairs(headers["set-cookie"] or {}) do table.insert(request.cookies, cookie) end
+          request.cookie_edit = auth.always_set_cookie and "always" or request.cookie_edit or "add"
           for _, block in ipairs(request.blocks) do
             for _, item in ipairs(block.auth_set or {}) do request.variables[item[1]] = request:expand(item[2]) end
           end
           if status >= 200 and status < 300 then
             for name, values in pairs(headers) do
-              if is_copied(auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
+              if may_copy(request, auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
             end
             return 200
           end
@@ -201,13 +228,13 @@ spec:
         function access.enforce(request)
           local policy, innermost = request.policy, nil
           for name in pairs(policy.auth and policy.auth.copy and request.txn.http:req_get_headers() or {}) do
-            if is_copied(policy.auth, name) then request.txn.http:req_del_header(name) end
+            if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
           end
           if policy.auth or policy.certificate then
             -- A proxy behind HAProxy would drop the identity headers that a client lists here.
             request:set_header("connection", request:header("upgrade") and "upgrade")
           end
-          for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
+          for _, block in ipairs(request.is_inner and {} or request.blocks) do innermost = block.access or innermost end
           local by_snippet = check_address(request, innermost)
           if by_snippet == 403 and request.in_location then request:reply(403) end
           local function check_addresses()
@@ -217,13 +244,19 @@ spec:
           local denied, challenge
           for _, check in ipairs({ check_addresses, check_password, check_external }) do
             local status, headers = check(request)
-            if status == 200 and policy.satisfy_any then return end
+            if status == 200 and policy.satisfy_any then
+              denied = nil
+              break
+            end
             if status and status ~= 200 then
               if not policy.satisfy_any then deny(request, status, headers) end
               if denied ~= 401 or headers and not challenge then denied, challenge = status, headers end
             end
           end
           if denied then deny(request, denied, challenge) end
+          if not policy.auth then return end
+          request.authentications = request.authentications or {}
+          table.insert(request.authentications, { auth = policy.auth, headers = request.auth_headers or {} })
         end
     route-passwords.lua:
       template: |
@@ -310,7 +343,7 @@ spec:
         -- Returns whether the request has a valid user name and password of the Secret.
         package.loaded["haptic.passwords"] = function(request, secret)
           local txn = request.txn
-          local header = txn.sf:req_fhdr("authorization")
+          local header = request.authorization or txn.sf:req_fhdr("authorization")
           local encoded = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/=]+)$")
           local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
           local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
@@ -327,7 +360,7 @@ spec:
             local before = os.clock()
             attempt.valid = is_password(txn, Request.decode(hash), password)
             budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
-            txn.http:req_set_header("authorization", header)
+            request:set_header("authorization", not request.authorization and header)
           end
           request.user = attempt.valid and user or nil
           return attempt.valid
@@ -352,18 +385,22 @@ spec:
           return zone
         end
 
-        -- `txn.rates` is ROUTE|CLIENT|INTERVAL:BURST,… with the interval between two requests in microseconds.
+        -- `txn.rates` has lines of the form ZONE|CLIENT|INTERVAL:BURST,… with the interval between two requests in microseconds.
+        -- `txn.limited` gets the number of the first line whose limit is reached.
         core.register_action("limit_rate", { "http-req" }, function(txn)
-          local route, client, rates = txn:get_var("txn.rates"):match("^([^|]*)|([^|]*)|(.*)$")
           local time = core.now()
-          local now, admitted = time.sec * 1000000 + time.usec, {}
-          for rate, interval, burst in rates:gmatch("((%d+):(%d+))") do
-            local zone = find_zone(route .. "|" .. rate, now, tonumber(interval) * (tonumber(burst) + 1))
-            local due = math.max(now, zone.current[client] or zone.previous[client] or 0)
-            if due - now > tonumber(interval) * tonumber(burst) then return txn:set_var("txn.limited", 1) end
-            admitted[zone] = due + tonumber(interval)
+          local now, admitted, number = time.sec * 1000000 + time.usec, {}, 0
+          for name, client, rates in txn:get_var("txn.rates"):gmatch("([^|\n]*)|([^|]*)|([^\n]*)") do
+            number = number + 1
+            for rate, interval, burst in rates:gmatch("((%d+):(%d+))") do
+              local zone = find_zone(name .. "|" .. rate, now, tonumber(interval) * (tonumber(burst) + 1))
+              local due = math.max(now, zone.current[client] or zone.previous[client] or 0)
+              if due - now > tonumber(interval) * tonumber(burst) then return txn:set_var("txn.limited", number) end
+              admitted[zone] = { client, due + tonumber(interval) }
+            end
           end
-          for zone, due in pairs(admitted) do
+          for zone, entry in pairs(admitted) do
+            local client, due = table.unpack(entry)
             zone.size, zone.current[client] = zone.size + (zone.current[client] and 0 or 1), due
           end
           if now - swept < SWEEP_MICROSECONDS then return end

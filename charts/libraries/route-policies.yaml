@@ -29,22 +29,71 @@ spec:
           request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. (request.sent_target or request.target))
         end
 
-        local function take_client_address(request, header)
+        local function read_client_address(request, header)
           local sent = request.txn:get_var("txn.sent_" .. header:lower():gsub("%W", "_")) or request:header(header) or ""
           local last = sent:sub(-256):match("([^, ]*) *$")
           local address = last:match("^%[(.*)%]") or last:match("^([%d.]+):%d+$") or last
-          if not access.address_bytes(address) then return end
-          request.client = address:gsub("^::ffff:(%d+%.)", "%1")
-          request:set_header("x-forwarded-for", request.client)
-          request:set_header("x-real-ip", request.client)
+          return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
         end
 
-        local function start_limits(request, limits)
-          if limits.exempt and access.includes(limits.exempt, request.client) then return end
-          local txn = request.txn
-          local key = txn:get_var("txn.route") .. "|" .. request.client
-          if limits.connections then txn:set_var("txn.connection_key", txn.c:sha1(key)) end
-          if limits.rates then txn:set_var("txn.rates", key .. "|" .. limits.rates) end
+        -- Returns a view of the request for each guard, and then the request itself. A guard sees the path as it has arrived, and the
+        -- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
+        local function find_levels(request)
+          local levels, policy = {}, request.policy
+          for index = 1, rawlen(policy.guards or {}) + 1 do
+            local guard = policy.guards and policy.guards[index]
+            local header = (guard or policy).address_header
+            local address = header and read_client_address(request, header)
+            request.client = address or request.client
+            levels[index] = not guard and request or setmetatable({
+              policy = guard, client = request.client, path = request.path, query = request.query, has_address = false, is_inner = false,
+            }, { __index = request, __newindex = request })
+            levels[index].has_address, levels[index].is_inner = address ~= nil, index > 1
+          end
+          return levels
+        end
+
+        -- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
+        local function hide_password(request)
+          local header = request.txn.sf:req_fhdr("authorization")
+          for index, guard in ipairs(request.policy.guards or {}) do
+            if guard.basic and header:lower():find("^basic ") then
+              request.authorization = header
+              for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
+              return request:set_header("authorization")
+            end
+          end
+        end
+
+        local function forward_address(level)
+          if not level.has_address then return end
+          level:set_header("x-forwarded-for", level.client)
+          level:set_header("x-real-ip", level.client)
+        end
+
+        -- All levels share one counter of connections. Each has its own line of rates.
+        local function start_limits(request)
+          local txn, lines = request.txn, {}
+          request.limits = {}
+          for index, level in ipairs(request.levels) do
+            local limits = level.policy.limits
+            if limits and not (limits.exempt and access.includes(limits.exempt, level.client)) then
+              local route = txn:get_var("txn.route")
+              if limits.connections and not txn:get_var("txn.connection_key") then
+                txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. level.client))
+              end
+              table.insert(request.limits, limits)
+              table.insert(lines, route .. " " .. index .. "|" .. level.client .. "|" .. (limits.rates or ""))
+              if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
+            end
+          end
+        end
+
+        local function check_limits(request)
+          for index, limits in ipairs(request.limits) do
+            local is_full = limits.connections and request.txn.f:sc_conn_cur(3) > limits.connections
+            if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
+          end
         end
 
         core.register_action("start_policy", { "http-req" }, function(txn)
@@ -53,10 +102,14 @@ spec:
           txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
           if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
           if policy.silent then txn:set_loglevel(-1) end
-          if policy.address_header then take_client_address(request, policy.address_header) end
-          if policy.certificate then
-            redirect_to_https(request)
-            access.check_certificate(request, policy.certificate)
+          request.levels = find_levels(request)
+          hide_password(request)
+          forward_address(request.levels[1])
+          for _, level in ipairs(request.levels) do
+            if level.policy.certificate then
+              redirect_to_https(request)
+              access.check_certificate(level, level.policy.certificate)
+            end
           end
           if policy.pattern then
             -- An encoded slash can make the decoded path leave the route.
@@ -64,11 +117,25 @@ spec:
           end
           if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
           rules.apply(request)
-          if request.result then rules.respond(request) end
+          if request.result and not policy.guards then rules.respond(request) end
+          request.pending_result, request.result = request.result, nil
           if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
-          if policy.limits then start_limits(request, policy.limits) end
+          start_limits(request)
           request.started = true
         end)
+
+        -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
+        local function check_access(request)
+          for _, level in ipairs(request.levels) do
+            if level == request and request.pending_result then
+              request.result = request.pending_result
+              rules.respond(request)
+            end
+            if level.is_inner then forward_address(level) end
+            access.enforce(level)
+          end
+          if request.policy.guards then request.txn:set_var("txn.guards_passed", 1) end
+        end
 
         core.register_action("redirect_to_https", { "http-req" }, function(txn)
           redirect_to_https(getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn))
@@ -89,15 +156,27 @@ spec:
           return math.random(canary.total) <= canary.weight
         end
 
+        -- The cookie's suffix names one of the weighted backends of a rule, and wins over the weights.
+        local function keep_backend(request, suffix)
+          local drawn = request.txn:get_var("txn.backend")
+          for _, item in ipairs(request.policy.affinity.backends) do
+            local tag, backend = "." .. item[1], item[2]
+            if backend == drawn or tag == suffix then request.suffix = tag end
+            if tag == suffix then return request.txn:set_var("txn.backend", backend) end
+          end
+        end
+
         -- Backends share one cookie name, so that the route's own needs no reload. The cookie lists the servers of all Services
         -- that share it, the latest first, and a canary's has a suffix.
         local function select_backend(request)
           local txn, policy = request.txn, request.policy
-          local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?c?)$")
+          local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?%x*)$")
           local canary = policy.canary
+          if canary and suffix ~= ".c" then suffix = suffix and "" end
           request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
           if request.to_canary then txn:set_var("txn.backend", canary.backend) end
           request.servers, request.suffix = {}, request.to_canary and ".c" or not canary and suffix or ""
+          if policy.affinity and policy.affinity.backends then keep_backend(request, suffix) end
           for server in (servers or ""):gmatch("%x+") do
             if rawlen(request.servers) < MAX_AFFINITIES and server:len() <= 16 then table.insert(request.servers, server) end
           end
@@ -159,11 +238,8 @@ spec:
           local request = Request.resume(txn)
           local policy = request.policy
           if request.replied or not request.started then return end
-          local limits = policy.limits
-          if txn:get_var("txn.limited") or txn:get_var("txn.connection_key") and txn.f:sc_conn_cur(3) > limits.connections then
-            request:reply(limits.status)
-          end
-          access.enforce(request)
+          check_limits(request)
+          check_access(request)
           -- Conditions see only the resolved path, but the backend may not resolve it.
           if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
             request:reply(400)
@@ -399,14 +475,16 @@ spec:
         local TYPES = {
           policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
             .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables",
+            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards",
+          guards = "*:guard",
+          guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits",
           basic = "secret realm forward",
-          auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt",
+          auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt only",
           certificate = "ca required error_page subject",
           limits = "status rates connections exempt",
           replace = "location path domain variables",
           canary = "backend weight total header value pattern cookie sticky",
-          affinity = "name attributes secure private",
+          affinity = "name attributes secure private backends",
           destination = "backend host path name port address body",
           errors = "statuses service port destination:destination",
           block = "rules:rules access request response auth_set content_type proxy locations:locations",
@@ -528,7 +606,10 @@ spec:
             return Request.encode("-----BEGIN CERTIFICATE-----\n" .. lines .. "-----END CERTIFICATE-----\n", "[^%w._~-]")
           end),
         }
-        function VARIABLES.ssl_client_verify(request) return request.verified and "SUCCESS" or "NONE" end
+        function VARIABLES.ssl_client_verify(request)
+          local has_failed = request.txn:get_var("txn.listener") and request.txn.sf:ssl_c_used() == "1"
+          return request.verified and "SUCCESS" or has_failed and "FAILED" or "NONE"
+        end
         function VARIABLES.https(request) return request.txn:get_var("txn.scheme") == "https" and "on" end
         function VARIABLES.server_protocol(request) return "HTTP/" .. request.txn.sf:req_ver() end
         function VARIABLES.request_uri(request) return request.target end
@@ -538,7 +619,7 @@ spec:
         function VARIABLES.is_args(request) return request.query ~= "" and "?" end
         function VARIABLES.remote_addr(request) return request.client end
         function VARIABLES.remote_user(request) return request.user end
-        function VARIABLES.namespace(request) return request.txn:get_var("txn.route"):match("^[^/]*") end
+        function VARIABLES.namespace(request) return checks.tenant(request.txn:get_var("txn.route")) end
         function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
         function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
         -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
@@ -715,7 +796,7 @@ spec:
           headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
           max_subrequests = max_subrequests or math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE)
           headers["x-haptic-internal"] = { table.concat({
-            token, destination.backend, method, page and "page=1" or "-", self.txn:get_var("txn.route"):match("^.*/"), max_subrequests,
+            token, destination.backend, method, page and "page=1" or "-", self:variable("namespace") .. "/", max_subrequests,
           }, "|") }
           if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
           local response = core.httpclient():get({
@@ -779,6 +860,10 @@ spec:
       template: |
         {# Lua's `req_set_uri` would make the target of an HTTP/2 request an absolute URL. #}
         http-request set-pathq %[var(txn.new_target)] if { var(txn.new_target) -m found }
+    filters/67-guards:
+      template: |
+        {# An override of a script may be older than the guards of a policy. #}
+        http-request deny deny_status 500 if { var(txn.filters),param(policy) -m sub '"guards":' } !{ var(txn.guards_passed) -m found }
     frontend/00-accept-tls:
       template: |
         {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
@@ -811,6 +896,7 @@ spec:
     frontends/96-route-policies:
       template: |
         {# Any local process can connect to these sockets, so each request carries the worker's token. #}
+        {% from "_routing-hops" import outlast_attempts, report_server, read_report %}
         {% set socket %}{% include "routing-mirror-socket" %}{% endset %}
         {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
         {# Lua would keep a whole response in memory, so it gets a copy that fits into one buffer. #}
@@ -824,7 +910,9 @@ spec:
           http-request track-sc3 {{ field(5) }},sha1 table haptic-connections if { var(txn.tenant_limit) -m found }
           http-request deny deny_status 503 if { sc_conn_cur(3),sub(txn.tenant_limit) gt 0 }
           http-request del-header x-haptic-internal
-          http-request set-header Content-Length 0 if { method POST PUT PATCH }
+          {# Lua cannot send `Content-Length: 0`. HAProxy does, and drops the body, if a request that has one loses these headers. #}
+          http-request del-header Content-Length
+          http-request del-header Transfer-Encoding
           http-request set-uri %[pathq]
           http-response wait-for-body time 5s if { var(txn.filters),param(page) -m found }
           http-response set-var(txn.page) res.body if { var(txn.filters),param(page) -m found } { internal.htx.has_eom }
@@ -847,12 +935,17 @@ spec:
           {% endfor %}
           http-request del-header x-haptic-internal
           http-request set-uri %[pathq]
+          {{ report_server() }}
+          {% include "filters/85-timed" %}
+          {% include "routed/99-more-hops" %}
+          {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
           default_backend haptic-default
 
         backend haptic-metered from haptic
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
+          {{ read_report() }}
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}
           http-error status 502 content-type text/plain string "the request body is too large, or the backend failed\n"
           http-response return status 413 default-errorfiles if { var(txn.too_large) -m found }
@@ -861,9 +954,14 @@ spec:
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
           {% include "routing-backend" %}
+          {{ outlast_attempts() }}
           http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found }
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
 
+        {% set own = namespace(ports=[]) %}
+        {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
+          {% set own.ports = own.ports + [(collected("gateway-ports", gateway, port) | first).bind_port] %}
+        {% endfor %}
         {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
         {% for name in ["haptic-remote", "haptic-remote-tls"] %}
         backend {{ name }} from haptic
@@ -880,7 +978,10 @@ spec:
           http-request set-dst var(txn.address)
           http-request set-dst-port req.fhdr(x-haptic-remote),field(2,|)
           {# A name that is also the request's host, such as `$host`, may lead back to the HTTP and HTTPS ports. #}
-          http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } { dst_port {{ http_port }} {{ https_port | default(http_port) }} }
+          {% for port in [http_port, https_port | default(http_port)] + own.ports | select | unique | sort %}
+          acl haptic_http_port dst_port {{ port }}
+          {% endfor %}
+          http-request set-var(txn.own_host) int(1) if { req.hdr(host),host_only,lower,strcmp(txn.remote) eq 0 } !{ var(txn.remote),ipmask(32,128) -m found } !{ dst 127.0.0.1 ::1 } haptic_http_port
           {% with port = "dst_port" %}{% include "_denied-destinations" ignore missing %}{% endwith %}
           http-request del-header x-haptic-remote
           server remote 0.0.0.0{% if name is endingwith("tls") %} ssl verify none sni var(txn.remote){% endif +%}

@@ -61,6 +61,12 @@ spec:
           end
         end
 
+        -- Charges other work than matching to a tenant's budget, and waits if it has used up its slice.
+        function checks.spend(budget, seconds)
+          charge(budget, seconds)
+          if budget.is_slow then wait_for_turn(budget) end
+        end
+
         local function is_anchored(pattern)
           local outer = pattern:gsub("^%(%?i%)", ""):gsub("\\.", "x"):gsub("%[%^?.[^%]]*%]", "x")
           return outer:find("^%^[^?*{]") and not outer:gsub("%b()", ""):find("|", 1, true) and not pattern:find("\\Q", 1, true)
@@ -115,6 +121,128 @@ spec:
             txn:unset_var("txn.editing")
           end
         end
+    route-deadlines.lua:
+      template: |
+        -- Deadlines and retries behind the hop of frontends/95-routing-timed, and a bounded wait for a body.
+        -- All times are in milliseconds.
+
+        -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
+        local FAR_AHEAD = 20 * 24 * 3600 * 1000
+        -- This long after a deadline, the first hop has responded with 504.
+        local ABANDONED_AFTER = 100
+        local RETRY_STATUS = 425
+        local HOP_SHARE = 0.9
+        -- A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading.
+        local NEARLY_FULL_BYTES = 17 * 1024
+
+        local function parameter(txn, name)
+          return ("&" .. (txn:get_var("txn.filters") or "")):match("&" .. name .. "=(%d+)")
+        end
+
+        local function number(txn, name) return tonumber(parameter(txn, name)) end
+
+        local function now(txn) return txn.f:date(0, "ms") end
+
+        -- Returns the time that is left until the request's deadline, or nil without one.
+        local function time_left(txn, received)
+          local deadline = number(txn, "deadline")
+          return deadline and received + deadline - now(txn)
+        end
+
+        local max_connections
+
+        -- The hop is a connection too. Near `maxconn` it would wait for the very clients that wait for it.
+        core.register_fetches("can_hop", function(txn)
+          max_connections = max_connections or core.get_info().Maxconn
+          return txn.f:act_conn() < max_connections * HOP_SHARE and "yes" or "no"
+        end)
+
+        -- Waits before a retry, and shortens its timeout to the time that is left.
+        core.register_action("back_off", { "http-req" }, function(txn)
+          local received, backoff = tonumber(txn:get_var("txn.received")), number(txn, "backoff") or 0
+          local pause = math.min(backoff, time_left(txn, received) or backoff, FAR_AHEAD)
+          -- HAProxy's clock counts whole milliseconds, so a sleep can be up to one shorter.
+          if pause > 0 then core.msleep(pause + 1) end
+          local left = time_left(txn, received)
+          if left and left <= 0 then
+            txn:set_var("txn.expired", 1)
+          elseif left then
+            local timeout = math.min(left, number(txn, "timeout") or left)
+            txn:set_var("txn.filters", "timeout=" .. timeout .. "&" .. txn:get_var("txn.filters"))
+          end
+        end)
+
+        local function is_retriable(txn, status)
+          if not txn:get_var("txn.responded") then
+            return status == "502" or status == "503" or status == "504" and parameter(txn, "attempt")
+          end
+          for code in (parameter(txn, "codes") or ""):gmatch("%d%d%d") do
+            if code == status then return true end
+          end
+        end
+
+        core.register_action("request_retry", { "http-after-res" }, function(txn)
+          if is_retriable(txn, txn.sf:res_fhdr("x-haptic-hop"):match("%d+$")) then txn.http:res_set_status(RETRY_STATUS) end
+        end)
+
+        -- Waits until the request is complete or nearly fills its buffer, and otherwise sets `txn.slow_body` after `limit`.
+        -- The rule `wait-for-body` would respond with 408. This polls, because HAProxy does not attach a backend's Lua filter after
+        -- an action has returned a value such as `act.YIELD`.
+        core.register_action("await_body", { "http-req" }, function(txn, limit)
+          local started = now(txn)
+          while txn.sf:internal_htx_has_eom() ~= "1" and txn.f:internal_htx_free_data() > NEARLY_FULL_BYTES do
+            local elapsed = math.abs(now(txn) - started)
+            if elapsed >= tonumber(limit) then
+              txn:set_var("txn.slow_body", 1)
+              break
+            end
+            core.msleep(math.min(1 + elapsed // 8, 100))
+          end
+        end, 1)
+
+        -- Ends a response that is incomplete at its deadline. Until the headers arrive, HAProxy's server timeouts apply.
+        local Deadlines = { id = "deadlines", flags = filter.FLT_CFG_FL_HTX }
+        Deadlines.__index = Deadlines
+
+        function Deadlines:new() return setmetatable({}, self) end
+
+        -- HAProxy calls this for the response's channel whenever an attempt has its connection, which may be after the deadline.
+        function Deadlines:start_analyze(txn, channel)
+          if not channel:is_resp() then return filter.CONTINUE end
+          self.sent = now(txn)
+          local left = self.received and time_left(txn, self.received)
+          return left and left < -ABANDONED_AFTER and filter.ERROR or filter.CONTINUE
+        end
+
+        function Deadlines:http_headers(txn, message)
+          if not message:is_resp() then
+            self.received = tonumber(txn:get_var("txn.received"))
+            if not self.received then filter.register_data_filter(self, message.channel) end
+          elseif not message:eom() then
+            -- The clocks start when the request is complete, or with a response that comes earlier.
+            local received, deadline, attempt = self.received or now(txn), number(txn, "deadline"), number(txn, "attempt")
+            local of_attempt = attempt and math.max(received, self.sent or received) + attempt
+            self.expiry = math.min(deadline and received + deadline or math.maxinteger, of_attempt or math.maxinteger)
+            filter.register_data_filter(self, message.channel)
+          end
+        end
+
+        function Deadlines:http_payload(txn, message)
+          if not message:is_resp() then return end
+          local left = self.expiry - now(txn)
+          filter.wake_time(left > 0 and math.min(left, FAR_AHEAD) or FAR_AHEAD)
+          if left > 0 or message:eom() then return end
+          -- `done` drops the unsent data and leaves through an error. HAProxy would then forward that data unless this returns 0.
+          pcall(txn.done, txn)
+          return 0
+        end
+
+        function Deadlines:http_end(txn, message)
+          if message:is_resp() then filter.wake_time(FAR_AHEAD) else self.received = now(txn) end
+          return filter.CONTINUE
+        end
+
+        core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
     route-filters.lua:
       template: |
         -- The route filters that HAProxy's rules cannot express: CORS, mirroring, and header edits before HAProxy 3.4.
@@ -357,7 +485,7 @@ spec:
           local guard, routed = guard_of(target), txn:get_var("txn.listener") and txn.sf:path() or txn:get_var("txn.path")
           select_target(txn, "haptic-invalid")
           for _, path in ipairs(other_readings(txn.sf:path(), routed)) do
-            local other = guard ~= "closed" and find(txn, path)
+            local other = guard ~= "closed" and find(txn, path, target)
             local other_guard = other and guard_of(other)
             if other_guard and (not guard or other_guard == "closed") then
               target, guard = other, other_guard
@@ -416,11 +544,29 @@ spec:
 
         local MAX_HOST = 253
         local MAX_KEY_PATH = 4096
-        local MAX_CACHED_BYTES = 1024 * 1024
+        local MAX_CACHED_BYTES = 8 * 1024 * 1024
+        -- The limit for the texts that one lookup uses, cached or not. They must fit into the cache, or each request would parse them.
+        local MAX_READ_BYTES = 3 * 1024 * 1024
+        -- Estimates of the work. A clock would also count the requests that run while a script pauses.
+        local SECONDS_PER_PARSED_BYTE = 1e-7
+        local SECONDS_PER_TEST = 2e-6
+        local MIN_CHARGED_SECONDS = 0.001
+        -- Up to this number of candidates, trying each is cheaper than an index.
+        local FEW_CANDIDATES = 8
+        -- Every buffer holds a target of this size.
+        local SHORT_TARGET_BYTES = 4096
+        local DIGEST_BYTES = 16
+        local MAX_ATTEMPTS = 4
+        local STALE = "the route has changed during the lookup"
 
-        local function decode(text)
-          return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
-        end
+        local escapes = setmetatable({}, {
+          __index = function(known, escape)
+            known[escape] = string.char(tonumber(escape:sub(2), 16))
+            return known[escape]
+          end,
+        })
+
+        local function decode(text) return (text:gsub("%%%x%x", escapes)) end
 
         -- Returns the host names that match a host, the most specific first.
         local function host_names(host)
@@ -442,41 +588,111 @@ spec:
           return "-"
         end
 
-        local function parse_test(text)
-          local subject, name, operator, value = text:match("^(%a+):([^:]*):(%a+):(.*)$")
-          local test = { subject = subject, name = decode(name) }
-          if operator == "equals" then
-            test.value = decode(value)
-          else
-            test.pattern = "^(?:" .. decode(value) .. ")\\z"
-          end
-          return test
+        local function budget_of(request, tenant)
+          request.budgets = request.budgets or {}
+          request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
+          return request.budgets[tenant]
         end
 
-        local function parse_candidate(text)
-          local length, tests, targets = text:match("^%?(%d+)([^>]*)>(.*)$")
-          if not length then return { tests = {}, total = 1, { limit = 1, target = text } } end
-          local candidate = { key_length = tonumber(length), tests = {}, total = 0 }
-          candidate.tenant = checks.tenant(targets:match("|([^|!]*)"))
-          for test in tests:gmatch("[^&]+") do table.insert(candidate.tests, parse_test(test)) end
-          for weight, target in targets:gmatch("(%d+)%*([^!]+)") do
-            candidate.total = candidate.total + tonumber(weight)
-            table.insert(candidate, { limit = candidate.total, target = target })
-          end
-          return candidate
+        -- Charges the request's work to a tenant once it is worth counting. An older override of route-checks.lua lacks `spend`.
+        local function charge(request, tenant)
+          if request.work < MIN_CHARGED_SECONDS or not checks.spend then return end
+          checks.spend(budget_of(request, tenant), request.work)
+          request.work = 0
+        end
+
+        local function count_bytes(request, bytes)
+          request.read_bytes = request.read_bytes + bytes
+          assert(request.read_bytes <= MAX_READ_BYTES, "the routes of a path are too large")
+        end
+
+        -- Replaces each key of a fragment with its text.
+        local function read_fragments(request, text)
+          if not text:find("@", 1, true) then return text end
+          return (text:gsub("@%x+", function(key)
+            local fragment = routes:lookup(key) or error(STALE, 0)
+            count_bytes(request, fragment:len())
+            return fragment
+          end))
         end
 
         local cache, cached_bytes = {}, 0
 
-        local function parse_candidates(value)
-          local candidates = cache[value]
-          if candidates then return candidates end
-          candidates = {}
-          if value ~= "?" then
-            for text in value:gmatch("[^^]+") do table.insert(candidates, parse_candidate(text)) end
-          end
+        -- Parses a text, or the fragments whose keys it starts with. A key is a digest, so no result becomes outdated.
+        local function parsed(request, text, parse)
+          local result, before = cache[text], request.read_bytes
+          count_bytes(request, result and result.bytes or text:len())
+          if result then return result end
+          result = parse(text:find("^@") and read_fragments(request, text:match("^[^|]*")) or text, request)
+          result.bytes = request.read_bytes - before
+          request.work = request.work + result.bytes * SECONDS_PER_PARSED_BYTE
           if cached_bytes > MAX_CACHED_BYTES then cache, cached_bytes = {}, 0 end
-          cache[value], cached_bytes = candidates, cached_bytes + value:len()
+          cache[text], cached_bytes = result, cached_bytes + result.bytes
+          return result
+        end
+
+        local function parse_pattern(text) return { pattern = "^(?:" .. decode(text) .. ")\\z" } end
+
+        -- Reads no stored value. An equality compares its digest, and a pattern is read when a request has its subject.
+        local function parse_test(text, request)
+          local source, subject, name, operator, value, digest = text:match("^((%a+):([^:]*)):(%a+):([^:]*):?(.*)$")
+          local test = { source = source, subject = subject, name = decode(read_fragments(request, name)) }
+          if digest ~= "" then
+            test.source, test.value, test.is_digest = source .. ":digest", decode((digest:gsub("..", "%%%0"))), true
+          elseif operator == "equals" then
+            test.value = decode(value)
+          elseif value:find("^@") then
+            test.stored = value
+          else
+            test.pattern = parse_pattern(value).pattern
+          end
+          return test
+        end
+
+        local function parse_targets(text)
+          local targets = { total = 0 }
+          for weight, target in text:gmatch("(%d+)%*([^!]+)") do
+            targets.total = targets.total + tonumber(weight)
+            table.insert(targets, { limit = targets.total, target = target })
+          end
+          return targets
+        end
+
+        -- Returns a list of tests, with the candidate's other fields.
+        local function parse_candidate(text, request)
+          if text:find("^%?@") then return { page = text:sub(2) } end
+          local length, tests, targets = text:match("^%?%??(%d+)([^>]*)>(.*)$")
+          if not length then return { target = text } end
+          local candidate = { key_length = tonumber(length), targets = targets, tenant = checks.tenant(targets:match("|([^|!]*)")) }
+          candidate.is_pointer, candidate.tests_path = targets:find("^|"), tests:find("&path:", 1, true)
+          for test in tests:gmatch("[^&]+") do table.insert(candidate, parse_test(test, request)) end
+          return candidate
+        end
+
+        -- Returns the candidates of a line or a page. Their positions are in `index`, by a value that they need, or in `others`.
+        -- `tenant` has the largest share of the text.
+        local function parse_candidates(text, request)
+          local candidates, by_source, shares = { index = {}, others = {}, tenant = "" }, {}, { [""] = 0 }
+          for part in (text == "?" and "" or text):gmatch("[^^]+") do
+            local candidate = parse_candidate(part, request)
+            local tenant = candidate.tenant or ""
+            shares[tenant] = (shares[tenant] or 0) + part:len()
+            if shares[tenant] > shares[candidates.tenant] then candidates.tenant = tenant end
+            table.insert(candidates, candidate)
+          end
+          for position, candidate in ipairs(candidates) do
+            local positions, equality = candidates.others, nil
+            for _, test in ipairs(candidate) do equality = test.value and test or equality end
+            if equality and candidates[FEW_CANDIDATES + 1] then
+              if not by_source[equality.source] then
+                by_source[equality.source] = {}
+                table.insert(candidates.index, { test = equality, by_value = by_source[equality.source] })
+              end
+              positions = by_source[equality.source][equality.value] or {}
+              by_source[equality.source][equality.value] = positions
+            end
+            table.insert(positions, position)
+          end
           return candidates
         end
 
@@ -498,55 +714,152 @@ spec:
           return value and decode((value:gsub("%+", " ")))
         end
 
-        local function matches(request, tenant, pattern, value)
-          request.budgets = request.budgets or {}
-          request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
-          return checks.match(request.budgets[tenant], pattern, value)
+        local function value_of(txn, test, request)
+          if request[test.source] == nil then
+            local value = subjects[test.subject](txn, test.name, request)
+            request[test.source] = value and test.is_digest and txn.sc:sha2(value):sub(1, DIGEST_BYTES) or value or false
+          end
+          return request[test.source]
         end
 
         local function passes(txn, candidate, request)
-          for _, test in ipairs(candidate.tests) do
-            local value = subjects[test.subject](txn, test.name, request)
+          for _, test in ipairs(candidate) do
+            request.work = request.work + SECONDS_PER_TEST
+            local value = value_of(txn, test, request)
             if not value then return false end
-            if value ~= test.value and not (test.pattern and matches(request, candidate.tenant, test.pattern, value)) then
+            local pattern = test.stored and parsed(request, test.stored, parse_pattern).pattern or test.pattern
+            if pattern then
+              charge(request, candidate.tenant)
+              if not checks.match(budget_of(request, candidate.tenant), pattern, value) then return false end
+            elseif value ~= test.value then
               return false
             end
           end
           return true
         end
 
-        -- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
-        local function choose(txn, value, request)
-          local candidates = parse_candidates(value)
-          for _, candidate in ipairs(candidates) do
-            if passes(txn, candidate, request) then
-              local draw = math.random(candidate.total)
-              for _, weighted in ipairs(candidate) do
-                if draw <= weighted.limit then return weighted.target end
-              end
+        -- Returns the positions of the candidates that may pass their tests, in order.
+        local function shortlist(txn, candidates, request)
+          local positions
+          request.work = request.work + rawlen(candidates.index) * SECONDS_PER_TEST
+          for _, group in ipairs(candidates.index) do
+            local found = group.by_value[value_of(txn, group.test, request)]
+            if found then
+              positions = positions or table.move(candidates.others, 1, rawlen(candidates.others), 1, {})
+              table.move(found, 1, rawlen(found), rawlen(positions) + 1, positions)
             end
           end
-          return nil, candidates[1] and candidates[1].key_length or 0
+          if positions then table.sort(positions) end
+          return positions or candidates.others
+        end
+
+        local function draw_target(targets, request)
+          local draw = math.random(targets.total)
+          for _, weighted in ipairs(targets) do
+            if draw <= weighted.limit then return read_fragments(request, weighted.target) end
+          end
+        end
+
+        local function is_guarded(target) return target:find("[|&]guard=1") or target:find("^haptic%-closed") end
+
+        -- Returns the target whose access control applies to another reading of the path, so that it does not depend on a draw.
+        local function guarded_target(targets, request)
+          local backend, same_backend, other = request.routed:match("^[^|]*"), nil, nil
+          for _, weighted in ipairs(targets) do
+            local target = weighted.target
+            if target:match("^[^|]*") == backend then
+              if read_fragments(request, target) == request.routed then return request.routed end
+              same_backend = same_backend or is_guarded(target) and target
+            end
+            other = other or is_guarded(target) and target
+          end
+          return read_fragments(request, same_backend or other or targets[1].target)
+        end
+
+        -- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
+        -- It adds the line's pointers to the list `pointers`. Without a list, it tries only candidates that test the path.
+        local function choose(txn, value, request, pointers)
+          local candidates = parsed(request, value, parse_candidates)
+          charge(request, candidates.tenant)
+          local length, target = candidates[1] and candidates[1].key_length or 0, nil
+          for _, position in ipairs(shortlist(txn, candidates, request)) do
+            local candidate = candidates[position]
+            if candidate.page then
+              target, length = choose(txn, candidate.page, request, pointers)
+            elseif candidate.is_pointer then
+              request.work = request.work + SECONDS_PER_TEST
+              table.insert(pointers, candidate)
+            elseif candidate.target then
+              target = pointers and candidate.target
+            elseif (pointers or candidate.tests_path) and passes(txn, candidate, request) then
+              local targets = parsed(request, candidate.targets, parse_targets)
+              target = (request.routed and guarded_target or draw_target)(targets, request)
+            end
+            if target then break end
+          end
+          charge(request, candidates.tenant)
+          return target, length
+        end
+
+        -- If a pointer of a prefix passes its tests, the host's first pattern that does replaces the prefix's target.
+        local function follow(txn, root, request, pointers, target)
+          for _, pointer in ipairs(pointers) do
+            if passes(txn, pointer, request) then
+              local patterns = routes:lookup(root)
+              local other = patterns and choose(txn, patterns, request)
+              return other and (is_guarded(other) or not is_guarded(target)) and other or target
+            end
+            charge(request, pointer.tenant)
+          end
+          return target
+        end
+
+        local function try_line(txn, value, request)
+          local line = { value = value, pointers = {} }
+          line.target, line.length = choose(txn, value, request, line.pointers)
+          return line
         end
 
         -- Tries shorter paths and then wider host names. It steps from entry to entry, so a long path costs no more.
         local function search(txn, listener, request, tried)
           local full_path = (request.path and request.path .. "/?" or txn:get_var("txn.route_path") or ""):sub(1, MAX_KEY_PATH)
           for _, name in ipairs(host_names(txn:get_var("txn.host") or "")) do
-            local path = full_path
+            local host, path = listener .. "|" .. name .. "|", full_path
             while path ~= "" do
-              local value = routes:lookup(listener .. "|" .. name .. "|" .. path)
+              local value = routes:lookup(host .. path)
               if not value then break end
-              local target, length
-              if value == tried.value then length = tried.length else target, length = choose(txn, value, request) end
-              if target then return target end
-              path = path:sub(1, math.max(0, math.min(length, path:len()) - 1))
+              local line = value == tried.value and tried or try_line(txn, value, request)
+              if line.target then return follow(txn, host .. "/", request, line.pointers, line.target) end
+              path = path:sub(1, math.max(0, math.min(line.length, path:len()) - 1))
             end
           end
         end
 
-        require("haptic.readings").listener = function(txn, path)
-          return search(txn, txn:get_var("txn.listener"), { path = path }, {})
+        -- `value` is the line that the rules have found, if any. Its pointers need the host name, which only the search knows.
+        local function choose_or_search(txn, listener, request, value)
+          request.read_bytes, request.work = 0, 0
+          local tried = value and try_line(txn, value, request) or {}
+          if tried.target and not tried.pointers[1] then return tried.target end
+          return listener and search(txn, listener, request, tried)
+        end
+
+        -- A script can pause, and a change can delete a fragment of its line meanwhile. The search then starts again.
+        local function find_target(txn, request, value)
+          for attempt = 1, MAX_ATTEMPTS do
+            local succeeded, result = pcall(choose_or_search, txn, txn:get_var("txn.listener"), request, attempt == 1 and value)
+            if succeeded and result and result:len() > SHORT_TARGET_BYTES then
+              -- Converters fail silently on a text that exceeds a buffer, or cut it off.
+              assert(txn.sc:lower(result):len() == result:len(), "a route's filters and policy do not fit into tune.bufsize")
+            end
+            if succeeded then return result end
+            if result ~= STALE then error(result, 0) end
+          end
+          error("routes.map lacks a fragment")
+        end
+
+        -- `routed` is the target of the path that the client has sent.
+        require("haptic.readings").listener = function(txn, path, routed)
+          return find_target(txn, { path = path, routed = routed or "" })
         end
 
         core.register_action("find_listener", { "http-req", "tcp-req" }, function(txn)
@@ -563,13 +876,56 @@ spec:
 
         -- After an error, the request must not reach another route.
         core.register_action("select_target", { "http-req", "tcp-req" }, function(txn, otherwise)
-          local request, value, listener = {}, txn:get_var("txn.backend"), txn:get_var("txn.listener")
+          local value = txn:get_var("txn.backend")
           txn:set_var("txn.backend", "haptic-invalid")
-          local target, length = choose(txn, value, request)
-          if not target and listener then target = search(txn, listener, request, { value = value, length = length }) end
-          txn:set_var("txn.backend", target or otherwise)
+          txn:set_var("txn.backend", find_target(txn, {}, value) or otherwise)
         end, 1)
   templateSnippets:
+    _routing-hops:
+      template: |
+        {# Rules for requests that take a second hop inside HAProxy. docs/timeouts.md describes the hop for deadlines. #}
+        {% macro parameter(name) %}var(txn.filters),param({{ name }}){% endmacro %}
+
+        {# HAProxy retries only a request that it has received completely. A body without a length may be a stream. #}
+        {% macro wait_for_small_body(filter=none) %}
+        http-request wait-for-body time {{ client_timeout }} if {% if filter %}{ {{ parameter(filter) }} -m found } {% endif %}{ req.hdr_val(content-length) 1:{{ max_header_bytes }} }
+        {% endmacro %}
+
+        {# Sets the server timeout before a hop. The side behind it knows the server, so its own timeout should expire first.
+           Without a deadline, the limit covers eleven attempts and their connections. #}
+        {% macro outlast_attempts() %}
+        http-request set-var(req.limit) be_server_timeout
+        http-request set-var(req.limit) {{ parameter("timeout") }}
+        http-request set-var(req.backoff) int(0)
+        http-request set-var(req.backoff) {{ parameter("backoff") }}
+        http-request set-var(req.limit) var(req.limit),add(req.backoff),add(5000),mul(11)
+        http-request set-var(req.limit) {{ parameter("deadline") }},add(20)
+        http-request set-var(req.limit) int(2147483647) if { var(req.limit) -m int gt 2147483647 }
+        http-request set-timeout server var(req.limit) if { var(txn.timed) -m found }
+        {% endmacro %}
+
+        {# What the access log reads from `txn.hop_NAME` instead of the fetch. #}
+        {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
+            ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"]] %}
+
+        {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
+        {% macro report_server() %}
+        http-request set-timeout client 24d
+        {% for name, fetch in reported %}
+        http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
+        {% endfor %}
+        http-after-response set-header x-haptic-hop {% for name, _ in reported %}%[var(txn.hop_{{ name }},-)]|{% endfor %}%[status]
+        {% endmacro %}
+
+        {# For the backend before a hop. Its own termination state counts unless the other side has failed before responding. #}
+        {% macro read_report() %}
+        http-response set-var(txn.hop) res.fhdr(x-haptic-hop)
+        http-response del-header x-haptic-hop
+        {% for name, _ in reported %}
+          {% set value = "var(txn.hop),field(" ~ loop.index ~ ",|)" %}
+        http-response set-var(txn.hop_{{ name }}) {{ value }}{% if name in ["state", "retries"] %} unless { {{ value }} -m str 0 -- }{% endif +%}
+        {% endfor %}
+        {% endmacro %}
     backends/30-routing:
       template: |
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
@@ -597,6 +953,11 @@ spec:
         http-request lua.cors_request if { var(txn.filters),param(cors) -m found }
         http-request return status 204 if { var(txn.cors_preflight) -m found }
         http-after-response lua.cors_response if { var(txn.cors_headers) -m found }
+    filters/62-quiet-streams:
+      template: |
+        {# The client of a gRPC stream may be as quiet as its server. The timeout belongs to this request, not to the connection. #}
+        http-request set-var(req.quiet) var(txn.filters),param(timeout) if !{ internal.htx.has_eom } { req.fhdr(content-type) -m beg application/grpc application/connect+ } !{ req.fhdr(content-length) -m found }
+        http-request set-timeout client var(req.quiet) if { var(req.quiet) -m found } { cur_client_timeout,sub(req.quiet) lt 0 }
     filters/70-rewrite:
       template: |
         {# `path` replaces the whole path, and `prefix` its first `cut` bytes. #}
@@ -646,6 +1007,19 @@ spec:
       template: |
         http-request wait-for-body time 1s if { var(txn.filters),param(mirror) -m found } { req.hdr_val(content-length) 1:{{ max_header_bytes }} }
         http-request lua.mirror if { var(txn.filters),param(mirror) -m found }
+    filters/85-timed:
+      template: |
+        {# A deadline must not end an upgraded connection. #}
+        {% for name in ["deadline", "attempt", "retries"] %}
+        acl haptic_timed var(txn.filters),param({{ name }}) -m found
+        {% endfor %}
+        http-request set-var(txn.timed) int(1) if haptic_timed !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
+    frontend/49-more-hops:
+      template: |
+        {# Without the hook `routed`, an override of `frontend/50-routing` selects the backend before `routed/99-more-hops` could. #}
+        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
+        {% include "routed/99-more-hops" %}
+        {% endif %}
     frontend/49-route-tables:
       template: |
         #listener-lookup
@@ -663,6 +1037,74 @@ spec:
           {# Lua would keep the whole response in memory. #}
           http-response return status 204 unless { res.hdr_val(content-length) le 16384 }
           use_backend %[var(txn.backend)]
+    frontends/95-routing-timed:
+      template: |
+        {# The hop for deadlines, and for the retries that a backend cannot do. For those, the backend `haptic-timed` sends the request
+           again whenever the frontend responds with 425, and the frontend counts the attempts and waits between them. #}
+        {% from "_routing-hops" import parameter, wait_for_small_body, outlast_attempts, report_server, read_report %}
+        {% set socket %}{% include "routing-mirror-socket" %}{% endset %}
+        {% set socket = socket | string | replace("mirror", "timed") %}
+        {# Only the library route-policies adds stick counters, and only with it can a route's backend use the first three. #}
+        {% set counter = 3 if "global/91-route-policies" in find_templates("tune\\.stick-counters 5") else 2 %}
+        {% macro field(number) %}var(req.sent),field({{ number }},|){% endmacro %}
+        backend haptic-timed from haptic
+          no option redispatch
+          option abortonclose
+          retries 10
+          retry-on conn-failure empty-response 425
+          {{ wait_for_small_body("retries") }}
+          http-request set-var(req.received) date(0,ms) if { internal.htx.has_eom }
+          http-request set-var(req.id) uuid if { var(req.received) -m found } { {{ parameter("retries") }} -m found }
+          http-request disable-l7-retry unless { var(req.id) -m found }
+          {{ outlast_attempts() }}
+          {# A backend's rules need only the filters that are numbers. #}
+          http-request set-var(req.numbers) "var(txn.filters),regsub('(^|&)[^&=]*=[0-9]*[^0-9&][^&]*','',g)"
+          http-request set-header x-haptic-internal %[var(proc.mirror_token)]|%[var(txn.backend)]|%[var(req.numbers)]|%[var(txn.hash)]|%[src]|%[src_port]|%[dst]|%[dst_port]|%[var(req.received)]|%[var(req.id)]
+          {{ read_report() }}
+          {# A server's own 425 crosses the hop as 500. #}
+          http-response set-status 503 if { status 425 }
+          http-response set-status 425 if { var(txn.hop),field(-1,|) -m str 425 }
+          {# Only gRPC uses HTTP/2, because HAProxy lets a response that the client does not read block the others of a connection. #}
+          use-server internal-h2 if { fc_http_major ge 2 } { req.fhdr(content-type) -m reg '^application/(grpc([+;]|$)|connect[+])' }
+          server internal {{ socket }}
+          server internal-h2 {{ socket }} proto h2 weight 0
+
+        backend haptic-attempts from haptic
+          stick-table type binary len 20 size 1m expire 5s store http_req_cnt,conn_cur
+
+        frontend haptic-timed-requests from haptic
+          {{ bind("haptic-timed-requests", address=socket) }}
+          filter lua.deadlines
+          {# Any local process can connect to the socket, so each request carries the worker's token. #}
+          http-request set-var(req.sent) req.fhdr(x-haptic-internal)
+          http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
+          http-request del-header x-haptic-internal
+          {% for number, name in [[2, "backend"], [3, "filters"], [4, "hash"], [9, "received"], [10, "id"]] %}
+          http-request set-var(txn.{{ name }},ifnotempty) {{ field(number) }}
+          {% endfor %}
+          {% for action in ["src", "src-port", "dst", "dst-port"] %}
+          http-request set-{{ action }} {{ field(loop.index + 4) }}
+          {% endfor %}
+          {{ report_server() }}
+          http-request set-var(txn.expiry) {{ parameter("deadline") }},add(txn.received)
+          http-response deny deny_status 504 if { date(0,ms),sub(txn.expiry) ge 0 }
+
+          http-request allow unless { var(txn.id) -m found }
+          http-request disable-l7-retry
+          http-request track-sc{{ counter }} var(txn.id),sha1 table haptic-attempts
+          http-request set-var(txn.retries_left) {{ parameter("retries") }}
+          http-request set-var(txn.attempts) sc_http_req_cnt({{ counter }})
+          http-request set-var(txn.retries_left) var(txn.retries_left),sub(txn.attempts),add(1)
+          {# A reused connection that fails has no response that could end the retries. #}
+          http-request deny deny_status 502 if { var(txn.retries_left) -m int lt 0 }
+          http-request lua.back_off if { var(txn.attempts) -m int gt 1 }
+          http-request deny deny_status 504 if { var(txn.expired) -m found }
+          http-response set-var(txn.responded) int(1)
+          http-after-response set-status 500 if { status 425 }
+          http-after-response lua.request_retry if { var(txn.retries_left) -m int gt 0 } { var(txn.attempts) -m found } { status ge 400 } !{ var(txn.expired) -m found }
+          {% include "routed/99-nearby" ignore missing %}
+          use_backend %[var(txn.backend)]
+          default_backend haptic-invalid
     global/00-routing:
       template: |
         {# HAProxy warns unless this is set before a script loads. The value is its default, and later snippets may change it. #}
@@ -680,6 +1122,13 @@ spec:
         lua-load-per-thread general/routing.lua
         lua-load-per-thread general/route-filters.lua
         set-var proc.mirror_token uuid
+        {# During a reload, either worker may accept a request that the other has sent to a local socket. #}
+        .if defined(HAPTIC_LOCAL_TOKEN)
+        set-var proc.mirror_token env(HAPTIC_LOCAL_TOKEN)
+        .endif
+    global/92-deadlines:
+      template: |
+        lua-load-per-thread general/route-deadlines.lua
     routed/00-select-target:
       template: |
         {% from "routing-rules" import select_target, http_rule %}
@@ -705,20 +1154,27 @@ spec:
         #shortcut:http-after-response allow unless { var(txn.filtered) -m found }
         {{ hook("filters") }}
         #end-of-shortcuts
+    routed/99-more-hops:
+      template: |
+        {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.
+           This comes after `99-metered`, whose frontend includes it again, and before `99-nearby`. #}
+        use_backend haptic-timed if { var(txn.timed) -m found }
     routing-backend:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}
         http-request set-timeout server var(txn.filters),param(timeout) if { var(txn.filters),param(timeout) -m found }
     routing-listeners:
       template: |
-        {# `with_listeners(rules)` adds the lookup in the route tables to a frontend's rules. Other frontends do not pay for it. #}
+        {# `with_listeners(rules)` adds the lookup in the route tables to a frontend's rules. Other frontends do not pay for it.
+           Rules that have it already are marked with `#has-listeners`. #}
         {% from "routing-rules" import find_route, http_rule %}
         {% set lookup %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
-        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 }
+        {# On the ports of the Ingresses, a connection can serve any host, also while that host moves. #}
+        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
         http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
         {% endset %}
-        {% macro with_listeners(rules) %}{{ rules | replace("#listener-lookup", lookup) }}{% endmacro %}
+        {% macro with_listeners(rules) %}{{ rules if "#has-listeners" in rules else rules | replace("#listener-lookup", lookup) }}{% endmacro %}
     routing-mirror-socket:
       template: |
         {# Abstract sockets belong to the network namespace, so the name includes the address. #}
