@@ -50,8 +50,8 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
         ("no-backend", route(&edge, &json!({ "backendRefs": [{ "name": "absent", "port": 80 }] })), Warned),
         ("no-grant", route(&edge, &ungranted), Warned),
         ("no-policy", route(&edge, &extension("absent")), Warned),
-        ("value", policy("valid", "allowList", json!(["10.0.0.0/33"])), Denied),
-        ("early-value", policy("absent", "allowList", json!(["10.0.0.0/33"])), Denied),
+        ("value", policy("valid", "corsOriginPattern", json!("(")), Denied),
+        ("early-value", policy("absent", "corsOriginPattern", json!("(")), Denied),
         ("no-target", policy("later", "basicAuthSecret", json!("absent")), Warned),
         ("later", route(&edge, &web), Warned),
         ("no-secret", policy("valid", "basicAuthSecret", json!("absent")), Warned),
@@ -73,14 +73,14 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
             let dry_run = [&create[..], &["--dry-run=server", "--warnings-as-errors"]].concat();
             let message = env.cluster().kubectl(&dry_run).await.err().map(|error| format!("{error:#}"));
             let found = match &message {
-                None => Admitted,
-                Some(message) if message.contains("denied the request") => Denied,
-                Some(_) => Warned,
+                None => Some(Admitted),
+                Some(message) if message.contains("denied the request") => Some(Denied),
+                Some(message) => message.contains("Warning: ").then_some(Warned),
             };
-            if found != expected {
+            if found != Some(expected) {
                 eprintln!("{kind} {name}: {found:?}: {message:?}");
             }
-            (found == expected).then_some(())
+            (found == Some(expected)).then_some(())
         })
         .await;
         if expected != Denied {
