@@ -199,7 +199,7 @@ impl AgentTask {
         let ops = self.reuse_pending(&manifest.ops);
         self.at(ApplyStep::OpsRunning)?;
         let running = Clock::now();
-        let executed = self.runtime.execute(&ops, self.tree.base()).await;
+        let executed = self.execute_gracefully(&ops).await;
         result.timing.ops_us = micros(running);
         self.at(ApplyStep::OpsRan)?;
         match executed {
