@@ -25,6 +25,20 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "host_claims") %}
+    _gateway-missing-parents:
+      template: |
+        {# Reports the parents of the route `item` that do not exist, because no controller gives it a status for them. Without a
+           cluster, `haptic validate` reports them. #}
+        {% for parent in ([] if installation.standalone else item.spec.parentRefs or []) %}
+          {% set parent_kind, parent_namespace = parent.kind or "Gateway", parent.namespace or item.metadata.namespace %}
+          {% set watch = {"Gateway": "gateways", "ListenerSet": "listenersets"}[parent_kind] %}
+          {% if watch and parent.group | default("gateway.networking.k8s.io") == "gateway.networking.k8s.io"
+              and not collected("gateway-listeners", parent_kind, parent_namespace, parent.name) | length
+              and resources[watch] is defined and not resources[watch].get_single(parent_namespace, parent.name) %}
+            {{ warn(parent_kind ~ " " ~ parent_namespace ~ "/" ~ parent.name ~ " does not exist", reason="UnresolvedReference",
+                hint="create it, or fix spec.parentRefs") }}
+          {% endif %}
+        {% endfor %}
     _gateway-protocol:
       template: |
         {# Sets `target.options` to the server keywords of a backend, or sets `target.problem`. #}
@@ -144,10 +158,12 @@ spec:
       template: |
         {% set kind = "GRPCRoute" %}
         {% include "gateway-route" %}
+        {% include "_gateway-missing-parents" %}
     gateway-httproute:
       template: |
         {% set kind = "HTTPRoute" %}
         {% include "gateway-route" %}
+        {% include "_gateway-missing-parents" %}
     gateway-policy-status:
       template: |
         {% from "_gateway" import run_stage %}
@@ -170,10 +186,12 @@ spec:
       template: |
         {% set kind = "TCPRoute" %}
         {% include "gateway-route" %}
+        {% include "_gateway-missing-parents" %}
     gateway-tlsroute:
       template: |
         {% set kind = "TLSRoute" %}
         {% include "gateway-route" %}
+        {% include "_gateway-missing-parents" %}
     routed/10-closed-routes:
       template: |
         {# The backend of a route may be in another namespace, which routed/10-closed-paths would take for the owner. #}

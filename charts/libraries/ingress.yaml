@@ -924,8 +924,7 @@ spec:
       template: |
         {# `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`. #}
         {# An include inside a macro sees only the variables that the macro names. #}
-        {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check,
-            endpoint_servers=endpoint_servers) %}
+        {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check, endpoint_servers=endpoint_servers) %}
           {% include "ingress-protocol" %}
           {% if target.options is not none %}
             {% set target.options = dict(target.keywords, **target.options) %}

@@ -185,7 +185,8 @@ impl Translator<'_, '_> {
 
     /// Applies the policies to the filters of one backend.
     fn effect(&mut self, filtered: &Filtered, backend: Option<&Value>) -> Result<Effect> {
-        let mut effect = self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
+        let mut effect =
+            self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
         self.output.is_restricted |= effect.is_restricted;
         if let Some(problem) = &effect.closed {
             self.is_closed = true;
@@ -271,7 +272,9 @@ impl Translator<'_, '_> {
             }
             _ => match filter.apply(&mut filtered.filters, &self.rule.matches, &self.scope.port()) {
                 Ok(skipped) => skipped.iter().for_each(|name| {
-                    self.serve_without(&format!("its edit of the header {name}, which HAProxy sets for each connection"));
+                    self.serve_without(&format!(
+                        "its edit of the header {name}, which HAProxy sets for each connection"
+                    ));
                 }),
                 Err(error) => self.fail(&error),
             },
