@@ -77,9 +77,6 @@ pub(super) async fn check(env: &TestEnv) -> Result<()> {
                 Some(message) if message.contains("denied the request") => Some(Denied),
                 Some(message) => message.contains("Warning: ").then_some(Warned),
             };
-            if found != Some(expected) {
-                eprintln!("{kind} {name}: {found:?}: {message:?}");
-            }
             (found == Some(expected)).then_some(())
         })
         .await;
