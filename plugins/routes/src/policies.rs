@@ -56,6 +56,7 @@ struct Reading {
     unresolved: Vec<String>,
     /// Whether a field that may restrict access is invalid.
     is_closed: bool,
+    lacks_library: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -99,9 +100,8 @@ impl Reading {
 
     fn of(translation: &mut Translation, namespace: &str, spec: &Value, settings: Option<Settings>) -> Result<Self> {
         let Some(settings) = settings else {
-            let message = "the policy's routes are closed, because the library annotations is not loaded";
-            translation.warn(&Finding::invalid(message, "load it, or set the chart's nativeAnnotations to true"));
-            return Ok(Self { is_closed: true, ..Self::default() });
+            // The policy may be meant for another installation, so only its status reports this, once it has a route.
+            return Ok(Self { is_closed: true, lacks_library: true, ..Self::default() });
         };
         let mut given: OptionMap = parse::<Option<_>>(spec)?.unwrap_or_default();
         let targets = TargetRef::list(&without_nulls(given.remove("targetRefs").unwrap_or_default()));

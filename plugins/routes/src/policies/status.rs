@@ -32,7 +32,7 @@ struct Reporter<'a> {
 
 pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
     let Metadata { namespace, name, .. } = &input.metadata;
-    let reporter = Reporter { namespace, name, reading: Reading::find(translation, namespace, name)? };
+    let mut reporter = Reporter { namespace, name, reading: Reading::find(translation, namespace, name)? };
     let users: Vec<[String; 4]> = translation.get(Query::keys("_route-policy-users", json!([namespace, name])))?;
     let listed = input.targets.as_array().into_iter().flatten().take(MAX_TARGETS);
     let targets: Vec<TargetRef> = listed.filter_map(|target| translation::parse(target).ok()).collect();
@@ -49,6 +49,12 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
             let group = if kind == "Ingress" { "networking.k8s.io" } else { GATEWAY_GROUP }.to_owned();
             ancestors.push((TargetRef { group, kind, name, section_name: String::new() }, None));
         }
+    }
+    if reporter.reading.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
+        let (cause, hint) =
+            ("the library annotations is not loaded", "load it, or set the chart's nativeAnnotations to true");
+        translation.warn(&Finding::invalid(format!("the policy's routes are closed, because {cause}"), hint));
+        reporter.reading.invalid.push(format!("{cause}; {hint}"));
     }
     for (target, problem) in ancestors.into_iter().take(MAX_TARGETS) {
         let mut reference = json!(target);

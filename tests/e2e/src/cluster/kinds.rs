@@ -32,6 +32,7 @@ pub const NODE: Kind = cluster_kind("", "v1", "Node", "nodes");
 pub const POD: Kind = namespaced_kind("", "v1", "Pod", "pods");
 pub const ROLE: Kind = namespaced_kind("rbac.authorization.k8s.io", "v1", "Role", "roles");
 pub const ROLE_BINDING: Kind = namespaced_kind("rbac.authorization.k8s.io", "v1", "RoleBinding", "rolebindings");
+pub const ROUTE_POLICY: Kind = namespaced_kind("haptic.rs", "v1alpha1", "RoutePolicy", "routepolicies");
 pub const SECRET: Kind = namespaced_kind("", "v1", "Secret", "secrets");
 pub const SERVICE: Kind = namespaced_kind("", "v1", "Service", "services");
 pub const SERVICE_ACCOUNT: Kind = namespaced_kind("", "v1", "ServiceAccount", "serviceaccounts");
@@ -46,7 +47,7 @@ pub const VALIDATING_WEBHOOK_CONFIGURATION: Kind = cluster_kind(
     "validatingwebhookconfigurations",
 );
 
-const ALL: [Kind; 28] = [
+const ALL: [Kind; 29] = [
     CLUSTER_ROLE,
     CLUSTER_ROLE_BINDING,
     CONFIG_MAP,
@@ -69,6 +70,7 @@ const ALL: [Kind; 28] = [
     namespaced_kind("policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets"),
     ROLE,
     ROLE_BINDING,
+    ROUTE_POLICY,
     SECRET,
     SERVICE,
     SERVICE_ACCOUNT,

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Certificate,
     cluster::{
-        AuditedRequest, CUSTOM_RESOURCE_DEFINITION, INGRESS, Kind, LEASE, LeaseState, Permission, SECRET,
+        AuditedRequest, CUSTOM_RESOURCE_DEFINITION, INGRESS, LEASE, LeaseState, Permission, ROUTE_POLICY, SECRET,
         TEMPLATE_CONFIG, condition, gadgets,
     },
     eventually, ingress, within,
@@ -20,8 +20,6 @@ use crate::{
 };
 
 const GADGETS: &str = "gadgets.asked.example.com";
-const POLICY: Kind =
-    Kind { group: "haptic.rs", version: "v1alpha1", kind: "RoutePolicy", plural: "routepolicies", namespaced: true };
 const LEASE_NAME: &str = "haptic-leader";
 
 /// Permissions that this test does not exercise: the verb, the resource, and why the permission is still needed.
@@ -215,12 +213,12 @@ async fn exercise_statuses_and_events(release: &Release) -> Result<()> {
     let addressed = |ingress: &Value| ingress.pointer("/status/loadBalancer/ingress/0").map(|_| ());
     env.objects.until((INGRESS, env.shop(), "web"), "an address in the status", addressed).await?;
     let policy = json!({
-        "apiVersion": "haptic.rs/v1alpha1", "kind": POLICY.kind, "metadata": { "name": "web", "namespace": env.shop() },
+        "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": { "name": "web", "namespace": env.shop() },
         "spec": { "targetRefs": [{ "group": "networking.k8s.io", "kind": "Ingress", "name": "web" }], "maxBodySize": "1m" },
     });
     env.objects.apply(&policy).await?;
     let reported = |policy: &Value| policy.pointer("/status/ancestors/0").map(|_| ());
-    env.objects.until((POLICY, env.shop(), "web"), "an ancestor in the status", reported).await?;
+    env.objects.until((ROUTE_POLICY, env.shop(), "web"), "an ancestor in the status", reported).await?;
     let broken = json!({ "data": { "tls.crt": "bm8gY2VydGlmaWNhdGU=" } });
     env.objects.merge(SECRET, env.shop(), "api-tls", &broken).await?;
     eventually("an Event for the Ingress", async || {

@@ -31,6 +31,7 @@ async fn api_server_validates_the_fields() -> Result<()> {
     // Nothing is defaulted, and the empty restriction reaches the controller.
     let stored = env.cluster().kubectl(&["get", "hpol/all", "-n", env.shop(), "-o=json"]).await?;
     assert_eq!(serde_json::from_str::<Value>(&stored)?["spec"], valid);
+    env.cluster().kubectl(&["delete", "hpol/all", "-n", env.shop()]).await?;
 
     // The API server evaluates the rules of the second object only if the schema holds.
     let invalid = [
