@@ -1111,8 +1111,9 @@ spec:
         http-request deny deny_status 403 if { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_path
     routed/99-nearby:
       template: |
-        {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics. #}
-        {% for place in (["node"] if haproxy.at_least(3, 4) else []) + ["zone"] %}
+        {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics.
+           The rules are the same for every version, so that a pod with an older HAProxy causes no reload in the others. #}
+        {% for place in ["node", "zone"] %}
           {% set copy %}var(txn.backend),concat(|{{ place }}:"${HAPTIC_{{ place | upper }}-}"),map_str({{ map_file("nearby.map") }}){% endset %}
         use_backend %[{{ copy }}] if { {{ copy }},nbsrv gt 0 }
         {% endfor %}
