@@ -1,4 +1,4 @@
-//! Judges another implementation's policy by the names of its fields, which most implementations share.
+//! Classifies another implementation's policy by the names of its fields, which most implementations share.
 
 use std::collections::BTreeSet;
 

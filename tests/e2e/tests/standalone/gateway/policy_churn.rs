@@ -53,7 +53,7 @@ const SUBJECTS: [Subject; 5] =
     [Subject::Targeted, Subject::Referenced, Subject::Ingress, Subject::Gateway, Subject::Inner];
 const GUARDED_PORT: u16 = PORT + 1;
 /// The last address octets of the client that every version denies, and of one that every valid version admits.
-const STRANGER: u8 = 7;
+const EXCLUDED: u8 = 7;
 const MEMBER: u8 = 8;
 const AUTH: u8 = 47;
 /// The password `ann:secret`, and a session of the auth mock.
@@ -126,12 +126,12 @@ async fn change_policies(shop: &Shop, rng: &mut Rng, count: usize) -> Result<()>
 }
 
 async fn stays_denied(shop: &Shop, subject: Subject, is_done: &AtomicBool) -> Result<()> {
-    let (mut stranger, mut ticks) = (Client::new(shop, subject, STRANGER)?, interval(PROBE_INTERVAL));
+    let (mut excluded, mut ticks) = (Client::new(shop, subject, EXCLUDED)?, interval(PROBE_INTERVAL));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let headers = format!("X-Client: {}\r\n", shop.address(MEMBER));
     while !is_done.load(Ordering::Relaxed) {
         ticks.tick().await;
-        let response = stranger.get(subject, &headers).await.with_context(|| format!("probe {subject:?}"))?;
+        let response = excluded.get(subject, &headers).await.with_context(|| format!("probe {subject:?}"))?;
         let is_denied = matches!(response.word(1), "302" | "401" | "403" | "500");
         ensure!(
             is_denied,
@@ -219,19 +219,19 @@ impl Subject {
     }
 
     fn guards(self, shop: &Shop, secret: &str) -> Vec<Value> {
-        let (member, stranger) = ([shop.address(MEMBER)], [shop.address(STRANGER)]);
+        let (member, excluded) = ([shop.address(MEMBER)], [shop.address(EXCLUDED)]);
         let url = "http://login.shop.svc/verify";
         if self == Self::Inner {
             return vec![
                 json!({}),
-                json!({ "allowList": [member[0], stranger[0]] }),
-                json!({ "satisfy": "any", "allowList": stranger, "basicAuthSecret": secret }),
+                json!({ "allowList": [member[0], excluded[0]] }),
+                json!({ "satisfy": "any", "allowList": excluded, "basicAuthSecret": secret }),
                 json!({ "clientAddressHeader": "X-Client", "defaultAuth": false }),
             ];
         }
         vec![
             json!({ "allowList": member }),
-            json!({ "denyList": stranger }),
+            json!({ "denyList": excluded }),
             json!({ "basicAuthSecret": secret }),
             json!({ "authUrl": url, "authResponseHeaders": ["X-User"] }),
             json!({ "authUrl": url, "authSignin": "/login" }),
