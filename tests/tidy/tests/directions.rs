@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 22] = [
+const HOST_CRATES: [(&str, &[&str], &str); 25] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -21,12 +21,12 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     ),
     (
         "haptic-render",
-        &["haptic-model", "haptic-store"],
+        &["haptic-request", "haptic-model", "haptic-store"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
     (
         "haptic-plugin-host",
-        &["haptic-model"],
+        &["haptic-request", "haptic-model"],
         "the Wasm host handles files and reports and must not depend on how they are used",
     ),
     (
@@ -41,7 +41,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     ),
     (
         "haptic-plugin-testing",
-        &["haptic-api", "haptic-model", "haptic-plugin-host", "haptic-protocol-v1"],
+        &["haptic-request", "haptic-api", "haptic-model", "haptic-plugin-host", "haptic-protocol-v1"],
         "plugin tests use the same host and limits as the controller, without depending on the controller",
     ),
     (
@@ -56,8 +56,15 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     ),
     (
         "haptic-agent",
-        &["haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
+        &["haptic-request", "haptic-model", "haptic-haproxy", "haptic-agent-api", "haptic-otlp"],
         "the agent runs in every HAProxy pod, so it stays small and leaves decisions to the controller",
+    ),
+    ("haptic-request", &[], "the controller, the agent and the request host all share these types"),
+    ("haptic-request-checks", &["haptic-request"], "a check decides on a request, and knows neither SPOP nor Wasm"),
+    (
+        "haptic-request-host",
+        &["haptic-model", "haptic-request", "haptic-request-checks", "haptic-plugin-host"],
+        "the request host runs untrusted code, so it has no access to the agent's files or to the cluster",
     ),
     ("haptic-compare", &[], "the comparison sees both controllers only as a client does, so it favours neither"),
     ("haptic-otlp", &[], "both the controller and the agent export spans, so the exporter cannot depend on either"),
@@ -65,6 +72,8 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     (
         "haptic-pipeline",
         &[
+            "haptic-request",
+            "haptic-request-checks",
             "haptic-api",
             "haptic-model",
             "haptic-agent-api",
@@ -79,6 +88,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     (
         "haptic-stages",
         &[
+            "haptic-request",
             "haptic-api",
             "haptic-model",
             "haptic-agent-api",
@@ -138,6 +148,9 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
     (
         "haptic",
         &[
+            "haptic-request",
+            "haptic-request-checks",
+            "haptic-request-host",
             "haptic-api",
             "haptic-model",
             "haptic-agent-api",
@@ -164,7 +177,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 22] = [
 
 /// Crates that the agent must not link, and why.
 const NOT_IN_AGENT: [(&str, &str); 5] = [
-    ("wasmtime", "plugins run in the controller"),
+    ("wasmtime", "plugins run in the controller and in the request host"),
     ("minijinja", "rendering happens in the controller"),
     ("kube", "the agent has no access to the cluster"),
     ("kube-client", "the agent has no access to the cluster"),

@@ -35,6 +35,7 @@ mod properties;
 mod protocol_v1;
 mod recovery;
 mod reference;
+mod request_checks;
 mod request_tests;
 mod request_traces;
 mod resilience;

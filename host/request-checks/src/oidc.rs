@@ -1,0 +1,1 @@
+//! Logs users in with OpenID Connect.

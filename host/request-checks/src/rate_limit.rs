@@ -1,0 +1,1 @@
+//! Limits request rates across all pods.

@@ -1,0 +1,1 @@
+//! The request host: a process beside HAProxy that runs checks on requests.

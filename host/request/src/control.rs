@@ -1,0 +1,38 @@
+//! The messages between the agent and the request host, which are always the same binary.
+//!
+//! Each is one line of JSON on the host's standard input or output. The host replies to each command once, in order.
+
+use serde::{Deserialize, Serialize};
+
+use crate::CheckSpec;
+
+#[derive(Serialize, Deserialize)]
+pub enum Command {
+    /// Compiles a module. The line is followed by `bytes` bytes.
+    AddModule {
+        sha256: String,
+        bytes: u64,
+    },
+    RemoveModule {
+        sha256: String,
+    },
+    /// Adds or atomically replaces a check. If it is rejected, its requests fail.
+    SetCheck {
+        id: String,
+        spec: Box<CheckSpec>,
+    },
+    RemoveCheck {
+        id: String,
+    },
+    /// Starts to accept HAProxy's connections.
+    Listen,
+    /// Returns the metrics as OpenMetrics text without `# EOF`. It also shows that the host is alive.
+    Metrics,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    Done,
+    Rejected(String),
+    Metrics(String),
+}

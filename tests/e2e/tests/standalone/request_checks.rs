@@ -1,0 +1,13 @@
+//! Checks that the request host runs beside HAProxy.
+
+mod agent;
+mod api_keys;
+mod authoring;
+mod faults;
+mod firewall;
+mod grants;
+mod jwt;
+mod oidc;
+mod policies;
+mod rate_limits;
+mod rules;

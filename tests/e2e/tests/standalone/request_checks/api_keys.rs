@@ -1,0 +1,1 @@
+//! API keys from a Secret.

@@ -1,0 +1,1 @@
+//! Request plugins from the templates and the guide.

@@ -1,0 +1,1 @@
+//! A dead, slow or leaking host or plugin closes only its own routes.

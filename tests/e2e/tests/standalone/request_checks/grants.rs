@@ -1,0 +1,1 @@
+//! What an operator grants to a request plugin.

@@ -1,0 +1,1 @@
+//! Checks as annotations and as policies.

@@ -1,0 +1,1 @@
+//! HAProxy's rules around the request host.
