@@ -14,13 +14,17 @@ use crate::plugin::build::{
 /// Implements WASI preview 1 inside the component. The standard adapter cannot be used, because Go's runtime does not
 /// start if the monotonic clock is zero, as it is in the sandbox.
 const WASI_STUB: &str = include_str!("go/wasi.wat");
+const FIXED_SOURCES: &str = include_str!("go/fixed.wat");
+const GRANTED_SOURCES: &str = include_str!("go/granted.wat");
+const GRANTED_IMPORTS: &str = include_str!("go/granted.wit");
 
 /// The first version with `go:wasmexport`.
 const MIN_VERSION: (u32, u32) = (1, 24);
 
 const NO_GO: &str = "install Go 1.24 or newer, e.g. from go.dev/dl (Debian 12 ships 1.19), and try again";
 
-/// Builds the project's main package for the world in its `wit/`. The component is always pure.
+/// Builds the project's main package for the world in its `wit/`. The component is pure unless it is a request
+/// handler.
 pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     for part in ["go.mod", "wit/world.wit"] {
         if !project.join(part).is_file() {
@@ -54,7 +58,12 @@ fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {
     let (package, _) = resolve.push_dir(wit).with_context(|| format!("reading {}", wit.display()))?;
     let world = resolve.select_world(&[package], Some("component")).context("reading wit/world.wit")?;
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).context("embedding the world")?;
-    let stub = wat::parse_str(WASI_STUB).expect("the WASI stub is well-formed");
+    let mut exports = resolve.worlds[world].exports.keys().map(|key| resolve.name_world_key(key));
+    let stub = if exports.any(|name| name.starts_with("haptic:plugin/request-handler@")) {
+        stub_with_grants()
+    } else {
+        wasi_stub(FIXED_SOURCES)
+    };
     let encoder = ComponentEncoder::default().validate(true).module(&module);
     let encoder = encoder.and_then(|encoder| encoder.adapter("wasi_snapshot_preview1", &stub));
     encoder.and_then(|mut encoder| encoder.encode()).map_err(|error| {
@@ -62,4 +71,19 @@ fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {
         let next_step = "the main package must import the project's `haptic` package, and use no `go:wasmimport`";
         ToolError::Failed { action, next_step }.into()
     })
+}
+
+fn wasi_stub(sources: &str) -> Vec<u8> {
+    wat::parse_str(format!("(module (import \"env\" \"memory\" (memory 0))\n{sources}{WASI_STUB})"))
+        .expect("the WASI stub is well-formed")
+}
+
+fn stub_with_grants() -> Vec<u8> {
+    let (mut stub, mut resolve) = (wasi_stub(GRANTED_SOURCES), Resolve::default());
+    resolve
+        .push_str("granted.wit", GRANTED_IMPORTS)
+        .and_then(|package| resolve.select_world(&[package], None))
+        .and_then(|world| embed_component_metadata(&mut stub, &resolve, world, StringEncoding::UTF8))
+        .expect("the WASI stub's world is well-formed");
+    stub
 }

@@ -1,0 +1,17 @@
+# Project settings for `haptic plugin build`, `test`, `bench` and `push`.
+name: example-plugin
+language: go
+# The component that `build` writes.
+module: dist/example-plugin.wasm
+# The plugin's config for cases that do not set their own.
+config: {}
+# Limits per call, with the same fields as in an HAProxyPlugin. The Go runtime starts in every instance.
+limits:
+  timeout: 1s
+  memory: 64Mi
+  outputBytes: 64Ki
+# The component imports WASI's clocks and random numbers, which are real only if the operator grants them.
+pure: false
+# The fields of `spec.request` in an HAProxyPlugin. `grants` can add a clock, random numbers, Secrets and URLs.
+request:
+  timeout: 100ms

@@ -1,0 +1,14 @@
+//go:build !wasm
+
+package main
+
+import (
+	"testing"
+
+	"example.com/example-plugin/haptic"
+)
+
+// TestCases tests the plugin natively against the cases in cases/. Add your own tests here.
+func TestCases(t *testing.T) {
+	haptic.CheckRequestCases(t, "cases")
+}
