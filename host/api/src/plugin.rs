@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::{Bytes, Condition, Duration, rules, schema, status::conditions, templates::is_false};
 
-/// A WebAssembly component that validates rendered output or provides template filters.
+/// A WebAssembly component that validates rendered output, provides template filters or handles requests.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "haptic.rs",
@@ -16,7 +16,7 @@ use crate::{Bytes, Condition, Duration, rules, schema, status::conditions, templ
     namespaced,
     status = "HAProxyPluginStatus",
     derive = "PartialEq",
-    doc = "A WebAssembly component that validates rendered output or provides template filters.",
+    doc = "A WebAssembly component that validates rendered output, provides template filters or handles requests.",
     shortname = "hplug",
     category = "haptic",
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
@@ -50,6 +50,53 @@ pub struct HAProxyPluginSpec {
     /// Require the component to import nothing but haptic's own interfaces. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub pure: bool,
+    /// The limits and grants of a plugin that handles requests. If it is set, a plugin that fails to load closes the
+    /// routes that select it instead of blocking the configuration, unless the plugin is also a validator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<PluginRequest>,
+}
+
+/// The limits and grants of a plugin that handles requests.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PluginRequest {
+    /// The time limit for one request, including its time in the queue. At most 5s. Default: 100ms.
+    pub timeout: Duration,
+    /// How many bytes of a request's body the plugin reads. Default: 0.
+    #[schemars(range(max = 32768))]
+    pub body_bytes: u32,
+    /// How to handle a body that is longer than `bodyBytes`. `Reject` responds with 413, and `Inspect` passes its start
+    /// to the plugin. Default: Reject.
+    pub partial_body: PartialBody,
+    /// What the plugin may use besides the request. Default: nothing.
+    pub grants: PluginGrants,
+}
+
+/// How to handle a body that is longer than the plugin reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum PartialBody {
+    /// Respond with 413.
+    #[default]
+    Reject,
+    /// Pass the start of the body to the plugin.
+    Inspect,
+}
+
+/// What a plugin may use besides the request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PluginGrants {
+    /// Give the plugin the real time. Default: false.
+    pub clock: bool,
+    /// Give the plugin unpredictable random numbers. Default: false.
+    pub random: bool,
+    /// The Secrets that the plugin may read, as `NAME` in the namespace of each policy that selects the plugin, or as
+    /// `NAMESPACE/NAME`.
+    #[schemars(length(max = 16), inner(length(max = 317), regex(pattern = r"^([a-z0-9-]+/)?[a-z0-9][a-z0-9.-]*$")))]
+    pub secrets: Vec<String>,
+    /// The prefixes of the URLs that the plugin may request, such as `https://auth.example/v1/`.
+    #[schemars(length(max = 64), inner(length(max = 2048), regex(pattern = r"^https?://[^/?#@ ]+(/[^?# ]*)?$")))]
+    pub urls: Vec<String>,
 }
 
 /// The source of the component. Exactly one field must be set.
@@ -316,6 +363,19 @@ impl std::fmt::Display for PluginReason {
 impl Default for PluginLimits {
     fn default() -> Self {
         Self { timeout: Duration::from_millis(100), memory: Bytes::from_mib(64), output_bytes: Bytes::from_mib(1) }
+    }
+}
+
+// === impl PluginRequest ===
+
+impl Default for PluginRequest {
+    fn default() -> Self {
+        Self {
+            timeout: Duration::from_millis(100),
+            body_bytes: 0,
+            partial_body: PartialBody::default(),
+            grants: PluginGrants::default(),
+        }
     }
 }
 

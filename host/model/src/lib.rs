@@ -32,5 +32,7 @@ pub use plan::{
     BackendNames, BackendRecord, BindRecord, CONFIG_PATH, CrtListEntry, Entries, FileRecord, Keyword, MapEntry,
     PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
 };
-pub use rendered::{DeclaredPart, EntryPart, Origin, OutputOwners, Rendered, ServerLines, SourceMap, SourceSpans};
+pub use rendered::{
+    DeclaredPart, EntryPart, Origin, OutputOwners, Rendered, RequestModules, ServerLines, SourceMap, SourceSpans,
+};
 pub use version::MinorVersion;

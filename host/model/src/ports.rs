@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::FileSet;
+use crate::{File, FileSet, RequestModules};
 
 /// The filters of all configured plugins. Calls block, so run them on a blocking thread.
 pub trait TemplateFilters: Send + Sync {
@@ -14,6 +14,29 @@ pub trait TemplateFilters: Send + Sync {
 
     /// Starts a session for one render. It creates at most one fresh instance per plugin, on that plugin's first call.
     fn session(&self) -> Box<dyn FilterSession>;
+
+    /// Returns the request checks that templates may declare, which include those of the same plugins.
+    fn request_checks(&self) -> Option<Arc<dyn RequestChecks>> {
+        None
+    }
+}
+
+/// The checks that the request host can run under one configuration. Calls block, so run them on a blocking thread.
+pub trait RequestChecks: Send + Sync {
+    /// Validates a template's description of a check. The error is a message for the author of the settings.
+    fn declare(&self, description: serde_json::Value) -> Result<DeclaredCheck, String>;
+
+    /// Returns the Secrets that the operator grants a plugin, each as `NAME` or `NAMESPACE/NAME`.
+    fn granted_secrets(&self, plugin: &str) -> Vec<String>;
+
+    fn modules(&self) -> RequestModules;
+}
+
+/// A valid request check, with the file from which the agent loads it.
+pub struct DeclaredCheck {
+    pub id: String,
+    pub reads_body: bool,
+    pub file: File,
 }
 
 pub trait FilterSession: Send {
@@ -68,6 +91,7 @@ pub enum Contract {
     AuxiliaryFile,
     RenderedOutput,
     TemplateFilter,
+    Request,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,12 +222,19 @@ impl PluginFailureKind {
     }
 }
 
+impl Contract {
+    pub fn is_validator(self) -> bool {
+        matches!(self, Self::AuxiliaryFile | Self::RenderedOutput)
+    }
+}
+
 impl fmt::Display for Contract {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::AuxiliaryFile => "auxiliary-file validator",
             Self::RenderedOutput => "rendered-output validator",
             Self::TemplateFilter => "template filter",
+            Self::Request => "request handler",
         })
     }
 }

@@ -1,5 +1,10 @@
-use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Debug,
+    sync::Arc,
+};
 
+use bytes::Bytes;
 use imbl::{OrdMap, Vector};
 
 use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
@@ -20,7 +25,11 @@ pub struct Rendered {
     pub failed_units: BTreeSet<Arc<str>>,
     /// `None` if this was not rendered from templates.
     pub owners: Option<Arc<dyn OutputOwners>>,
+    pub modules: RequestModules,
 }
+
+/// The modules of all loaded request plugins, by the digest with which the files of request checks name them.
+pub type RequestModules = Arc<BTreeMap<Digest, Bytes>>;
 
 /// Attributes pieces of a render to their units. The lookups are linear, so use them only after an error.
 pub trait OutputOwners: Debug + Send + Sync {

@@ -21,6 +21,7 @@ use crate::{
     attribution::{HAProxyRejection, from_haproxy, rejection, units::rejected_by_validators, validator_findings},
     check::{Cancellation, CheckBudget, CheckRequest, CheckResult, ConfigCheck, NameResolution},
     quarantine::{Exclusions, RejectedUnit},
+    request_checks::without_checks,
 };
 
 /// The output of the pipeline.
@@ -206,14 +207,14 @@ impl Pipeline {
 
     fn auxiliary(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
         let started = Instant::now();
-        let reports = self.validators.validate_auxiliary(&rendered.files, now);
+        let reports = self.validators.validate_auxiliary(&without_checks(&rendered.files), now);
         timing.auxiliary += started.elapsed();
         self.verdict(Phase::Auxiliary, &reports, rendered)
     }
 
     fn external(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
         let started = Instant::now();
-        let reports = self.validators.validate_output(&rendered.files, now);
+        let reports = self.validators.validate_output(&without_checks(&rendered.files), now);
         timing.external += started.elapsed();
         self.verdict(Phase::External, &reports, rendered)
     }

@@ -24,6 +24,7 @@ pub mod load_gate;
 pub mod plugin_loader;
 pub mod quarantine;
 pub mod redact;
+mod request_checks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod validation_tests;

@@ -10,7 +10,10 @@ use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 pub use builtin::{BuiltinError, BuiltinPlugin};
 use bytes::Bytes;
 use haptic_api as api;
-use haptic_model::{Digest, Finding, FindingCode, ports::FailurePolicy};
+use haptic_model::{
+    Digest, Finding, FindingCode,
+    ports::{Contract, FailurePolicy},
+};
 use haptic_plugin_fetch::{
     Cache, CacheError, FetchBackoff, Fetcher, ModuleRequest, ModuleState, Modules, Transport, TransportError,
 };
@@ -25,6 +28,7 @@ use tokio::{sync::watch, time::Instant};
 use crate::{
     config::{Candidate, NamedPlugin},
     plugin_loader::module::Module,
+    request_checks::{CheckCatalog, RequestPlugin, validate_request},
 };
 
 /// How long a candidate waits for its plugin modules before it is validated without the missing ones.
@@ -48,6 +52,11 @@ pub struct LoadedPlugins {
     /// Warnings for plugins that failed to load and are skipped because their `failurePolicy` is `Ignore`.
     pub warnings: Vec<Finding>,
     pub states: Vec<PluginState>,
+}
+
+struct LoadedModule {
+    plugin: Arc<LoadedPlugin>,
+    bytes: Bytes,
 }
 
 #[derive(Debug, Error)]
@@ -92,15 +101,27 @@ impl PluginLoader {
     /// Loads the candidate's plugins from the modules that are available now.
     pub fn load(&self, candidate: &Candidate) -> LoadedPlugins {
         let mut result = LoadedPlugins { set: Err(Vec::new()), warnings: Vec::new(), states: Vec::new() };
-        let (mut uses, mut errors) = (Vec::new(), Vec::new());
+        let (mut uses, mut errors, mut checks) = (Vec::new(), Vec::new(), CheckCatalog::default());
         for named in &candidate.plugins {
-            let (state, plugin) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
-            match (&state.progress, named.plugin.spec.failure_policy) {
+            let (spec, validators) = (&named.plugin.spec, scopes(candidate, &named.raw.name));
+            let (state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
+            match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {}
+                (Err(fault), _) if spec.request.is_some() && validators.is_empty() => {
+                    result.warnings.push(closed_routes_warning(named, fault));
+                }
                 (Err(fault), api::FailurePolicy::Fail) => errors.push(load_error(named, fault)),
                 (Err(fault), api::FailurePolicy::Ignore) => result.warnings.push(skip_warning(named, fault)),
             }
-            uses.extend(plugin.map(|plugin| PluginUse { plugin, validators: scopes(candidate, &named.raw.name) }));
+            if let Err(fault) = &state.progress {
+                checks.add_failure(state.name.clone(), fault.reason);
+            }
+            if let Some(LoadedModule { plugin, bytes }) = module {
+                if handles_requests(&plugin) {
+                    checks.add(RequestPlugin::new(plugin.clone(), bytes, spec));
+                }
+                uses.push(PluginUse { plugin, validators });
+            }
             result.states.push(state);
         }
         for named in &candidate.required_plugins {
@@ -109,10 +130,10 @@ impl PluginLoader {
                 (PluginState { progress: Err(fault), .. }, _) => {
                     errors.push(load_error(named, &fault).hint("fix spec.requires of the library, or upgrade haptic"));
                 }
-                (_, plugin) => uses.extend(plugin.map(|plugin| PluginUse { plugin, validators: Vec::new() })),
+                (_, module) => uses.extend(module.map(|it| PluginUse { plugin: it.plugin, validators: Vec::new() })),
             }
         }
-        result.set = if errors.is_empty() { result.build_set(candidate, uses) } else { Err(errors) };
+        result.set = if errors.is_empty() { result.build_set(candidate, uses, checks) } else { Err(errors) };
         result
     }
 
@@ -141,7 +162,7 @@ impl PluginLoader {
         named: &NamedPlugin,
         attached: &[Arc<RawObject>],
         pure: bool,
-    ) -> (PluginState, Option<Arc<LoadedPlugin>>) {
+    ) -> (PluginState, Option<LoadedModule>) {
         let mut state = PluginState::of(named);
         let bytes = match Module::resolve(named, attached, &self.builtin) {
             Err(fault) => Err(fault),
@@ -155,9 +176,9 @@ impl PluginLoader {
                 fault
             }),
         };
-        let loaded = bytes.and_then(|bytes| self.load_module(named, &bytes, pure));
+        let loaded = bytes.and_then(|bytes| Ok(LoadedModule { plugin: self.load_module(named, &bytes, pure)?, bytes }));
         match loaded {
-            Ok(plugin) => (state, Some(plugin)),
+            Ok(module) => (state, Some(module)),
             Err(fault) => {
                 state.progress = Err(fault);
                 (state, None)
@@ -182,15 +203,29 @@ impl PluginLoader {
             },
             purity: if pure || spec.pure { Purity::Pure } else { Purity::Wasi },
         };
-        self.host.load(&named.raw.name, module, pinned, &settings).map_err(|error| PluginError::of(&error.reason))
+        let plugin = self.host.load(&named.raw.name, module, pinned, &settings);
+        let plugin = plugin.map_err(|error| PluginError::of(&error.reason))?;
+        let Some(request) = &spec.request else { return Ok(plugin) };
+        if !handles_requests(&plugin) {
+            let message = "spec.request is set, but the module exports no request handler".to_owned();
+            return Err(PluginError::new(api::PluginReason::UseRefused, message, "remove spec.request"));
+        }
+        validate_request(request)
+            .map_err(|message| PluginError::new(api::PluginReason::ConfigRefused, message, "fix spec.request"))?;
+        Ok(plugin)
     }
 }
 
 // === impl LoadedPlugins ===
 
 impl LoadedPlugins {
-    fn build_set(&mut self, candidate: &Candidate, uses: Vec<PluginUse>) -> Result<Arc<PluginSet>, Vec<Finding>> {
-        PluginSet::new(uses).map(Arc::new).map_err(|error| {
+    fn build_set(
+        &mut self,
+        candidate: &Candidate,
+        uses: Vec<PluginUse>,
+        checks: CheckCatalog,
+    ) -> Result<Arc<PluginSet>, Vec<Finding>> {
+        PluginSet::new(uses).map(|set| Arc::new(set.with_request_checks(Arc::new(checks)))).map_err(|error| {
             let culprit = match &error {
                 InvalidPluginSet::Glob { plugin, .. }
                 | InvalidPluginSet::DuplicatePlugin { plugin }
@@ -217,6 +252,18 @@ fn skip_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
         named.raw.name, fault.reason, fault.message
     );
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
+    let message = format!(
+        "plugin `{}` cannot be loaded, so the routes that select it are closed ({}): {}",
+        named.raw.name, fault.reason, fault.message
+    );
+    locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+fn handles_requests(plugin: &LoadedPlugin) -> bool {
+    plugin.contracts().contains(&Contract::Request)
 }
 
 fn locate(named: &NamedPlugin, finding: Finding) -> Finding {

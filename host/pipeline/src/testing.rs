@@ -136,6 +136,7 @@ pub fn rendered(text: &str) -> Rendered {
         units: 0,
         failed_units: BTreeSet::new(),
         owners: None,
+        modules: Arc::default(),
     }
 }
 

@@ -56,7 +56,7 @@ impl Request {
                     }
                     to_check = Some(path.clone());
                 }
-                Contract::TemplateFilter => panic!("protocol v1 does not support template filters"),
+                Contract::TemplateFilter | Contract::Request => panic!("protocol v1 supports only validators"),
             }
             let kind = if is_config { FileKind::Config } else { FileKind::General };
             files.insert(path.clone(), File::new(path, kind, content));

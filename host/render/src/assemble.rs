@@ -163,6 +163,7 @@ pub(crate) fn assemble(
         units,
         failed_units,
         owners: Some(Arc::new(owners)),
+        modules: compiled.filters.request_checks().map(|checks| checks.modules()).unwrap_or_default(),
     })
 }
 

@@ -22,6 +22,7 @@ use crate::{
     failure::Cause,
     filters, functions,
     http::{self, Http},
+    request_check,
     resources::{Haproxy, Resources},
     sensitive::Declared,
     sink,
@@ -103,6 +104,7 @@ pub(crate) fn compile(set: TemplateSet, filters: Arc<dyn TemplateFilters>) -> Re
                 .hint("rename the filter in the plugin, or remove one of the two plugins"),
         );
     }
+    request_check::register(&mut env, filters.request_checks());
     add_context(&mut env, &set.extra_context, &mut findings);
     let mut write_access = set.write_access.clone();
     write_access.resolve_settings(&set.extra_context, &mut findings);

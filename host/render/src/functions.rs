@@ -54,6 +54,11 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
+    (
+        "declare_request_check",
+        "declare_request_check(check): validates and declares a check of the request host; returns `id` and \
+         `reads_body`, or `error`",
+    ),
     ("emit", "emit(collection, key=[], value=true): adds a value to a collection that later units can read"),
     ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
     ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
@@ -89,6 +94,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "{% call profile(from=, mode=, balance=) %}…{% endcall %}: declares a profile that is loaded even if unused",
     ),
     ("render_each", "render_each(snippet, items): renders the snippet once per item, as isolated units"),
+    ("request_plugin_secrets", "request_plugin_secrets(plugin): returns the Secrets that a request plugin is granted"),
     ("resource", "resource(manifest): declares a Kubernetes object that the controller applies and prunes"),
     (
         "result_of",

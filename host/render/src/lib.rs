@@ -33,6 +33,7 @@ mod profiles;
 mod quarantine;
 mod readers;
 mod records;
+mod request_check;
 mod resources;
 mod sensitive;
 mod session;

@@ -16,6 +16,7 @@ use crate::{
     compile::Names,
     failure,
     functions::path,
+    request_check,
     session::{SessionOutput, with},
 };
 
@@ -46,7 +47,8 @@ impl Declared {
             templates.insert(Arc::clone(&template.name));
         }
         let has_calls = names.templates().any(|template| {
-            template.source.split(|c: char| !c.is_ascii_alphabetic() && c != '_').any(|word| word == "sensitive")
+            let mut words = template.source.split(|c: char| !c.is_ascii_alphabetic() && c != '_');
+            words.any(|word| word == "sensitive" || word == request_check::DECLARE)
         });
         Self { known: SensitivePaths { paths: Arc::new(paths), templates: Arc::new(templates) }, has_calls }
     }

@@ -18,6 +18,7 @@
 pub mod artifacts;
 pub mod cluster;
 pub mod helm;
+pub mod request_plugin;
 pub mod tls;
 pub mod usage;
 
@@ -27,6 +28,7 @@ mod command;
 mod curl;
 mod echo;
 mod fault;
+mod guide;
 mod haproxy;
 mod http;
 mod length;
@@ -47,6 +49,7 @@ pub use command::CommandOutput;
 pub use curl::Curl;
 pub use echo::Echo;
 pub use fault::{STEPS, Victim};
+pub use guide::Guide;
 pub use haproxy::{HaproxyBuild, ProcessTable, builds};
 pub use http::{Connection, HttpResponse, get};
 pub use length::is_long_run;

@@ -188,9 +188,14 @@ impl Shop {
 
     /// Adds a built-in plugin to the configuration.
     pub fn add_plugin(&self, name: &str) -> Result<()> {
+        self.add_plugin_with(name, &json!({ "module": { "builtin": { "name": name } } }))
+    }
+
+    /// Creates or replaces a plugin, and adds it to the configuration.
+    pub fn add_plugin_with(&self, name: &str, spec: &serde_json::Value) -> Result<()> {
         let plugin = json!({
             "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin",
-            "metadata": { "name": name, "namespace": "haptic" }, "spec": { "module": { "builtin": { "name": name } } },
+            "metadata": { "name": name, "namespace": "haptic" }, "spec": spec,
         });
         self.apply(&format!("plugin-{name}"), &[plugin])?;
         self.add_reference("plugins", json!({ "name": name }))

@@ -20,6 +20,7 @@ use crate::{
     check::{Cancellation, CheckMessage, CheckRequest, CheckResult, NameResolution},
     compiled::CompiledConfig,
     quarantine::RejectedUnit,
+    request_checks::without_checks,
 };
 
 /// Maximum number of rounds that exclude the units HAProxy rejects in both states and render again.
@@ -179,8 +180,8 @@ impl Admission {
         let (renderer, now) = (&review.compiled.pipeline.renderer, self.clock.now());
         let validators = &review.compiled.pipeline.validators;
         let reports = |rendered: &Rendered| match phase {
-            ValidatorPhase::Auxiliary => validators.validate_auxiliary(&rendered.files, now),
-            ValidatorPhase::Output => validators.validate_output(&rendered.files, now),
+            ValidatorPhase::Auxiliary => validators.validate_auxiliary(&without_checks(&rendered.files), now),
+            ValidatorPhase::Output => validators.validate_output(&without_checks(&rendered.files), now),
         };
         let issues = validator_issues(&reports(after), after, renderer);
         if issues.is_empty() {

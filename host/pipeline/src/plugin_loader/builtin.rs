@@ -43,9 +43,9 @@ impl BuiltinPlugin {
     }
 
     fn load(&self) -> Result<Arc<PluginSet>, String> {
-        let (state, plugin) = self.loader.load_one(&builtin_plugin(self.name, None), &[], false);
+        let (state, module) = self.loader.load_one(&builtin_plugin(self.name, None), &[], false);
         state.progress.map_err(|error| error.message)?;
-        let uses = plugin.map(|plugin| PluginUse { plugin, validators: Vec::new() });
+        let uses = module.map(|module| PluginUse { plugin: module.plugin, validators: Vec::new() });
         PluginSet::new(uses.into_iter().collect()).map(Arc::new).map_err(|error| error.to_string())
     }
 }

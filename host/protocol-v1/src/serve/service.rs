@@ -32,7 +32,7 @@ impl Service {
     ///
     /// Panics if `contract` is not a validator contract that the plugin exports.
     pub fn new(plugin: Arc<LoadedPlugin>, contract: Contract, clock: Clock) -> Self {
-        assert!(contract != Contract::TemplateFilter && plugin.contracts().contains(&contract), "not a validator");
+        assert!(contract.is_validator() && plugin.contracts().contains(&contract), "not a validator");
         Self { plugin, contract, clock }
     }
 

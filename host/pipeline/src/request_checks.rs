@@ -1,0 +1,172 @@
+//! Turns a template's description of a request check into the file that the request host loads.
+
+mod plugin;
+
+use std::{borrow::Cow, collections::BTreeMap, ops::Bound, sync::Arc};
+
+use haptic_api::PluginReason;
+use haptic_model::{
+    Digest, File, FileKind, FilePath, FileSet, RequestModules,
+    ports::{DeclaredCheck, RequestChecks},
+};
+use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
+use haptic_request_checks::{
+    jwt::Jwt,
+    oidc::Oidc,
+    rate_limit::{RateLimit, Store},
+};
+pub(crate) use plugin::{RequestPlugin, validate_request};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+const JWT_TIMEOUT_MS: u64 = 3000;
+const OIDC_TIMEOUT_MS: u64 = 5000;
+const RATE_LIMIT_TIMEOUT_MS: u64 = 250;
+const ID_DIGITS: usize = 16;
+/// The size of the settings and Secrets of one check. Every pod stores a copy of them for each check.
+const MAX_INPUT_BYTES: usize = 64 << 10;
+
+/// The checks of one configuration: the native ones and those of its plugins.
+#[derive(Default)]
+pub(crate) struct CheckCatalog {
+    plugins: BTreeMap<Arc<str>, Result<RequestPlugin, PluginReason>>,
+    modules: RequestModules,
+}
+
+/// The argument of the template function `declare_request_check`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Description {
+    tenant: String,
+    owner: String,
+    kind: Kind,
+    plugin: Option<String>,
+    settings: Option<Map<String, Value>>,
+    secrets: Option<Secrets>,
+    allowed_urls: Option<Vec<String>>,
+    on_failure: Option<FailureMode>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Kind {
+    Jwt,
+    Oidc,
+    RateLimit,
+    Plugin,
+}
+
+/// The error of an untagged enum quotes no value.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "`secrets` must be a map of strings, or a list of pairs of strings")]
+enum Secrets {
+    Map(BTreeMap<String, String>),
+    Pairs(Vec<(String, String)>),
+}
+
+/// Returns the files that validator plugins get. Those of checks have Secrets, and HAProxy does not read them.
+pub(crate) fn without_checks(files: &FileSet) -> Cow<'_, FileSet> {
+    let following = files.range::<_, str>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
+    let mut others = Cow::Borrowed(files);
+    for (path, _) in following.take_while(|(path, _)| path.as_str().starts_with(CHECKS_DIRECTORY)) {
+        others.to_mut().remove(path);
+    }
+    others
+}
+
+// === impl CheckCatalog ===
+
+impl CheckCatalog {
+    pub(crate) fn add(&mut self, plugin: RequestPlugin) {
+        Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), plugin.module.clone());
+        self.plugins.insert(plugin.loaded.name().clone(), Ok(plugin));
+    }
+
+    pub(crate) fn add_failure(&mut self, name: Arc<str>, reason: PluginReason) {
+        self.plugins.insert(name, Err(reason));
+    }
+
+    /// Reports only the reason of a failure, because tenants read the error and the plugin's source is the operator's.
+    fn plugin(&self, name: &str) -> Result<&RequestPlugin, String> {
+        match self.plugins.get(name) {
+            Some(Ok(plugin)) => Ok(plugin),
+            Some(Err(reason)) => {
+                Err(format!("the plugin `{name}` is not ready ({reason}); the status of its HAProxyPlugin has details"))
+            }
+            None => Err(format!(
+                "there is no request plugin `{name}`; the operator must list it in spec.plugins of the configuration"
+            )),
+        }
+    }
+
+    fn spec(&self, description: Description) -> Result<CheckSpec, String> {
+        let Description { tenant, owner, kind, plugin, settings, secrets, allowed_urls, on_failure } = description;
+        let urls = allowed_urls.unwrap_or_default();
+        let (kind, timeout_ms) = match (kind, plugin) {
+            (Kind::Jwt, None) => (CheckKind::Jwt { urls }, JWT_TIMEOUT_MS),
+            (Kind::Oidc, None) => (CheckKind::Oidc { urls }, OIDC_TIMEOUT_MS),
+            (Kind::RateLimit, None) => (CheckKind::RateLimit, RATE_LIMIT_TIMEOUT_MS),
+            (Kind::Plugin, Some(name)) => {
+                let plugin = self.plugin(&name)?;
+                (CheckKind::Plugin(plugin.spec.clone()), plugin.timeout_ms)
+            }
+            _ => return Err("a check names a plugin exactly if its kind is `plugin`".to_owned()),
+        };
+        let secrets = match secrets {
+            None => BTreeMap::new(),
+            Some(Secrets::Map(secrets)) => secrets,
+            Some(Secrets::Pairs(pairs)) => pairs.into_iter().collect(),
+        };
+        let (settings, on_failure) = (settings.unwrap_or_default().into(), on_failure.unwrap_or(FailureMode::Deny));
+        Ok(CheckSpec { tenant, owner, kind, settings, secrets, timeout_ms, on_failure })
+    }
+
+    /// Runs the code with which the request host loads the check.
+    fn validate(&self, spec: &CheckSpec) -> Result<(), String> {
+        let settings = spec.settings.to_string();
+        let secret_bytes: usize = spec.secrets.iter().map(|(name, value)| name.len() + value.len()).sum();
+        if settings.len() + secret_bytes > MAX_INPUT_BYTES {
+            return Err(format!("the settings and Secrets are larger than {} KiB", MAX_INPUT_BYTES >> 10));
+        }
+        let result = match &spec.kind {
+            CheckKind::Jwt { .. } => Jwt::new(spec).map(drop),
+            CheckKind::Oidc { .. } => Oidc::new(spec).map(drop),
+            CheckKind::RateLimit => RateLimit::new(spec, Store::default()).map(drop),
+            CheckKind::Plugin(plugin) => return self.plugin(&plugin.name)?.validate(&settings, &spec.secrets),
+        };
+        result.map_err(|error| error.to_string())
+    }
+}
+
+impl RequestChecks for CheckCatalog {
+    fn declare(&self, description: Value) -> Result<DeclaredCheck, String> {
+        let spec = self.spec(serde_json::from_value(description).map_err(|error| error.to_string())?)?;
+        self.validate(&spec)?;
+        let id = identify(&spec);
+        let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
+        let content = serde_json::to_vec(&spec).expect("a check is valid JSON");
+        let file = File { sensitive: true, ..File::new(path, FileKind::General, content) };
+        let reads_body = matches!(&spec.kind, CheckKind::Plugin(plugin) if plugin.body_bytes > 0);
+        Ok(DeclaredCheck { id, reads_body, file })
+    }
+
+    fn granted_secrets(&self, plugin: &str) -> Vec<String> {
+        self.plugin(plugin).map(|plugin| plugin.secrets.clone()).unwrap_or_default()
+    }
+
+    fn modules(&self) -> RequestModules {
+        Arc::clone(&self.modules)
+    }
+}
+
+/// Leaves out the Secrets and the module, so that a change of those replaces only the file and no map entry.
+fn identify(spec: &CheckSpec) -> String {
+    let kind = match &spec.kind {
+        CheckKind::Jwt { .. } => json!("jwt"),
+        CheckKind::Oidc { .. } => json!("oidc"),
+        CheckKind::RateLimit => json!("rate-limit"),
+        CheckKind::Plugin(plugin) => json!([plugin.name, plugin.body_bytes]),
+    };
+    let identity = json!([spec.tenant, spec.owner, kind, spec.settings, spec.timeout_ms, spec.on_failure]);
+    Digest::of(identity.to_string().as_bytes()).to_string()[..ID_DIGITS].to_owned()
+}

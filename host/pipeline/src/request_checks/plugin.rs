@@ -1,0 +1,77 @@
+//! A loaded plugin that handles requests, with the operator's limits and grants.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use haptic_api::{HAProxyPluginSpec, PartialBody, PluginRequest};
+use haptic_model::Digest;
+use haptic_plugin_host::LoadedPlugin;
+use haptic_request::{Grants, PluginSpec};
+use haptic_request_checks::http::HttpClient;
+use parking_lot::Mutex;
+use serde_json::Value;
+
+const MIN_TIMEOUT: Duration = Duration::from_millis(1);
+const MAX_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_RESULTS: usize = 4096;
+
+pub(crate) struct RequestPlugin {
+    pub(super) loaded: Arc<LoadedPlugin>,
+    pub(super) module: Bytes,
+    pub(super) spec: PluginSpec,
+    pub(super) timeout_ms: u64,
+    /// The granted Secrets, as `NAME` or `NAMESPACE/NAME`.
+    pub(super) secrets: Vec<String>,
+    /// The result of `configure` by the digest of the settings. It may be slow, and every route of a policy needs it.
+    results: Mutex<HashMap<Digest, Result<(), String>>>,
+}
+
+/// Checks what the schema of `spec.request` cannot express.
+pub(crate) fn validate_request(request: &PluginRequest) -> Result<(), String> {
+    if !(MIN_TIMEOUT..=MAX_TIMEOUT).contains(&request.timeout.get()) {
+        return Err("spec.request.timeout must be from 1ms to 5s".to_owned());
+    }
+    HttpClient::new(&request.grants.urls).map(drop).map_err(|error| format!("spec.request.grants.urls: {error}"))
+}
+
+impl RequestPlugin {
+    pub(crate) fn new(loaded: Arc<LoadedPlugin>, module: Bytes, manifest: &HAProxyPluginSpec) -> Self {
+        let PluginRequest { timeout, body_bytes, partial_body, grants } = manifest.request.clone().unwrap_or_default();
+        let spec = PluginSpec {
+            name: loaded.name().to_string(),
+            module: loaded.digest().to_string(),
+            config: Value::Object(manifest.config.clone()).to_string(),
+            memory_bytes: manifest.limits.memory.get(),
+            grants: Grants { clock: grants.clock, random: grants.random, urls: grants.urls },
+            body_bytes,
+            accepts_partial_body: partial_body == PartialBody::Inspect,
+        };
+        let timeout_ms = u64::try_from(timeout.get().as_millis()).unwrap_or(u64::MAX);
+        Self { loaded, module, spec, timeout_ms, secrets: grants.secrets, results: Mutex::default() }
+    }
+
+    /// Checks that the plugin accepts the settings, and that it is granted the Secrets, whose keys are `GRANT/KEY`.
+    pub(super) fn validate(&self, settings: &str, secrets: &BTreeMap<String, String>) -> Result<(), String> {
+        let name = &self.spec.name;
+        let is_granted = |secret: &str| self.secrets.iter().any(|grant| grant == secret);
+        if let Some(key) = secrets.keys().find(|key| !key.rsplit_once('/').is_some_and(|(it, _)| is_granted(it))) {
+            return Err(format!("the plugin `{name}` has no grant for the Secret `{key}`"));
+        }
+        let digest = Digest::of(settings.as_bytes());
+        if let Some(result) = self.results.lock().get(&digest) {
+            return result.clone();
+        }
+        let result = self.loaded.validate_settings(&self.spec.config, settings);
+        let result = result.map_err(|error| format!("`{name}`: {error}"));
+        let mut results = self.results.lock();
+        if results.len() >= MAX_RESULTS {
+            results.clear();
+        }
+        results.insert(digest, result.clone());
+        result
+    }
+}
