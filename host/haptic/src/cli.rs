@@ -21,6 +21,7 @@ use crate::{
     probe::ProbeOptions,
     rbac::RbacOptions,
     render::RenderOptions,
+    request_host::RequestHostOptions,
     request_test::SandboxCommand,
     run::RunOptions,
     validate::ValidateOptions,
@@ -106,6 +107,9 @@ pub(crate) enum Command {
         /// The check request, as serialized by the parent process
         order: String,
     },
+    /// Run the checks of requests for the agent
+    #[command(hide = true)]
+    RequestHost(RequestHostOptions),
     /// Run a process of the sandbox for request assertions
     #[command(hide = true, subcommand)]
     TestSandbox(SandboxCommand),

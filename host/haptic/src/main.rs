@@ -26,6 +26,7 @@ mod probe;
 mod process_metrics;
 mod rbac;
 mod render;
+mod request_host;
 mod request_test;
 mod run;
 mod stop;
@@ -122,6 +123,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::CheckJail { order } => {
             haptic_haproxy::check::start_for_parent(&order).context("reporting the check to the parent process")
         }
+        Command::RequestHost(options) => options.run(),
         Command::TestSandbox(command) => command.run(),
         Command::Version => {
             output::print(&format!("haptic {}\n", env!("CARGO_PKG_VERSION")));

@@ -1,0 +1,69 @@
+//! One check with its deadline and its queue.
+
+use std::{
+    panic::AssertUnwindSafe,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures_util::FutureExt as _;
+use haptic_plugin_host::request::validate_decision;
+use haptic_request::{Check, CheckSpec, Decision, Request};
+use tokio::{sync::Semaphore, time::timeout_at};
+
+use crate::{
+    failure::Failure,
+    plugin::PluginCheck,
+    report::CheckReport,
+    tenant::{CHECK_QUEUE_BYTES, MIN_REQUEST_BYTES, Tenant},
+};
+
+pub(crate) struct LoadedCheck {
+    pub(crate) spec: Arc<CheckSpec>,
+    pub(crate) report: Arc<CheckReport>,
+    /// An error if the check was rejected.
+    pub(crate) runner: Result<Runner, Failure>,
+    tenant: Arc<Tenant>,
+    /// One permit for each byte of the requests that wait or run.
+    queue: Semaphore,
+}
+
+pub(crate) enum Runner {
+    Native(Box<dyn Check>),
+    Plugin(Arc<PluginCheck>),
+}
+
+// === impl LoadedCheck ===
+
+impl LoadedCheck {
+    pub(crate) fn new(
+        spec: Arc<CheckSpec>,
+        report: Arc<CheckReport>,
+        runner: Result<Runner, Failure>,
+        tenant: Arc<Tenant>,
+    ) -> Self {
+        Self { spec, report, runner, tenant, queue: Semaphore::new(CHECK_QUEUE_BYTES) }
+    }
+
+    pub(crate) async fn decide(&self, request: &Arc<Request>, bytes: usize, now: Instant) -> Result<Decision, Failure> {
+        let runner = self.runner.as_ref().map_err(Failure::clone)?;
+        let tenant_queue = match runner {
+            Runner::Native(_) => &self.tenant.native_queue,
+            Runner::Plugin(_) => &self.tenant.plugin_queue,
+        };
+        let bytes = u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
+        let _in_check = self.queue.try_acquire_many(bytes).map_err(|_| Failure::Overloaded)?;
+        let _in_tenant = tenant_queue.try_acquire_many(bytes).map_err(|_| Failure::Overloaded)?;
+        let deadline = now + Duration::from_millis(self.spec.timeout_ms);
+        match runner {
+            Runner::Plugin(plugin) => plugin.decide(request, deadline).await,
+            Runner::Native(check) => {
+                let checking = AssertUnwindSafe(check.check(request)).catch_unwind();
+                let result = timeout_at(deadline.into(), checking).await.map_err(|_| Failure::Timeout)?;
+                let decision = result.map_err(|_| Failure::Panic)?.map_err(Failure::of)?;
+                validate_decision(&decision).map_err(|error| Failure::Error(error.to_string()))?;
+                Ok(decision)
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Executes the agent's commands, one at a time.
+
+use std::{
+    collections::HashMap,
+    env,
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
+    os::unix::net::UnixStream,
+    sync::Arc,
+};
+
+use haptic_plugin_host::request::{RequestEngine, RequestModule};
+use haptic_request::{
+    Check, CheckError, CheckKind, CheckSpec,
+    control::{Command, Reply},
+};
+use haptic_request_checks::{
+    jwt::Jwt,
+    oidc::Oidc,
+    rate_limit::{RateLimit, Store},
+};
+use haptic_util::ErrorChain;
+use prometheus_client::{encoding::text::encode_registry, registry::Registry};
+
+use crate::{
+    chain::Checks,
+    check::{LoadedCheck, Runner},
+    failure::Failure,
+    plugin::{PluginCheck, PluginRuntime},
+    report::Reports,
+    tenant::Tenant,
+};
+
+pub(crate) struct Control {
+    pub(crate) checks: Arc<Checks>,
+    engine: RequestEngine,
+    plugins: PluginRuntime,
+    store: Store,
+    modules: HashMap<String, RequestModule>,
+    tenants: HashMap<String, Arc<Tenant>>,
+    reports: Reports,
+    registry: Registry,
+}
+
+fn open_store(registry: &mut Registry) -> Store {
+    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+    let (url, password) = (variable("HAPTIC_RATE_LIMIT_STORE"), variable("HAPTIC_RATE_LIMIT_STORE_PASSWORD"));
+    Store::new(url.as_deref(), password.as_deref(), registry).unwrap_or_else(|error| {
+        tracing::error!(%error, "HAPTIC_RATE_LIMIT_STORE is invalid; shared rate limits apply per pod");
+        Store::new(None, None, registry).unwrap_or_default()
+    })
+}
+
+fn native(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Failure> {
+    Ok(Runner::Native(Box::new(check.map_err(Failure::of)?)))
+}
+
+// === impl Control ===
+
+impl Control {
+    pub(crate) fn new(engine: RequestEngine, plugins: PluginRuntime, mut registry: Registry) -> Self {
+        let reports = Reports::new(&mut registry);
+        Self {
+            checks: Arc::new(Checks::new(reports.missing())),
+            engine,
+            plugins,
+            store: open_store(&mut registry),
+            modules: HashMap::new(),
+            tenants: HashMap::new(),
+            reports,
+            registry,
+        }
+    }
+
+    /// Returns when the agent closes the socket.
+    pub(crate) fn serve(mut self, mut agent: &UnixStream) -> io::Result<()> {
+        let runtime = self.plugins.event_loop.handle().clone();
+        let _context = runtime.enter();
+        let mut input = BufReader::new(agent);
+        loop {
+            let mut line = Vec::new();
+            if input.read_until(b'\n', &mut line)? == 0 {
+                return Ok(());
+            }
+            // The parser's message could quote a Secret.
+            let command = serde_json::from_slice(&line).map_err(|_| io::Error::other("a command is invalid"))?;
+            let mut reply = serde_json::to_vec(&self.execute(command, &mut input)?)?;
+            reply.push(b'\n');
+            agent.write_all(&reply)?;
+        }
+    }
+
+    fn execute(&mut self, command: Command, input: &mut BufReader<&UnixStream>) -> io::Result<Reply> {
+        let result = match command {
+            Command::AddModule { sha256, bytes } => {
+                let mut module = Vec::new();
+                input.take(bytes).read_to_end(&mut module)?;
+                self.add_module(sha256, &module)
+            }
+            Command::RemoveModule { sha256 } => {
+                self.modules.remove(&sha256);
+                Ok(())
+            }
+            Command::SetCheck { id, spec } => self.set_check(id, spec.into()),
+            Command::RemoveCheck { id } => {
+                self.checks.replace(id, None);
+                Ok(())
+            }
+            Command::Listen => {
+                self.checks.set_ready();
+                Ok(())
+            }
+            Command::Metrics => return self.metrics().map(Reply::Metrics),
+        };
+        Ok(result.map_or_else(Reply::Rejected, |()| Reply::Done))
+    }
+
+    fn add_module(&mut self, sha256: String, bytes: &[u8]) -> Result<(), String> {
+        if !self.modules.contains_key(&sha256) {
+            let module = self.engine.compile(bytes).map_err(|error| ErrorChain(&error).to_string())?;
+            if module.digest().to_string() != sha256 {
+                return Err(format!("the module does not have the SHA-256 {sha256}"));
+            }
+            self.modules.insert(sha256, module);
+        }
+        Ok(())
+    }
+
+    fn set_check(&mut self, id: String, spec: Arc<CheckSpec>) -> Result<(), String> {
+        if self.checks.get(&id).is_some_and(|check| check.spec == spec && check.runner.is_ok()) {
+            return Ok(());
+        }
+        // With one thread more than a check can use, a looping plugin leaves one for the tenant's other checks.
+        let threads = self.plugins.instances_per_check + 1;
+        let tenant = self.tenants.entry(spec.tenant.clone());
+        let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(threads))));
+        let runner = self.runner(&spec, &tenant);
+        let result = runner.as_ref().map(drop).map_err(Failure::to_string);
+        let report = self.reports.of(&spec);
+        self.checks.replace(id, Some(LoadedCheck::new(spec, report, runner, tenant)));
+        result
+    }
+
+    fn runner(&self, spec: &CheckSpec, tenant: &Arc<Tenant>) -> Result<Runner, Failure> {
+        match &spec.kind {
+            CheckKind::Jwt { .. } => native(Jwt::new(spec)),
+            CheckKind::Oidc { .. } => native(Oidc::new(spec)),
+            CheckKind::RateLimit => native(RateLimit::new(spec, self.store.clone())),
+            CheckKind::Plugin(plugin) => {
+                let missing = || Failure::Error(format!("the module of the plugin {} is not loaded", plugin.name));
+                let module = self.modules.get(&plugin.module).ok_or_else(missing)?.clone();
+                let check = PluginCheck::start(&self.plugins, module, Arc::clone(tenant), spec, plugin)?;
+                Ok(Runner::Plugin(Arc::new(check)))
+            }
+        }
+    }
+
+    fn metrics(&mut self) -> io::Result<String> {
+        self.tenants.retain(|_, tenant| Arc::strong_count(tenant) > 1);
+        self.reports.prune();
+        let mut text = String::new();
+        encode_registry(&mut text, &self.registry).map_err(io::Error::other)?;
+        Ok(text)
+    }
+}

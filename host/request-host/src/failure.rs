@@ -1,0 +1,25 @@
+//! The reasons why a check has no decision.
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("the deadline passed")]
+    Timeout,
+    #[error("too many requests are waiting for the check, or for the checks of its namespace")]
+    Overloaded,
+    #[error("the body is longer than the plugin reads")]
+    BodyTooLarge,
+    #[error("the request host has no memory for another instance; give the HAProxy container more")]
+    NoMemory,
+    #[error("the check panicked; report this as a bug")]
+    Panic,
+    #[error("{0}")]
+    Error(String),
+}
+
+// === impl Failure ===
+
+impl Failure {
+    pub(crate) fn of(error: impl std::error::Error) -> Self {
+        Self::Error(haptic_util::ErrorChain(&error).to_string())
+    }
+}

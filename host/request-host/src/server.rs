@@ -1,0 +1,122 @@
+//! Serves HAProxy's connections. Each frame gets its own task, so a slow check does not delay the frames after it.
+
+use std::{io, sync::Arc, time::Instant};
+
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{UnixListener, UnixStream},
+    sync::mpsc,
+};
+
+use crate::{
+    chain::{Call, Checks},
+    message,
+    report::LogLimit,
+    spop::{self, Frame, FrameId},
+};
+
+const READ_BYTES: usize = 16 << 10;
+/// The number of acknowledgements that wait for one write. HAProxy sends at most 20 frames ahead by default.
+const PENDING_ACKS: usize = 32;
+
+static CONNECTION_ERRORS: LogLimit = LogLimit::new();
+static OVERSIZED_RESULTS: LogLimit = LogLimit::new();
+
+struct Connection {
+    stream: UnixStream,
+    checks: Arc<Checks>,
+    max_frame_bytes: usize,
+    acks: mpsc::Sender<Vec<u8>>,
+}
+
+pub(crate) async fn serve(listener: UnixListener, checks: Arc<Checks>) {
+    haptic_util::accept_until(listener, std::future::pending(), |stream, _| {
+        let checks = Arc::clone(&checks);
+        async move {
+            if !checks.is_ready() {
+                return;
+            }
+            let (acks, pending) = mpsc::channel(PENDING_ACKS);
+            // Other errors mean that HAProxy has closed the connection.
+            if let Err(error) = (Connection { stream, checks, max_frame_bytes: 0, acks }).run(pending).await
+                && error.kind() == io::ErrorKind::InvalidData
+                && let Some(suppressed) = CONNECTION_ERRORS.admit()
+            {
+                tracing::warn!(%error, suppressed, "the request host closed a connection from HAProxy");
+            }
+        }
+    })
+    .await;
+}
+
+async fn answer(checks: &Checks, id: FrameId, call: Call, max_frame_bytes: usize) -> Vec<u8> {
+    let (started, mut log) = (Instant::now(), String::with_capacity(64));
+    let verdict = checks.run(call, &mut log).await;
+    let ack = message::acknowledge(id, &verdict, &log, started.elapsed());
+    if ack.frame_bytes() > max_frame_bytes {
+        if let Some(suppressed) = OVERSIZED_RESULTS.admit() {
+            tracing::warn!(
+                checks = log,
+                max_frame_bytes,
+                suppressed,
+                "the headers and the body of a request's checks do not fit into HAProxy's buffer; raise tune.bufsize"
+            );
+        }
+        return message::reject(id);
+    }
+    ack.finish()
+}
+
+// === impl Connection ===
+
+impl Connection {
+    async fn run(mut self, mut pending: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
+        let (mut input, mut acks) = (Vec::new(), Vec::new());
+        loop {
+            input.reserve(READ_BYTES);
+            tokio::select! {
+                biased;
+                _ = pending.recv_many(&mut acks, PENDING_ACKS) => {
+                    self.stream.write_all(&acks.concat()).await?;
+                    acks.clear();
+                }
+                count = self.stream.read_buf(&mut input) => {
+                    if count? == 0 {
+                        return Ok(());
+                    }
+                    let Some(parsed) = self.dispatch(&input).await? else { return Ok(()) };
+                    input.drain(..parsed);
+                }
+            }
+        }
+    }
+
+    /// Handles the complete frames of `input`, and returns their length. Returns `None` if HAProxy disconnects.
+    async fn dispatch(&mut self, input: &[u8]) -> io::Result<Option<usize>> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let mut parsed = 0;
+        while let Some((frame, length)) = spop::parse(&input[parsed..]).map_err(invalid)? {
+            parsed += length;
+            match frame {
+                Frame::Hello { max_frame_bytes } => {
+                    self.max_frame_bytes = max_frame_bytes;
+                    self.stream.write_all(&spop::hello(max_frame_bytes)).await?;
+                }
+                Frame::Disconnect => return self.stream.write_all(&spop::disconnect()).await.map(|()| None),
+                Frame::Notify { id, arguments } => {
+                    // The connection also carries the requests of other tenants, so it stays open.
+                    let call = message::read_call(&arguments, length);
+                    let (checks, acks, limit) = (Arc::clone(&self.checks), self.acks.clone(), self.max_frame_bytes);
+                    tokio::spawn(async move {
+                        let ack = match call {
+                            Ok(call) => answer(&checks, id, call, limit).await,
+                            Err(_) => message::reject(id),
+                        };
+                        let _ = acks.send(ack).await;
+                    });
+                }
+            }
+        }
+        Ok(Some(parsed))
+    }
+}
