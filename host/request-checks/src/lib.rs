@@ -1,5 +1,11 @@
 //! The first-party checks of the request host.
 
+mod cache;
+mod claims;
+pub mod http;
 pub mod jwt;
 pub mod oidc;
+mod provider;
 pub mod rate_limit;
+mod response;
+mod token;

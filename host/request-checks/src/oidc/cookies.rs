@@ -1,0 +1,180 @@
+//! Reads and writes the encrypted cookies of one check on one host.
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use haptic_request::{CheckError, HeaderEdit, Headers, Request};
+use ring::{
+    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    hkdf::{HKDF_SHA256, Prk, Salt},
+    rand::{SecureRandom as _, SystemRandom},
+};
+
+use crate::{
+    cache::{CacheKey, cache_key},
+    response::header,
+};
+
+/// Browsers keep 4,096 bytes for a cookie's name and value.
+const CHUNK_BYTES: usize = 3800;
+const SESSION_COOKIES: [&str; 3] = ["0", "1", "2"];
+const SALT_BYTES: usize = 24;
+const TAG_BYTES: usize = 16;
+/// The largest session that fits into the cookies, after its number of chunks.
+pub(super) const MAX_SESSION_BYTES: usize = (SESSION_COOKIES.len() * CHUNK_BYTES - 1) / 4 * 3 - SALT_BYTES - TAG_BYTES;
+const LOGIN: &str = "login-";
+pub(super) const LOGIN_SECONDS: u64 = 15 * 60;
+/// Unfinished logins must not make the requests too large.
+const MAX_LOGIN_BYTES: usize = 4096;
+
+/// The key of a check's cookies. Every pod derives the same one.
+pub(super) struct CookieKey {
+    secret: Prk,
+    /// Separates the cookies of several policies on one host.
+    name: String,
+}
+
+/// The cookies of one request.
+pub(super) struct Cookies<'a> {
+    key: &'a CookieKey,
+    host: String,
+    prefix: String,
+    is_secure: bool,
+    /// The check's cookies, without the prefix of their names.
+    own: Vec<(&'a str, &'a str)>,
+    others: Vec<&'a [u8]>,
+}
+
+pub(super) fn random<const N: usize>() -> Result<[u8; N], CheckError> {
+    let mut bytes = [0; N];
+    SystemRandom::new().fill(&mut bytes).map_err(|_| CheckError::Unavailable("no random numbers".to_owned()))?;
+    Ok(bytes)
+}
+
+// === impl CookieKey ===
+
+impl CookieKey {
+    /// `identity` is a digest of everything that a session is bound to, except for the host.
+    pub(super) fn new(secret: &str, identity: &CacheKey) -> Self {
+        let name: String = identity[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+        Self { secret: Salt::new(HKDF_SHA256, identity).extract(secret.as_bytes()), name }
+    }
+}
+
+// === impl Cookies ===
+
+impl<'a> Cookies<'a> {
+    pub(super) fn new(key: &'a CookieKey, request: &'a Request, host: &str) -> Self {
+        let is_secure = request.scheme == "https";
+        // Browsers do not let other hosts or plain HTTP set a cookie with the prefix `__Host-`.
+        let prefix = format!("{}haptic-{}-", if is_secure { "__Host-" } else { "" }, key.name);
+        let (mut own, mut others) = (Vec::new(), Vec::new());
+        let pairs = request.header_values("cookie").flat_map(|value| value.split(|byte| *byte == b';'));
+        for pair in pairs.map(<[u8]>::trim_ascii).filter(|pair| !pair.is_empty()) {
+            match pair.strip_prefix(prefix.as_bytes()) {
+                Some(rest) => own.extend(str::from_utf8(rest).ok().and_then(|rest| rest.split_once('='))),
+                None => others.push(pair),
+            }
+        }
+        Self { key, host: host.to_owned(), prefix, is_secure, own, others }
+    }
+
+    /// Returns the edit that hides the check's cookies from the backend.
+    pub(super) fn hide(&self) -> HeaderEdit {
+        if self.others.is_empty() {
+            return HeaderEdit::Remove("cookie".to_owned());
+        }
+        HeaderEdit::Set("cookie".to_owned(), self.others.join(b"; ".as_slice()))
+    }
+
+    pub(super) fn session(&self) -> Option<Vec<u8>> {
+        let (count, first) = self.get(SESSION_COOKIES[0])?.split_at_checked(1)?;
+        let mut text = first.to_owned();
+        for name in SESSION_COOKIES.get(1..count.parse().ok()?)? {
+            text.push_str(self.get(name)?);
+        }
+        self.open("session", &text)
+    }
+
+    /// `session` must not be larger than [`MAX_SESSION_BYTES`].
+    pub(super) fn set_session(&self, session: &[u8], seconds: u64) -> Result<Headers, CheckError> {
+        let sealed = self.seal("session", session)?;
+        // With the count, a chunk that remains from a larger session is harmless.
+        let count = (sealed.len() + 1).div_ceil(CHUNK_BYTES);
+        let text = format!("{count}{sealed}");
+        let chunks = SESSION_COOKIES.iter().zip(text.as_bytes().chunks(CHUNK_BYTES));
+        let unused = SESSION_COOKIES.iter().skip(count).filter(|name| self.get(name).is_some());
+        let set = chunks.map(|(name, chunk)| self.set(name, &String::from_utf8_lossy(chunk), seconds));
+        Ok(set.chain(unused.map(|name| self.set(name, "", 0))).collect())
+    }
+
+    pub(super) fn clear_session(&self) -> Headers {
+        SESSION_COOKIES.iter().map(|name| self.set(name, "", 0)).collect()
+    }
+
+    /// Returns the login that this browser began with `state`.
+    pub(super) fn login(&self, state: &str) -> Option<Vec<u8>> {
+        self.open(&format!("{LOGIN}{state}"), self.get(&login_name(state))?)
+    }
+
+    /// Gives each login its own cookie, so that several tabs can log in at once, and removes the oldest ones.
+    pub(super) fn set_login(&self, state: &str, login: &[u8]) -> Result<Headers, CheckError> {
+        let sealed = self.seal(&format!("{LOGIN}{state}"), login)?;
+        let mut headers = vec![self.set(&login_name(state), &sealed, LOGIN_SECONDS)];
+        let mut bytes = sealed.len();
+        // Browsers send the oldest cookie first.
+        for (name, value) in self.own.iter().rev().filter(|(name, _)| is_login_name(name)).take(32) {
+            bytes += self.prefix.len() + name.len() + value.len();
+            if bytes > MAX_LOGIN_BYTES {
+                headers.push(self.set(name, "", 0));
+            }
+        }
+        Ok(headers)
+    }
+
+    pub(super) fn clear_login(&self, state: &str) -> (String, Vec<u8>) {
+        self.set(&login_name(state), "", 0)
+    }
+
+    fn get(&self, name: &str) -> Option<&'a str> {
+        self.own.iter().find(|(it, _)| *it == name).map(|(_, value)| *value)
+    }
+
+    fn set(&self, name: &str, value: &str, seconds: u64) -> (String, Vec<u8>) {
+        let (prefix, secure) = (&self.prefix, if self.is_secure { "; Secure" } else { "" });
+        // With `Strict`, the browser would send no cookie when it returns from the provider.
+        header(
+            "set-cookie",
+            format!("{prefix}{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"),
+        )
+    }
+
+    fn seal(&self, purpose: &str, plain: &[u8]) -> Result<String, CheckError> {
+        let salt = random::<SALT_BYTES>()?;
+        let mut sealed = plain.to_vec();
+        self.cipher(purpose, &salt)
+            .and_then(|(key, nonce)| key.seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed).ok())
+            .ok_or_else(|| CheckError::Unavailable("cannot encrypt a cookie".to_owned()))?;
+        Ok(URL_SAFE_NO_PAD.encode([salt.as_slice(), &sealed].concat()))
+    }
+
+    fn open(&self, purpose: &str, text: &str) -> Option<Vec<u8>> {
+        let mut bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+        let (salt, sealed) = bytes.split_at_mut_checked(SALT_BYTES)?;
+        let (key, nonce) = self.cipher(purpose, salt)?;
+        Some(key.open_in_place(nonce, Aad::empty(), sealed).ok()?.to_vec())
+    }
+
+    /// Derives a key for a single value. Anyone can make the check encrypt, so random nonces under one key could repeat.
+    fn cipher(&self, purpose: &str, salt: &[u8]) -> Option<(LessSafeKey, Nonce)> {
+        let context = [self.prefix.as_bytes(), self.host.as_bytes(), b"\0", purpose.as_bytes(), b"\0", salt];
+        let key = UnboundKey::from(self.key.secret.expand(&context, &AES_256_GCM).ok()?);
+        Some((LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12])))
+    }
+}
+
+fn login_name(state: &str) -> String {
+    format!("{LOGIN}{}", URL_SAFE_NO_PAD.encode(&cache_key(&[state.as_bytes()])[..6]))
+}
+
+fn is_login_name(name: &str) -> bool {
+    name.strip_prefix(LOGIN).is_some_and(|id| id.len() == 8 && URL_SAFE_NO_PAD.decode(id).is_ok())
+}

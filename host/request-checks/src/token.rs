@@ -1,0 +1,109 @@
+//! Verifies signed tokens against a key set.
+
+mod crypto;
+mod keys;
+
+use jsonwebtoken::{Algorithm, Validation, errors::ErrorKind};
+use serde_json::Value;
+
+pub(crate) use self::keys::KeySet;
+use crate::claims::Claims;
+
+/// How far the issuer's clock may differ.
+pub(crate) const LEEWAY_SECONDS: u64 = 30;
+/// Limits the work for a token that names no key.
+const MAX_KEYS_TRIED: usize = 8;
+
+/// What every token of a check must have.
+pub(crate) struct TokenRules {
+    /// One for each algorithm, because a `Validation` cannot mix kinds of keys.
+    validations: Vec<Validation>,
+}
+
+/// The reason why a token is invalid. The text goes to the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum InvalidToken {
+    #[error("the token is malformed or unsigned")]
+    Malformed,
+    #[error("the token's algorithm is not allowed")]
+    Algorithm,
+    #[error("the token's key is unknown")]
+    UnknownKey,
+    #[error("the token's signature is invalid")]
+    Signature,
+    #[error("the token has expired")]
+    Expired,
+    #[error("the token is not valid yet")]
+    Early,
+    #[error("the token is from another issuer")]
+    Issuer,
+    #[error("the token is for another audience")]
+    Audience,
+    #[error("the token lacks exp, iss or aud")]
+    Incomplete,
+}
+
+// === impl TokenRules ===
+
+impl TokenRules {
+    pub(crate) fn new(issuer: &str, audiences: &[String], algorithms: &[Algorithm]) -> Self {
+        crypto::install();
+        let validation = |algorithm: &Algorithm| {
+            let mut validation = Validation::new(*algorithm);
+            validation.set_issuer(&[issuer]);
+            validation.set_audience(audiences);
+            validation.set_required_spec_claims(&["exp", "iss", "aud"]);
+            validation.validate_nbf = true;
+            validation.leeway = LEEWAY_SECONDS;
+            validation
+        };
+        Self { validations: algorithms.iter().map(validation).collect() }
+    }
+
+    /// Returns the token's claims. Keys and URLs in the token's own header are never used.
+    pub(crate) fn verify(&self, token: &[u8], keys: &KeySet) -> Result<Claims, InvalidToken> {
+        let header = jsonwebtoken::decode_header(token).map_err(|_| InvalidToken::Malformed)?;
+        let validation = self.validations.iter().find(|it| it.algorithms == [header.alg]);
+        let validation = validation.ok_or(InvalidToken::Algorithm)?;
+        let mut error = InvalidToken::UnknownKey;
+        for key in keys.candidates(header.alg, header.kid.as_deref()).take(MAX_KEYS_TRIED) {
+            match jsonwebtoken::decode::<Claims>(token, key, validation).map_err(|error| error.into_kind().into()) {
+                // The library also accepts a list of issuers.
+                Ok(data) if data.claims.get("iss").is_some_and(Value::is_string) => return Ok(data.claims),
+                Ok(_) => return Err(InvalidToken::Issuer),
+                Err(InvalidToken::Signature) => error = InvalidToken::Signature,
+                Err(other) => return Err(other),
+            }
+        }
+        Err(error)
+    }
+
+    /// Returns whether an unverified token names the issuer and has not expired. No key would make any other valid.
+    pub(crate) fn is_plausible(&self, token: &[u8]) -> bool {
+        jsonwebtoken::dangerous::insecure_decode_claims::<Claims>(token).is_ok_and(|claims| {
+            let issuer = claims.get("iss").and_then(Value::as_str).unwrap_or_default();
+            self.validations.iter().filter_map(|it| it.iss.as_ref()).any(|issuers| issuers.contains(issuer))
+                && expiry(&claims).saturating_add(LEEWAY_SECONDS) >= jsonwebtoken::get_current_timestamp()
+        })
+    }
+}
+
+/// Returns `exp` in Unix seconds, or 0.
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+pub(crate) fn expiry(claims: &Claims) -> u64 {
+    claims.get("exp").and_then(Value::as_f64).map_or(0, |seconds| seconds as u64)
+}
+
+impl From<ErrorKind> for InvalidToken {
+    fn from(kind: ErrorKind) -> Self {
+        match kind {
+            ErrorKind::InvalidSignature => Self::Signature,
+            ErrorKind::ExpiredSignature => Self::Expired,
+            ErrorKind::ImmatureSignature => Self::Early,
+            ErrorKind::InvalidIssuer => Self::Issuer,
+            ErrorKind::InvalidAudience => Self::Audience,
+            ErrorKind::MissingRequiredClaim(_) => Self::Incomplete,
+            _ => Self::Malformed,
+        }
+    }
+}

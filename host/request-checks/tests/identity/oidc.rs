@@ -1,0 +1,287 @@
+use std::sync::Arc;
+
+use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
+use haptic_request_checks::oidc::Oidc;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::{
+    backend_header, eventually, merged,
+    provider::{Behaviour, Provider},
+    request, response_headers, spec, status,
+};
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+
+/// A browser's cookies, oldest first.
+#[derive(Clone, Default)]
+struct Browser(Vec<(String, String)>);
+
+fn policy(issuer: &str, changes: &Value) -> CheckSpec {
+    let settings = json!({
+        "issuer": issuer, "client_id": "shop", "scopes": ["email"], "redirect_path": "/callback",
+        "logout_path": "/logout", "claim_headers": [["x-user", "sub"]], "forward_token": true, "session_seconds": 3600,
+    });
+    spec(CheckKind::Oidc { urls: vec![issuer.to_owned()] }, merged(settings, changes), &[("client-secret", SECRET)])
+}
+
+async fn start() -> (Provider, Oidc, Browser) {
+    let provider = Provider::start().await;
+    let oidc = Oidc::new(&policy(&provider.url, &json!({}))).unwrap();
+    (provider, oidc, Browser::default())
+}
+
+fn location(decision: &Decision) -> &str {
+    response_headers(decision, "location")[0]
+}
+
+impl Browser {
+    fn request(&self, target: &str) -> Request {
+        let cookies: Vec<_> = self.0.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        request(target, &[("accept", "text/html"), ("cookie", &cookies.join("; "))])
+    }
+
+    async fn open(&mut self, oidc: &Oidc, target: &str) -> Result<Decision, CheckError> {
+        let decision = oidc.check(&self.request(target)).await?;
+        for line in response_headers(&decision, "set-cookie") {
+            assert!(line.len() <= 4096 && line.starts_with("__Host-"), "{line}");
+            assert!(line.ends_with("; HttpOnly; SameSite=Lax; Secure"), "{line}");
+            assert_eq!(response_headers(&decision, "cache-control"), ["no-store"]);
+            let (name, value) = line.split(';').next().unwrap().split_once('=').unwrap();
+            self.0.retain(|(it, _)| it != name);
+            if !line.contains("Max-Age=0;") {
+                self.0.push((name.to_owned(), value.to_owned()));
+            }
+        }
+        Ok(decision)
+    }
+
+    async fn status(&mut self, oidc: &Oidc, target: &str) -> u16 {
+        self.open(oidc, target).await.map_or(503, |decision| status(&decision))
+    }
+
+    /// Returns the target of the callback.
+    async fn begin_login(&mut self, provider: &Provider, oidc: &Oidc, target: &str) -> String {
+        provider.authorize(location(&self.open(oidc, target).await.unwrap()))
+    }
+
+    async fn log_in(&mut self, provider: &Provider, oidc: &Oidc) -> u16 {
+        let callback = self.begin_login(provider, oidc, "/").await;
+        self.status(oidc, &callback).await
+    }
+}
+
+#[tokio::test]
+async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host() {
+    let (provider, oidc, mut browser) = start().await;
+    assert_eq!(browser.log_in(&provider, &oidc).await, 303);
+    assert_eq!(browser.0.len(), 1);
+    assert_eq!(backend_header(&browser.open(&oidc, "/").await.unwrap(), "cookie"), None);
+    browser.0.push(("cart".to_owned(), "7".to_owned()));
+    let same = || policy(&provider.url, &json!({}));
+    let decision = browser.open(&Oidc::new(&same()).unwrap(), "/").await.unwrap();
+    let headers = ["cookie", "x-user", "authorization"].map(|name| backend_header(&decision, name).unwrap());
+    assert_eq!(headers, ["cart=7", "ada", "Bearer access-1"]);
+
+    let mut other_secret = same();
+    other_secret.secrets.insert("session-secret".to_owned(), SECRET.to_uppercase());
+    for other in [
+        CheckSpec { tenant: "other".to_owned(), ..same() },
+        CheckSpec { owner: "Ingress/login".to_owned(), ..same() },
+        policy(&provider.url, &json!({ "client_id": "other" })),
+        other_secret,
+    ] {
+        // The cookie gets the name that the other check reads.
+        let (other, mut renamed) = (Oidc::new(&other).unwrap(), Browser::default());
+        renamed.open(&other, "/").await.unwrap();
+        renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
+        assert_eq!(renamed.status(&other, "/").await, 303);
+    }
+    let other_host = Request { authority: "blog.example".to_owned(), ..browser.request("/") };
+    assert_eq!(status(&oidc.check(&other_host).await.unwrap()), 303);
+    let (name, value) = browser.0[0].clone();
+    let changed = format!("{}{}{}", &value[..60], if &value[60..61] == "A" { "B" } else { "A" }, &value[61..]);
+    for value in [&changed, &value[..value.len() - 4], &value.replacen('1', "0", 1), "", "1", "9a", "é"] {
+        assert_eq!(Browser(vec![(name.clone(), value.to_owned())]).status(&oidc, "/").await, 303);
+    }
+
+    let stricter = policy(&provider.url, &json!({ "required_claims": [["groups", "admins"]] }));
+    assert_eq!(browser.status(&Oidc::new(&stricter).unwrap(), "/").await, 403);
+    let shorter = Oidc::new(&policy(&provider.url, &json!({ "session_seconds": 1 }))).unwrap();
+    eventually(async || (browser.status(&shorter, "/").await == 303).then_some(())).await;
+}
+
+#[tokio::test]
+async fn only_navigations_are_redirected_and_they_return_to_their_own_host() {
+    let (provider, oidc, mut browser) = start().await;
+    for request in [
+        request("/", &[("accept", "*/*")]),
+        request("/", &[("accept", "text/html"), ("sec-fetch-mode", "cors")]),
+        Request { method: "POST".to_owned(), ..browser.request("/") },
+    ] {
+        let decision = oidc.check(&request).await.unwrap();
+        assert_eq!((status(&decision), response_headers(&decision, "set-cookie").len()), (401, 0));
+    }
+    for authority in ["", "shop.example@other.example", "other.example/a", "shop.example:port"] {
+        let request = Request { authority: authority.to_owned(), ..browser.request("/") };
+        assert_eq!(status(&oidc.check(&request).await.unwrap()), 400);
+    }
+
+    let long = format!("/search?{}", "a".repeat(3000));
+    let mut tabs = Vec::new();
+    for (target, expected) in [
+        ("/cart?item=1%202", "/cart?item=1%202"),
+        ("//other.example/", "//other.example/"),
+        ("/\\other.example/", "//other.example/"),
+        ("@other.example", "/"),
+        (&long, "/search"),
+    ] {
+        tabs.push((browser.begin_login(&provider, &oidc, target).await, expected));
+    }
+    for (callback, expected) in tabs {
+        assert_eq!(location(&browser.open(&oidc, &callback).await.unwrap()), format!("https://shop.example{expected}"));
+    }
+
+    let mut browser = Browser::default();
+    for _ in 0..50 {
+        browser.open(&oidc, "/").await.unwrap();
+    }
+    assert!(browser.request("/").header_values("cookie").all(|value| value.len() < 4200));
+}
+
+#[tokio::test]
+async fn a_callback_needs_this_browsers_login_and_a_valid_id_token() {
+    let (provider, oidc, mut browser) = start().await;
+    let callback = browser.begin_login(&provider, &oidc, "/").await;
+    let mut other = Browser::default();
+    other.begin_login(&provider, &oidc, "/").await;
+    assert_eq!(other.status(&oidc, &callback).await, 400);
+    for (target, expected) in [
+        (callback.replace("state=", "state=x"), 400),
+        (format!("{callback}&state=x"), 400),
+        (callback.replace("iss=", "iss=x"), 400),
+        (callback.replace("iss=", "other="), 400),
+        (callback.replace("code=", "error=access_denied&other="), 403),
+    ] {
+        assert_eq!(browser.clone().status(&oidc, &target).await, expected, "{target}");
+    }
+    assert_eq!(provider.requests("/token"), 0);
+    assert_eq!(browser.clone().status(&oidc, &callback).await, 303);
+    assert_eq!(browser.status(&oidc, &callback).await, 400);
+
+    for claims in [
+        json!({ "nonce": "other" }),
+        json!({ "nonce": null }),
+        json!({ "aud": "other" }),
+        json!({ "aud": ["shop", "other"] }),
+        json!({ "azp": "other" }),
+        json!({ "iss": "https://other.example" }),
+        json!({ "exp": 1 }),
+        json!({ "sub": "" }),
+    ] {
+        provider.behaviour().claims = claims.clone();
+        assert_eq!(browser.log_in(&provider, &oidc).await, 503, "{claims}");
+    }
+}
+
+#[tokio::test]
+async fn large_tokens_fill_up_to_three_cookies() {
+    let (provider, oidc, mut browser) = start().await;
+    provider.behaviour().claims = json!({ "groups": "g".repeat(9000) });
+    assert_eq!(browser.clone().log_in(&provider, &oidc).await, 503);
+    let mut small = Browser::default();
+    let callback = small.begin_login(&provider, &oidc, "/").await;
+
+    provider.behaviour().claims = json!({ "groups": "g".repeat(8000) });
+    let long = browser.begin_login(&provider, &oidc, &"/a".repeat(1000)).await;
+    assert_eq!(location(&browser.open(&oidc, &long).await.unwrap()), "https://shop.example/");
+    assert_eq!((browser.status(&oidc, "/").await, browser.0.len()), (0, 3));
+
+    provider.behaviour().claims = json!({});
+    browser.0.extend(small.0);
+    browser.open(&oidc, &callback).await.unwrap();
+    assert_eq!((browser.status(&oidc, "/").await, browser.0.len()), (0, 1));
+}
+
+#[tokio::test]
+async fn parallel_and_late_requests_use_a_rotating_refresh_token_once() {
+    let (provider, oidc, mut browser) = start().await;
+    let oidc = Arc::new(oidc);
+    provider.behaviour().tokens = json!({ "expires_in": 1 });
+    browser.log_in(&provider, &oidc).await;
+    provider.behaviour().tokens = json!({});
+    eventually(async || {
+        let mut requests = JoinSet::new();
+        for _ in 0..20 {
+            let (oidc, mut browser) = (oidc.clone(), browser.clone());
+            requests.spawn(async move { browser.open(&oidc, "/").await.unwrap() });
+        }
+        let decisions = requests.join_all().await;
+        let is_old = |it: &&Decision| backend_header(it, "authorization") != Some("Bearer access-2");
+        (decisions.iter().filter(is_old).count() == 0).then_some(())
+    })
+    .await;
+    assert_eq!(response_headers(&browser.open(&oidc, "/").await.unwrap(), "set-cookie").len(), 1);
+    assert_eq!(response_headers(&browser.open(&oidc, "/").await.unwrap(), "set-cookie").len(), 0);
+    assert_eq!(provider.requests("/token"), 2);
+}
+
+#[tokio::test]
+async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
+    let status_after = async |tokens: Value, change: fn(&mut Behaviour)| {
+        let (provider, oidc, mut browser) = start().await;
+        provider.behaviour().tokens = tokens;
+        browser.log_in(&provider, &oidc).await;
+        change(&mut provider.behaviour());
+        eventually(async || Some(browser.status(&oidc, "/").await).filter(|status| *status != 0)).await
+    };
+    let statuses = tokio::join!(
+        status_after(json!({ "expires_in": 1, "refresh_token": null }), |_| ()),
+        status_after(json!({ "expires_in": 1 }), |provider| provider.refresh_token = None),
+        status_after(json!({ "expires_in": 1 }), |provider| provider.is_down = true),
+        status_after(json!({ "expires_in": 1 }), |provider| provider.claims = json!({ "sub": "eve" })),
+    );
+    assert_eq!(statuses, (303, 303, 503, 503));
+}
+
+#[tokio::test]
+async fn a_logout_revokes_the_refresh_token_and_works_without_the_provider() {
+    let (provider, oidc, mut browser) = start().await;
+    browser.log_in(&provider, &oidc).await;
+    let mut cross_site = browser.request("/logout");
+    cross_site.headers.push(("sec-fetch-site".to_owned(), b"cross-site".to_vec()));
+    assert_eq!(status(&oidc.check(&cross_site).await.unwrap()), 403);
+
+    let mut copy = browser.clone();
+    let decision = browser.open(&oidc, "/logout").await.unwrap();
+    assert!(location(&decision).starts_with(&format!("{}/logout?client_id=shop&id_token_hint=ey", provider.url)));
+    assert!(browser.0.is_empty() && provider.behaviour().refresh_token.is_none());
+
+    provider.behaviour().is_down = true;
+    let restarted = Oidc::new(&policy(&provider.url, &json!({}))).unwrap();
+    assert_eq!(copy.status(&restarted, "/").await, 0);
+    assert_eq!((copy.status(&restarted, "/logout").await, copy.0.len()), (200, 0));
+}
+
+#[test]
+fn invalid_settings_are_rejected_without_a_runtime() {
+    let issuer = "https://id.example";
+    let mut weak = policy(issuer, &json!({}));
+    weak.secrets.insert("client-secret".to_owned(), "short".to_owned());
+    assert!(Oidc::new(&weak).is_err());
+    weak.secrets.insert("session-secret".to_owned(), SECRET.to_owned());
+    assert!(Oidc::new(&weak).is_ok());
+    for changes in [
+        json!({ "issuer": "https://other.example" }),
+        json!({ "issuer": "https://id.example/?a" }),
+        json!({ "client_id": "" }),
+        json!({ "scopes": ["a b"] }),
+        json!({ "redirect_path": "/logout" }),
+        json!({ "redirect_path": "callback" }),
+        json!({ "redirect_path": "/a/../b" }),
+        json!({ "logout_path": "/a?b" }),
+        json!({ "session_seconds": 0 }),
+    ] {
+        assert!(Oidc::new(&policy(issuer, &changes)).is_err(), "{changes}");
+    }
+}
