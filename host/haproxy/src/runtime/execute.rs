@@ -24,6 +24,9 @@ use crate::{
 const MAX_DUPLICATES: usize = 64;
 /// Maximum number of deletions per request. Each deletion pauses all threads of the worker.
 const MAX_DELETIONS: usize = 50;
+/// The response to `del backend` starts with the thread's earlier messages, and may be truncated before its result.
+/// Repeating the command shows whether the backend is gone, which the agent must know before it reuses the name.
+const DELETION_REPEATS: usize = 3;
 
 /// The line numbers of a crt-list in the worker, by certificate and names.
 type LineNumbers = HashMap<String, BTreeSet<u32>>;
@@ -92,11 +95,27 @@ pub(crate) async fn try_delete(
         });
     }
     let longest = commands.iter().map(String::len).max().unwrap_or_default();
-    let mut responses = Vec::with_capacity(commands.len());
-    for chunk in commands.chunks((BATCH_BYTES / (longest + 1)).clamp(1, MAX_DELETIONS)) {
-        responses.extend(client.send(chunk, None).await?);
+    let size = (BATCH_BYTES / (longest + 1)).clamp(1, MAX_DELETIONS);
+    let mut states = Vec::with_capacity(commands.len());
+    for (deletions, commands) in deletions.chunks(size).zip(commands.chunks(size)) {
+        let mut result = send_deletions(client, deletions, commands).await;
+        for _ in 0..DELETION_REPEATS {
+            if matches!(result, Err(RuntimeError::Rejected { .. } | RuntimeError::Unframed { .. })) {
+                result = send_deletions(client, deletions, commands).await;
+            }
+        }
+        states.extend(result?);
     }
-    let results = deletions.iter().zip(&commands).zip(&responses);
+    Ok(states)
+}
+
+async fn send_deletions(
+    client: &RuntimeClient,
+    deletions: &[Deletion],
+    commands: &[String],
+) -> Result<Vec<DeletionState>, RuntimeError> {
+    let responses = client.send(commands, None).await?;
+    let results = deletions.iter().zip(commands).zip(&responses);
     results
         .map(|((deletion, command), response)| {
             deletion_state(deletion, response).ok_or_else(|| response.to_error(command))
@@ -123,11 +142,7 @@ fn deletion_state(deletion: &Deletion, response: &RuntimeResponse) -> Option<Del
     if waiting.iter().any(|text| last.starts_with(text)) || response.text.contains("still has") {
         return Some(DeletionState::Waiting);
     }
-    if response.failed() {
-        return Some(DeletionState::Stuck);
-    }
-    // The notice was truncated before its last line. The next attempt shows whether the backend is gone.
-    (matches!(deletion, Deletion::Backend { .. })).then_some(DeletionState::Waiting)
+    response.failed().then_some(DeletionState::Stuck)
 }
 
 // === impl Run ===

@@ -1,7 +1,7 @@
 //! Sizes around each limit of the runtime API. Up to a limit, the change is applied completely; beyond it, the diff
 //! requires a reload.
 
-use haptic_haproxy::runtime::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, REQUEST_BYTES};
+use haptic_haproxy::runtime::{BATCH_BYTES, COMMAND_WORDS, CRT_LIST_WORDS, Deletion, DeletionState, REQUEST_BYTES};
 use haptic_model::{Keyword, Verdict};
 
 use crate::{
@@ -188,6 +188,32 @@ fn smaller_buffer_causes_an_error_rather_than_truncation() {
                 let expected: Vec<_> = build.map(MAP).iter().map(|(key, value)| format!("{key} {value}")).collect();
                 assert_eq!(worker.entries(&format!("show map {MAP}")), expected, "{version}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_deleted_backend_is_reported_as_gone_after_any_amount_of_earlier_messages() {
+    let worker = Worker::load(VERSIONS[2], &frontend("  bind unix@http.sock\n"));
+    let names: Vec<_> = (0..12).map(|number| format!("shop_pool_80:zone:{number}")).collect();
+    let run = |command: String| worker.show(&command);
+    for count in 1..names.len() {
+        for name in &names[..=count] {
+            run(format!("add backend {name} from base"));
+        }
+        for name in &names[1..=count] {
+            run(format!("add server {name}/s 127.0.0.1:1"));
+            run(format!("enable server {name}/s"));
+        }
+        // Each of these leaves a message for the next `del backend`.
+        for name in &names[1..=count] {
+            run(format!("disable server {name}/s"));
+        }
+        let backend = |name: &String| Deletion::Backend { name: name.clone(), profile: None };
+        assert_eq!(worker.try_delete(&[backend(&names[0])]), [DeletionState::Gone], "{count}");
+        for name in &names[1..=count] {
+            let server = Deletion::Server { backend: name.clone(), server: "s".to_owned(), keywords: None };
+            assert_eq!(worker.try_delete(&[server, backend(name)]), [DeletionState::Gone; 2], "{count}");
         }
     }
 }

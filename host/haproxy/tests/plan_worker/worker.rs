@@ -11,7 +11,7 @@ use std::{
 
 use haptic_haproxy::{
     plan::{Diff, Inventory},
-    runtime::{DeletionState, RuntimeClient, RuntimeError},
+    runtime::{Deletion, DeletionState, RuntimeClient, RuntimeError},
 };
 use haptic_model::{MinorVersion, Op, Verdict};
 
@@ -102,10 +102,13 @@ impl Worker {
     pub(crate) fn execute(&self, ops: &[Op]) -> Result<(), RuntimeError> {
         let deferred = self.runtime.block_on(self.client.execute(ops, self.directory.path()))?.deferred;
         self.until("removed servers and backends are deleted", || {
-            let states = self.runtime.block_on(self.client.try_delete(&deferred)).unwrap();
-            states.iter().all(|state| *state == DeletionState::Gone)
+            self.try_delete(&deferred).iter().all(|state| *state == DeletionState::Gone)
         });
         Ok(())
+    }
+
+    pub(crate) fn try_delete(&self, deletions: &[Deletion]) -> Vec<DeletionState> {
+        self.runtime.block_on(self.client.try_delete(deletions)).unwrap()
     }
 
     pub(crate) fn show(&self, command: &str) -> String {
