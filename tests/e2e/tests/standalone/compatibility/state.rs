@@ -118,7 +118,9 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     workspace
         .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
     workspace.write_manifest("config.yaml", &read(&fixture("manifests/config.yaml"))?)?;
-    eventually("traffic on the new endpoint", async || served_by("/api").await.filter(|name| name == "new-api")).await;
+    // The state has no compiled plugins, so the first render waits for the compiler.
+    let is_new = async || served_by("/api").await.filter(|name| name == "new-api");
+    within(Duration::from_mins(2), "traffic on the new endpoint", is_new).await;
     check_password(release).await?;
     load.wait_for_requests(100).await;
     load.finish().await.assert_clean();
