@@ -60,6 +60,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
          `reads_body`, or `error`",
     ),
     ("emit", "emit(collection, key=[], value=true): adds a value to a collection that later units can read"),
+    (
+        "emitted_anywhere",
+        "emitted_anywhere(collection): returns whether anything emits into the collection, even later in the render",
+    ),
     ("encode_url_path", "encode_url_path(path): percent-encodes non-ASCII characters"),
     ("fail", "fail(message, reason=, hint=): skips the enclosing part or unit with this message"),
     (
@@ -125,6 +129,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("render_each", unit::render_each);
     env.add_function("hook", snippet::hook);
     env.add_function("emit", values::emit);
+    env.add_function("emitted_anywhere", values::emitted_anywhere);
     env.add_function("collected", values::collected);
     env.add_function("collected_keys", values::collected_keys);
     env.add_function("bind", bind::bind);

@@ -91,10 +91,25 @@ pub(crate) struct SessionOutput {
     pub(crate) units: Vector<Arc<UnitOutput>>,
 }
 
-/// Renders the main template and every file template.
+/// Renders the main template and every file template, and again if `emitted_anywhere` gave a wrong answer.
 pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
+    let first = run_once(compiled, inputs, memo)?;
+    if memo.values.correct_assumptions().is_none() {
+        return Ok(first);
+    }
+    drop(first);
+    let second = run_once(compiled, inputs, memo)?;
+    let Some(collection) = memo.values.correct_assumptions() else { return Ok(second) };
+    let message = format!("whether anything emits into collection `{collection}` depends on `emitted_anywhere`");
+    let finding =
+        Finding::error(FindingCode::TemplateFailed, message).hint("emit regardless of that function's result");
+    Err(RenderError { findings: vec![finding] })
+}
+
+fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
     let mut taken = std::mem::take(memo);
     taken.begin(compiled.id, inputs);
+    let records = Records { emissions: taken.values.assumed.clone(), ..Records::default() };
     let session = Session {
         inputs: inputs.clone(),
         memo: taken,
@@ -105,7 +120,7 @@ pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Resu
         unit_count: 0,
         filters: compiled.filters.session(),
         filter_cache: FilterCache::default(),
-        frames: vec![Frame::default()],
+        frames: vec![Frame { records, ..Frame::default() }],
     };
     CURRENT.with_borrow_mut(|current| *current = Some(session));
     let rendered = render_templates(compiled);

@@ -4,6 +4,7 @@
 //! *settles* it, which removes the values of units that the render has not produced, and *seals* it, which makes any
 //! later `emit` an error. Every reader therefore sees the final content, and there are no cycles.
 
+mod anywhere;
 mod collection;
 mod collections;
 mod data;
@@ -18,6 +19,7 @@ use minijinja::{
     value::{Kwargs, Rest},
 };
 
+pub(crate) use anywhere::emitted_anywhere;
 pub(crate) use collections::{Collections, Emission};
 pub(crate) use key::{Key, Part, sort_key};
 pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};

@@ -22,6 +22,8 @@ pub(crate) struct Collections {
     writers: HashMap<Arc<str>, Writer>,
     /// Set while units of a cached snippet are evaluated without running the snippet.
     pub(super) replay: Option<Replay>,
+    /// The emissions with which the next render starts, for `emitted_anywhere`.
+    pub(crate) assumed: Vec<Emission>,
 }
 
 /// One call of `emit`.
@@ -89,6 +91,10 @@ impl Collections {
             self.list.push(Collection::new(Arc::clone(name)));
             self.list.len() - 1
         })
+    }
+
+    pub(super) fn find(&self, name: &str) -> Option<&Collection> {
+        self.ids.get(name).map(|id| &self.list[*id])
     }
 
     pub(super) fn get(&self, id: CollectionId) -> &Collection {

@@ -1,0 +1,38 @@
+//! `emitted_anywhere`, which reads a collection ahead of the units that emit into it.
+//!
+//! A render assumes the answer of the previous one, and is repeated if that was wrong. The assumption is a value in a
+//! companion collection, so that its readers are tracked like any others.
+
+use std::sync::Arc;
+
+use minijinja::{Error, Value};
+
+use super::{Collections, Data, Emission, Key, View, read};
+
+const COMPANION_PREFIX: &str = "@anywhere/";
+
+/// Returns whether the collection has a value at the end of the render.
+pub(crate) fn emitted_anywhere(collection: &str) -> Result<bool, Error> {
+    Ok(read(&format!("{COMPANION_PREFIX}{collection}").into(), View::Keys, &[])?.is_true())
+}
+
+impl Collections {
+    /// Sets the assumptions to the result of a finished render. Returns the name of a collection for which it was wrong.
+    pub(crate) fn correct_assumptions(&mut self) -> Option<Arc<str>> {
+        let (mut assumed, mut wrong) = (Vec::new(), None);
+        for companion in self.ids().map(|id| self.get(id)) {
+            let Some(name) = companion.name.strip_prefix(COMPANION_PREFIX) else { continue };
+            let is_emitted = self.find(name).is_some_and(|collection| !collection.values.is_empty());
+            if is_emitted {
+                let data = Data::copy(&Value::from(true)).expect("a Boolean is plain data");
+                let key = Arc::new(Key(Box::default()));
+                assumed.push(Emission { collection: Arc::clone(&companion.name), key, data });
+            }
+            if is_emitted == companion.values.is_empty() {
+                wrong = Some(name.into());
+            }
+        }
+        self.assumed = assumed;
+        wrong
+    }
+}
