@@ -5,3 +5,38 @@ metadata:
   name: route-access
 spec:
   revision: "1"
+  extraContext:
+    request_checks:
+      allowed_urls: []
+    firewall_agents: {}
+  extraContextSchema:
+    request_checks:
+      description: "`allowed_urls` lists the URL prefixes of the identity providers that `jwt` and `oidc` policies may use."
+      type: object
+      properties:
+        allowed_urls:
+          type: array
+          maxItems: 256
+          items: {type: string, maxLength: 2048, pattern: "^https?://[^/?#@ ]+(/[^?# ]*)?$"}
+    firewall_agents:
+      description: The SPOE agents of web application firewalls, by name. The option `firewall` selects one of their applications.
+      type: object
+      propertyNames: {pattern: "^[a-z0-9][a-z0-9-]{0,31}$"}
+      additionalProperties:
+        type: object
+        required: [address, applications]
+        properties:
+          address:
+            description: The agent's IP address or full DNS name, with its port.
+            type: string
+            pattern: "^(?:[A-Za-z0-9.-]{1,253}|\\[[0-9A-Fa-f:.]{2,45}\\]):[0-9]{1,5}$"
+          applications:
+            description: The names of the agent's rule sets that routes may select.
+            type: array
+            minItems: 1
+            items: {type: string, pattern: "^[a-z0-9][a-z0-9_-]{0,62}$"}
+          timeout: {description: How long the agent may take for a request. The default is 2 s., type: string, format: haproxy-duration}
+          partial_body:
+            description: "`Reject` (the default) gives 413 for a body that does not fit into HAProxy's buffer. `Inspect` sends its start."
+            type: string
+            enum: [Reject, Inspect]
