@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, iter::repeat};
 
-use route_model::{CLOSED_BACKEND, Fragments, Target, text};
+use route_model::{CLOSED_BACKEND, Fragments, Restrictions, Target, Winner, text};
 use serde::Serialize;
 
 use crate::{
@@ -41,6 +41,8 @@ struct WeightedTarget {
     filters: Vec<String>,
     policies: Vec<String>,
     backend: Option<Backend>,
+    #[serde(skip)]
+    restrictions: Restrictions,
 }
 
 pub(crate) fn listener_routes(render: &mut Render<'_>, request: &Request) -> Vec<ListenerRoutes> {
@@ -112,8 +114,11 @@ fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], 
     let mut patterns = render.entry(ROUTES, root).map(|entry| of_line(render, &entry)).unwrap_or_default();
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|it| it.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
-    patterns.retain(|pattern| pattern.is_guarded || !prefix.is_guarded);
+    patterns.retain(|pattern| pattern.against_prefix(prefix) != Winner::Prefix);
     for pattern in &mut patterns {
+        if pattern.against_prefix(prefix) == Winner::Neither {
+            pattern.targets = vec![WeightedTarget::parse(render, 1, "haptic-ambiguous")];
+        }
         if !is_pointed_at(pattern) {
             pattern.conditions.push("a pattern that names the prefix matches too".to_owned());
         }
@@ -167,6 +172,17 @@ impl Candidate {
         })
     }
 
+    /// Returns who gets the requests that this pattern and a prefix both match.
+    fn against_prefix(&self, prefix: &Self) -> Winner {
+        match (self.targets.first(), prefix.targets.first()) {
+            (Some(own), _) if own.name == CLOSED_BACKEND || !prefix.is_guarded => Winner::Pattern,
+            (Some(own), Some(other)) if self.is_guarded && other.name != CLOSED_BACKEND => {
+                own.restrictions.against_prefix(&other.restrictions)
+            }
+            _ => Winner::Prefix,
+        }
+    }
+
     fn is_plain_tcp(&self) -> bool {
         self.entry.key.contains("||") && self.targets.iter().flat_map(|it| &it.backend).any(|it| it.mode == "tcp")
     }
@@ -182,11 +198,17 @@ impl WeightedTarget {
             if is_secret { name.to_owned() } else { format!("{name}={}", decode(value)) }
         };
         let parameters = fields.nth(1).unwrap_or_default().split('&');
+        let target = Target::decode(text).map(|(target, _)| target).unwrap_or_default();
         Self {
             name: name.to_owned(),
             weight,
-            filters: parameters.filter_map(|parameter| parameter.split_once('=')).map(describe).collect(),
-            policies: Target::decode(text).map(|(target, _)| words::of_policy(&target.policy)).unwrap_or_default(),
+            filters: parameters
+                .filter_map(|parameter| parameter.split_once('='))
+                .filter(|(name, _)| !name.starts_with("check"))
+                .map(describe)
+                .collect(),
+            policies: words::of_access(&target),
+            restrictions: Restrictions::of(&target),
             backend: render.backend(name),
         }
     }

@@ -1,21 +1,52 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
-use route_model::{Access, Block, Destination, Filters, Limits, Policy, Target};
+use route_model::{Access, Block, Check, Destination, Filters, Limits, Policy, Target};
 
 #[derive(Default)]
 struct Sentences(Vec<String>);
 
 pub(crate) fn describe(target: &Target) -> Vec<String> {
-    [of_policy(&target.policy), of_filters(&target.filters)].concat()
+    [of_access(target), of_filters(&target.filters)].concat()
 }
 
-pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
+/// Describes the policy and the checks, in the order in which they apply.
+pub(crate) fn of_access(target: &Target) -> Vec<String> {
+    let mut inner = target.policy.clone();
+    let is_outer = target.check_level() <= inner.guards.len();
+    let outer = if is_outer {
+        let guards = inner.guards.drain(..target.check_level()).collect();
+        Policy { guards, ..Policy::default() }
+    } else {
+        std::mem::take(&mut inner)
+    };
+    let mut checks = Sentences::default();
+    let (firewalls, own): (Vec<_>, Vec<_>) = target.checks.iter().partition(|check| check.is_firewall());
+    checks.add(own.iter().zip(1..), |(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
+    checks.add_if(target.checks.iter().any(|check| check.reads_body), "sends the start of the body to the checks");
+    checks.add_if(target.checks.iter().any(|check| check.is_optional), "continues if the checks fail");
+    checks.0.extend(of_policy(&inner));
+    checks.add(firewalls, |firewall| format!("sends the request to the firewall application {}", firewall.id));
+    [of_policy(&outer), checks.0].concat()
+}
+
+fn of_check(Check { id, name, .. }: &Check) -> String {
+    let action = match name.as_str() {
+        "jwt" => "requires a valid JWT".to_owned(),
+        "oidc" => "requires an OIDC login".to_owned(),
+        "rate-limit" => "applies a rate limit that all pods share".to_owned(),
+        _ => format!("runs the plugin {}", name.trim_start_matches("plugin:")),
+    };
+    format!("{action} (ID {id})")
+}
+
+fn of_policy(policy: &Policy) -> Vec<String> {
     // Without `..`, so that a new field needs words.
     let Policy {
         guards,
         addresses,
         address_header,
         basic,
+        api_key,
         auth,
         certificate,
         satisfy_any,
@@ -52,6 +83,7 @@ pub(crate) fn of_policy(policy: &Policy) -> Vec<String> {
     all.add(address_header, |name| format!("reads the client's address from the header {name}"));
     all.add(certificate, |it| format!("{} a client certificate", if it.required { "requires" } else { "requests" }));
     all.add(basic, |basic| format!("requires a password for the realm {}", basic.realm));
+    all.add(api_key, |key| format!("requires an API key in the header {}", key.header));
     all.add(auth, |auth| format!("requires the approval of {}", url(&auth.destination)));
     all.add_if(*satisfy_any, "admits a client that passes any one of these checks");
     all.add(limits, of_limits);

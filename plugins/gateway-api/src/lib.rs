@@ -41,6 +41,7 @@ impl TemplateFilters for GatewayApi {
         "haptic_gateway_policy" => translating(policies::offer): "Validates a BackendTLSPolicy.",
         "haptic_gateway_host_claims" => translating(route::parents::claim_hosts): "Claims the host names of a route.",
         "haptic_gateway_route" => translating(route::translate): "Translates a route of any kind.",
+        "haptic_gateway_patterns" => translating(route::patterns::report): "Compares its patterns with prefixes.",
         "haptic_gateway_shared_tenant" => translating(sharing::claims::of_tenant): "Claims hosts for a namespace.",
         "haptic_gateway_shared_route" => translating(sharing::claims::of_route): "Claims hosts on the shared ports.",
         "haptic_gateway_shared_ingress" => translating(sharing::claims::of_ingress): "Claims those of an Ingress.",

@@ -3,17 +3,18 @@
 mod access;
 mod backends;
 pub(crate) mod parents;
+pub(crate) mod patterns;
 mod policies;
 mod problems;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use route_model::{Match, Operator, Subject, Target, Test};
 use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{
     Metadata, Result, Stop, Translation, non_empty,
-    policies::{Attached, attached, report_use},
+    policies::{Attached, attached, report_use, uncovered_callback},
 };
 
 use self::{access::Access, parents::Attachment, problems::Problems};
@@ -56,6 +57,8 @@ pub(crate) struct Scope<'a> {
 struct Used {
     backends: BTreeSet<String>,
     policies: BTreeSet<String>,
+    /// The redirect path of each login, and whether a rule with that login takes it.
+    callbacks: BTreeMap<String, bool>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Vec<RuleRoutes>> {
@@ -91,6 +94,9 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
     used.policies.extend(route.policies.iter().map(|policy| policy.name.clone()));
     for policy in &used.policies {
         report_use(translation, policy, [namespace, route.kind, name], &sections);
+    }
+    for (path, _) in used.callbacks.iter().filter(|(_, is_covered)| !**is_covered) {
+        translation.warn(&uncovered_callback(path));
     }
     let entries: Vec<_> = parents.iter().filter(|it| it.problem.is_none()).map(|it| &it.entry).collect();
     for backend in used.backends {
@@ -169,6 +175,7 @@ impl Scope<'_> {
         mut matches: Vec<Match>,
         mut targets: Vec<Target>,
     ) -> Vec<RuleRoutes> {
+        self.publish_restrictions(translation, &matches, &targets);
         for (key, text) in Target::store_large(&mut targets) {
             translation.map_entry("routes.map", &key, &text);
         }

@@ -188,6 +188,7 @@ impl Translator<'_, '_> {
         let mut effect =
             self.scope.effect(self.translation, &self.rule.name, filtered, &self.output.matches, backend)?;
         self.output.is_restricted |= effect.is_restricted;
+        self.scope.add_callbacks(&effect, &self.output.matches);
         if let Some(problem) = &effect.closed {
             self.is_closed = true;
             self.output.blocked = Some(format!("{} is closed, because {problem}", self.field));

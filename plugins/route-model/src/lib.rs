@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod block;
+mod checks;
 mod filters;
 mod fragments;
 mod headers;
@@ -11,6 +12,7 @@ mod matching;
 pub mod pattern;
 mod policy;
 mod prefixes;
+mod restrictions;
 mod route;
 mod target;
 #[cfg(test)]
@@ -18,16 +20,18 @@ mod tests;
 pub mod text;
 
 pub use block::{Block, Location, LocationMatch, Rule};
+pub use checks::Check;
 pub use filters::Filters;
 pub use fragments::Fragments;
 pub use headers::{Header, HeaderNames, Headers};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use policy::{
-    Access, Affinity, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Guard, Limits,
-    Policy, Replacement, Replacements,
+    Access, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Guard,
+    Limits, Policy, Replacement, Replacements,
 };
 pub use prefixes::can_match_path;
 #[doc(hidden)]
 pub use regex_lite::Regex;
+pub use restrictions::{Restrictions, Winner};
 pub use route::{Candidate, MapEntry, Route, RouteEntries, TableFormat};
 pub use target::{CLOSED_BACKEND, StoredSettings, Target};

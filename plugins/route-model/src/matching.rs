@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Fragments, pattern, policy::is_default, text};
+use crate::{Fragments, pattern, policy::is_default, prefixes, text};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -99,6 +99,20 @@ impl Match {
         self.ignore_case || matches!(self.kind, PathType::Regex | PathType::Root)
     }
 
+    /// Returns false if no request for the path matches. A pattern that needs PCRE counts as matching.
+    pub fn may_take(&self, path: &str) -> bool {
+        let matches = |pattern: &str| crate::Regex::new(pattern).ok().is_none_or(|regex| regex.is_match(path));
+        let has_path = match (self.lookup().pattern, self.kind) {
+            (Some(pattern), _) => matches(&pattern.regex),
+            (None, PathType::Exact) => path == self.path,
+            (None, PathType::Prefix) => {
+                format!("{path}/").starts_with(&format!("{}/", self.path.trim_end_matches('/')))
+            }
+            (None, _) => path.starts_with(&self.path),
+        };
+        has_path && self.path_pattern().is_none_or(|pattern| matches(&format!("^(?:{pattern})$")))
+    }
+
     pub fn lookup(&self) -> Lookup {
         let (path, literal) = (&self.path, text::word_prefix(&self.path, "/_~-"));
         let pattern =
@@ -134,8 +148,13 @@ impl Match {
     }
 
     /// Returns the first pattern that the whole path must match.
-    pub(crate) fn path_pattern(&self) -> Option<&str> {
+    pub fn path_pattern(&self) -> Option<&str> {
         self.tests.iter().find(|test| (test.0, test.2) == (Subject::Path, Operator::Matches)).map(|test| &*test.3)
+    }
+
+    /// Returns the prefixes from which the path pattern can take requests. Each ends with `/`.
+    pub fn named_prefixes(&self) -> Vec<String> {
+        self.path_pattern().filter(|_| self.path == "/").map(prefixes::of_pattern).unwrap_or_default()
     }
 
     /// Returns the rank among the routes of one path, lowest first, as Gateway API specifies it.

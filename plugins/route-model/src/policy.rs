@@ -27,6 +27,7 @@ sparse! {
         addresses: Vec<(Access, String)>,
         address_header: Option<String>,
         basic: Option<BasicAuth>,
+        api_key: Option<ApiKey>,
         auth: Option<ExternalAuth>,
         certificate: Option<ClientCertificate>,
         satisfy_any: bool,
@@ -56,12 +57,15 @@ sparse! {
         addresses: Vec<(Access, String)>,
         address_header: Option<String>,
         basic: Option<BasicAuth>,
+        api_key: Option<ApiKey>,
         auth: Option<ExternalAuth>,
         certificate: Option<ClientCertificate>,
         satisfy_any: bool,
         limits: Option<Limits>,
     }
     BasicAuth { secret: String, realm: String; forward: bool }
+    /// `consumer` is the request header that gets the name of the key.
+    ApiKey { secret: String, header: String; consumer: Option<String> }
     ExternalAuth {
         destination: Destination;
         method: Option<String>,
@@ -115,14 +119,16 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 // === impl Policy ===
 
 impl Policy {
+    /// Returns whether the policy has no effect. An empty guard only marks the place of the checks.
     pub fn is_empty(&self) -> bool {
-        is_default(self)
+        *self == Self { guards: vec![Guard::default(); self.guards.len()], ..Self::default() }
     }
 
     /// Returns whether the policy can deny a client. Any rule of a block might.
     pub fn restricts_access(&self) -> bool {
         !(self.addresses.is_empty() && is_default(&self.server) && is_default(&self.location))
             || self.basic.is_some()
+            || self.api_key.is_some()
             || self.auth.is_some()
             || self.certificate.is_some()
             || self.guards.iter().any(|guard| Self::from(guard.clone()).restricts_access())
@@ -145,7 +151,8 @@ impl Policy {
             return Err("`addresses` admits all other clients too; end it with [\"deny\", \"all\"]".to_owned());
         }
         let names = self.request.iter().map(|[name, _]| name).chain(self.response.iter().map(|[_, name, _]| name));
-        if let Some(name) = names.chain(&self.address_header).find(|name| !text::is_token(name)) {
+        let of_keys = self.api_key.iter().flat_map(|key| key.consumer.iter().chain([&key.header]));
+        if let Some(name) = names.chain(of_keys).chain(&self.address_header).find(|name| !text::is_token(name)) {
             return Err(format!("`{name}` is not a header name"));
         }
         let is_rate = |rate: &str| rate.split(':').map(|number| number.parse::<u64>().is_ok()).eq([true, true]);
@@ -157,13 +164,17 @@ impl Policy {
 }
 
 impl From<Guard> for Policy {
-    fn from(Guard { addresses, address_header, basic, auth, certificate, satisfy_any, limits }: Guard) -> Self {
-        Self { addresses, address_header, basic, auth, certificate, satisfy_any, limits, ..Self::default() }
+    fn from(
+        Guard { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits }: Guard,
+    ) -> Self {
+        Self { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits, ..Self::default() }
     }
 }
 
 impl From<Policy> for Guard {
-    fn from(Policy { addresses, address_header, basic, auth, certificate, satisfy_any, limits, .. }: Policy) -> Self {
-        Self { addresses, address_header, basic, auth, certificate, satisfy_any, limits }
+    fn from(
+        Policy { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits, .. }: Policy,
+    ) -> Self {
+        Self { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{CLOSED_BACKEND, Fragments, Lookup, Match, PathType, Target, Test, prefixes, text};
+use crate::{CLOSED_BACKEND, Check, Fragments, Lookup, Match, PathType, Target, Test, prefixes, text};
 
 /// The sizes above which the long texts in the targets or the tests of a candidate become fragments.
 const INLINE_TARGET_BYTES: usize = 1024;
@@ -23,6 +23,9 @@ pub struct Route {
     #[serde(rename = "match", default)]
     pub matching: Match,
     pub targets: Vec<Target>,
+    /// The checks for all targets, or why they are not declared. [`Self::apply_checks`] moves them there.
+    #[serde(default)]
+    pub checks: Vec<Result<Check, String>>,
     /// Whether other objects of the namespace may declare the same route. Its targets then name only the namespace.
     #[serde(default)]
     pub shared: bool,
@@ -86,6 +89,14 @@ pub struct MapEntry {
 // === impl Route ===
 
 impl Route {
+    /// Adds the route's checks to each target.
+    pub fn apply_checks(&mut self) -> Result<(), String> {
+        let checks = std::mem::take(&mut self.checks).into_iter().collect::<Result<Vec<_>, _>>();
+        let checks = checks.map_err(|problem| format!("a check cannot be enforced: {problem}"))?;
+        self.targets.iter_mut().for_each(|target| target.checks.extend(checks.iter().cloned()));
+        Ok(())
+    }
+
     /// Returns whether the route would be served without some of its parts if `route-policies` were not loaded.
     pub fn needs_policy_rules(&self) -> bool {
         self.targets.iter().any(Target::needs_policy_rules)
@@ -169,6 +180,9 @@ impl Route {
         let is_name = |host: &str| text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-");
         if let Some(host) = self.hosts.iter().find(|host| !is_name(host)) {
             return Err(format!("host is not a lower-case DNS name: {host}"));
+        }
+        if !self.checks.is_empty() {
+            return Err("the route's checks are not applied to its targets".to_owned());
         }
         self.matching.validate()?;
         self.targets.iter().try_for_each(Target::validate)?;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Filters, Fragments, Policy, policy::is_default, text};
+use crate::{Check, Filters, Fragments, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -17,6 +17,12 @@ pub struct Target {
     pub filters: Filters,
     #[serde(default, skip_serializing_if = "is_default")]
     pub policy: Policy,
+    /// The checks of the request host, the outermost first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub checks: Vec<Check>,
+    /// The number of the guard that the first check belongs to. `None` if it belongs to the route itself.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub checks_after: Option<usize>,
     /// Whether access is restricted by something other than the policy, such as a rule in the backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub guard: bool,
@@ -71,12 +77,13 @@ impl Target {
             };
             (target.guard, target.stored) = (target.restricts_access(), Some(stored));
             (target.filters, target.policy) = (Filters { prefix, cut, ..Filters::default() }, Policy::default());
+            (target.checks, target.checks_after) = (Vec::new(), None);
         }
         fragments
     }
 
     pub fn restricts_access(&self) -> bool {
-        self.guard || self.policy.restricts_access()
+        self.guard || !self.checks.is_empty() || self.policy.restricts_access()
     }
 
     /// Returns the target's text. `route` is the name of its route in logs.
@@ -99,6 +106,7 @@ impl Target {
 
     fn parameters(&self, shorten: &mut dyn FnMut(String) -> String) -> Vec<String> {
         let mut parameters = self.filters.parameters();
+        parameters.extend(self.check_parameters());
         if !self.policy.is_empty() {
             let json = serde_json::json!(self.policy).to_string();
             parameters.push(("policy", text::encode(&json, "{}[]:,\"/$()=?")));
@@ -116,10 +124,13 @@ impl Target {
             match parameter.split_once('=')? {
                 ("policy", json) => target.policy = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("guard", "1") => target.guard = true,
+                (name, value) if name.starts_with("check") || name == Check::FIREWALL => {
+                    target.set_check_parameter(name, value)?;
+                }
                 (name, value) => target.filters.set_parameter(name, value)?,
             }
         }
-        target.guard &= !target.policy.restricts_access();
+        target.guard &= target.checks.is_empty() && !target.policy.restricts_access();
         Some((target, route))
     }
 
@@ -131,6 +142,7 @@ impl Target {
 
     pub(crate) fn needs_policy_rules(&self) -> bool {
         !self.policy.is_empty()
+            || !self.checks.is_empty()
             || self.filters.needs_policy_rules()
             || self.stored.as_ref().is_some_and(|stored| stored.needs_policy_rules)
     }
@@ -164,6 +176,7 @@ impl Target {
         if self.filters.plain.is_some() && !self.policy.is_empty() {
             return Err("the filter `plain` would skip the policy".to_owned());
         }
+        self.validate_checks()?;
         self.filters.validate().and_then(|()| self.policy.validate())
     }
 }

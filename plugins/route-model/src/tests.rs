@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::{
-    Fragments, Headers, Match, PathType, Route, RouteEntries, TableFormat, Target, can_match_path, pattern, prefixes,
-    text,
+    Check, Fragments, Headers, Match, PathType, Restrictions, Route, RouteEntries, TableFormat, Target, Winner,
+    can_match_path, pattern, prefixes, text,
 };
 
 /// The Lua tests read the same file.
@@ -213,5 +213,58 @@ fn normalizes_paths_like_haproxy() {
     for (path, normal) in [("/", "/"), ("//a/./b/", "/a/b/"), ("/../a/b/..", "/a/"), ("/%61%2f/x/%2E%2e/c", "/a%2F/c")]
     {
         assert_eq!(text::normalize_path(path), normal);
+    }
+}
+
+fn check(digit: char, name: &str) -> Check {
+    Check { id: digit.to_string().repeat(16), name: name.to_owned(), ..Check::default() }
+}
+
+#[test]
+fn checks_are_plain_filters_and_follow_their_level() {
+    let (gateway, own) = (check('a', "jwt"), Check { reads_body: true, is_optional: true, ..check('b', "plugin:x") });
+    let ids = format!("checks={},{}&checks_body=1", gateway.id, own.id);
+    let encoded = |policy: Value| {
+        let mut target = Target { checks: vec![own.clone()], ..Target::new("web") };
+        (target.filters.body, target.policy) = (Some(1), serde_json::from_value(policy).unwrap());
+        target.enclose(&[(None, Vec::new()), (None, vec![gateway.clone()])]);
+        let text = target.encode("shop/web");
+        assert_eq!(Target::decode(&text).unwrap().0.encode("shop/web"), text);
+        text
+    };
+    assert_eq!(encoded(json!({})), format!("web|shop/web|body=1&{ids}&check_names=jwt,plugin:x&guard=1"));
+    let with_policy = encoded(json!({ "silent": true }));
+    assert!(with_policy.contains("&checks_after=1&") && with_policy.contains(r#""guards":[{}]"#), "{with_policy}");
+}
+
+#[test]
+fn checks_survive_the_storing_of_a_large_target() {
+    let mut target = Target { checks: vec![check('a', "jwt")], ..Target::new("web") };
+    target.policy.hash = Some("x".repeat(13_000));
+    let mut targets = [target];
+    assert!(!Target::store_large(&mut targets).is_empty());
+    let text = targets[0].encode("shop/web");
+    assert!(text.matches("checks=").count() == 1 && text.ends_with("&guard=1"), "{text}");
+}
+
+#[test]
+fn a_pattern_wins_only_with_all_restrictions_of_the_prefix() {
+    let of = |target: &Value| {
+        let target = json!({ "backend": "web", "policy": target[0], "checks": target[1] });
+        Restrictions::of(&serde_json::from_value(target).unwrap())
+    };
+    let (list, basic) = (json!([["deny", "::1"]]), json!({ "secret": "a/b", "realm": "" }));
+    let both = json!([{ "guards": [{ "addresses": list }], "basic": basic }, []]);
+    let either = json!([{ "addresses": list, "basic": basic, "satisfy_any": true }, []]);
+    let (listed, token) = (json!([{ "addresses": list }, []]), json!([{}, [check('a', "jwt")]]));
+    let limited = json!([{ "addresses": list }, [check('b', "rate-limit")]]);
+    for (pattern, prefix, winner) in [
+        (&both, &listed, Winner::Pattern),
+        (&listed, &limited, Winner::Pattern),
+        (&listed, &both, Winner::Prefix),
+        (&either, &listed, Winner::Neither),
+        (&both, &token, Winner::Neither),
+    ] {
+        assert_eq!(of(pattern).against_prefix(&of(prefix)), winner, "{pattern} {prefix}");
     }
 }

@@ -1,6 +1,7 @@
 //! Reads annotations into options: which table has a key, which table wins, and how defaults apply.
 
 pub(crate) mod basic;
+mod check_forms;
 pub(crate) mod defaults;
 pub(crate) mod fields;
 mod forms;
@@ -27,8 +28,9 @@ use self::{
     table::Annotation,
 };
 use crate::{
+    checks::{self, Family},
     ingress::Spec,
-    options::{OptionMap, restricts_access},
+    options::{DEFAULT_CHECKS, OptionMap, restricts_access},
 };
 
 /// The option to which every table adds. For all others, the table of the lowest rank wins.
@@ -141,6 +143,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
         }
     }
     let Progress { mut reading, accepted, mut ignored, pending, is_extended } = progress;
+    reading.check_completeness(input);
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
@@ -197,6 +200,19 @@ impl Input {
 // === impl Reading ===
 
 impl Reading {
+    /// Closes the routes if an option of a check lacks another. An invalid option has its own finding.
+    fn check_completeness(&mut self, input: &Input) {
+        let label = |option: &str| match input.origin {
+            Origin::Policy => fields::path_of(option),
+            _ => format!("{}{option}", fields::PREFIX),
+        };
+        let Some(problem) = checks::problem_of(&self.summary.own, &input.defaults, label) else { return };
+        if !self.summary.closed && !matches!(input.origin, Origin::Service { .. }) {
+            self.findings.push(Finding::invalid(problem, "docs/authentication.md lists the options of each check"));
+        }
+        self.summary.closed = true;
+    }
+
     fn combine(&mut self, mut options: OptionMap, table: &Table, origin: &Origin) -> Result<(), String> {
         let own = &mut self.summary.own;
         extend_list(CUMULATIVE, own, &mut options)?;
@@ -230,6 +246,10 @@ impl Summary {
         let mut defaults = input.defaults.clone();
         if self.own.contains_key("auth-url") || self.own.get("default-auth") == Some(&json!(false)) {
             defaults.retain(|name, _| !name.starts_with("auth-"));
+        }
+        if !Family::all_of(&defaults).is_empty() {
+            defaults.retain(|name, _| Family::of(name).is_none());
+            defaults.insert(DEFAULT_CHECKS.to_owned(), true.into());
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
         extend_list("auth-response-headers", &defaults, &mut self.own)?;

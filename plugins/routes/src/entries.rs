@@ -50,8 +50,9 @@ fn entries(declaration: &str) -> Result<RouteEntries, String> {
     let Declaration::<Route>(mut route, normalizes, support, format) =
         decode(declaration).map_err(|it| it.to_string())?;
     route.format = format;
+    route.apply_checks()?;
     if support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
-        return Err("the route's policy, filters or regex path need the library annotations".to_owned());
+        return Err("the route's policy, checks, filters or regex path need the library annotations".to_owned());
     }
     if support == Support::Backends {
         if !route.is_plain() {

@@ -1,6 +1,7 @@
 //! Translates an Ingress and its options into routes.
 
 pub(crate) mod access;
+mod api_keys;
 pub(crate) mod backend;
 pub(crate) mod canary;
 pub(crate) mod certificates;

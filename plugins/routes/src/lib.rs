@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod annotations;
+mod checks;
 mod entries;
 mod ingress;
 mod options;
@@ -21,6 +22,7 @@ impl TemplateFilters for Routes {
         "haptic_route_entries" => with_text(entries::of_route): "Validates a route, and returns its map entries.",
         "haptic_default_annotations" => translating(annotations::defaults::read): "Reads the operator's defaults.",
         "haptic_default_access" => translating(annotations::defaults::access): "Emits their access control.",
+        "haptic_default_checks" => translating(checks::declare_defaults): "Declares their checks.",
         "haptic_annotation_precedence" => direct(annotations::precedence::resolve): "Finds the row of each key.",
         "haptic_basic_annotations" => direct(annotations::basic::read): "Parses the keys of the library ingress.",
         "haptic_unhandled_annotations" => translating(annotations::unhandled::report): "Reports keys without effect.",

@@ -4,6 +4,11 @@ use route_model::{Block, Header, PathType, Replacement};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::checks::Family;
+
+/// The option that an Ingress has if the setting `default_annotations` has checks. No annotation can unset it.
+pub(crate) const DEFAULT_CHECKS: &str = "default-checks";
+
 /// Options by name, as the tables and templates see them.
 pub(crate) type OptionMap = Map<String, Value>;
 
@@ -100,6 +105,9 @@ options!(Options("") {
     basic_auth_format: String,
     basic_auth_realm: String,
     basic_auth_forward: bool,
+    api_key_secret: String,
+    api_key_header: String,
+    api_key_consumer_header: String,
     default_auth: bool,
     auth_url: String,
     auth_service: String,
@@ -228,7 +236,9 @@ pub(crate) trait Field {
 pub(crate) fn restricts_access(option: &str) -> bool {
     ["allow-list", "deny-list", "basic-auth-secret", "auth-url", "client-ca-secret", "client-subject-pattern"]
         .contains(&option)
+        || ["api-key-secret", DEFAULT_CHECKS].contains(&option)
         || option.ends_with("-block")
+        || Family::of(option).is_some()
 }
 
 pub(crate) fn is_on(flag: Option<bool>) -> bool {

@@ -1,8 +1,9 @@
 //! RoutePolicies. Each is read and resolved once, in its own namespace, and routes then combine the results.
 
-mod filters;
+pub(crate) mod filters;
 pub(crate) mod ingress;
 mod merge;
+mod ownership;
 pub(crate) mod status;
 pub(crate) mod target;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation, parse, 
 
 use crate::{
     annotations::{self, Origin, Settings, fields},
+    checks::{self, Family, Owner},
     ingress::references::{References, Resolved},
     options::{OptionMap, Options, View, restricts_access},
 };
@@ -75,7 +77,7 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<()> {
     let (reading, invalid) =
         translation.with_findings(|translation| Reading::of(translation, namespace, &input.spec, input.settings));
     let mut reading = Reading { invalid, ..reading? };
-    let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace));
+    let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace, name));
     (reading.resolved, reading.unresolved) = (resolved?, unresolved);
     translation.emit("_route-policies", json!([namespace, name]), json!(reading));
     Ok(())
@@ -115,6 +117,10 @@ impl Reading {
         input.annotations.retain(|key, _| !read.rejected.contains(key));
         let mut reading = Self { annotations: input.annotations, options: read.summary.own, ..Self::default() };
         reading.is_closed = is_closed || read.summary.closed || (targets.is_err() && reading.restricts());
+        if reading.is_closed {
+            // An Ingress would report incomplete options as its own error.
+            reading.annotations.retain(|key, _| Family::of(key).is_none() && !key.contains("/api-key-"));
+        }
         if json!(reading.options).to_string().len() > MAX_BYTES {
             let message = format!("the fields need more than {MAX_BYTES} bytes");
             translation.warn(&Finding::invalid(message, "shorten the lists, for example by merging networks"));
@@ -124,7 +130,7 @@ impl Reading {
     }
 
     /// Resolves the references that do not depend on a route.
-    fn resolve(&mut self, translation: &mut Translation, namespace: &str) -> Result<Resolved> {
+    fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<Resolved> {
         for option in ["backend-ca-secret", "backend-client-secret"] {
             if let Some(Value::String(name)) = self.options.get_mut(option) {
                 let found =
@@ -145,6 +151,12 @@ impl Reading {
         let mut resolved = references.resolve(translation, &options, &["route".to_owned()])?;
         if let Some(secret) = Options::read(&self.options)?.client_ca() {
             resolved.is_closed |= !references.has_client_ca(translation, secret)?;
+        }
+        if !self.is_closed {
+            let declared =
+                checks::declare(translation, Owner::Object(namespace, "RoutePolicy", policy), &self.options)?;
+            resolved.is_closed |= declared.is_none();
+            resolved.checks = declared.unwrap_or_default();
         }
         Ok(resolved)
     }

@@ -117,6 +117,16 @@ impl Query {
         Self::new("certificate", field, json!([namespace, name]))
     }
 
+    /// Declares a check of the request host. The result is the route model's check, or why there is none.
+    pub fn check(definition: &Value) -> Self {
+        Self::new("check", "", json!([definition.to_string()]))
+    }
+
+    /// Requests the value of a YAML text. It is null after a finding about `field`.
+    pub fn yaml(field: &str, text: &str) -> Self {
+        Self::new("yaml", field, json!([text]))
+    }
+
     /// Requests the annotation tables with the rows of these names.
     pub fn tables(names: &[String]) -> Self {
         Self::new("tables", "", json!(names))

@@ -4,7 +4,7 @@ use route_model::{Filters, Match, Policy, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::{Query, Result, Translation};
+use crate::{Finding, Query, Reason, Result, Translation};
 
 /// The limit for the policies that have the same target and section. Each is compared with all others.
 pub const MAX_POLICIES: usize = 16;
@@ -32,6 +32,9 @@ pub struct Request {
     pub own: Level,
     /// The access control of the setting `default_annotations`, with and without its authentication.
     pub defaults: [Policy; 2],
+    /// Whether that setting has checks.
+    #[serde(default)]
+    pub has_default_checks: bool,
     /// The options that the rule's own fields stand for.
     pub options: Map<String, Value>,
     pub filters: Filters,
@@ -65,6 +68,22 @@ pub struct Effect {
     pub limited: Vec<String>,
     /// Whether the route's own policies restrict access.
     pub is_restricted: bool,
+    /// The redirect paths of the route's own logins.
+    pub callbacks: Vec<String>,
+}
+
+/// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.
+pub fn names_a_check(name: &str) -> bool {
+    ["jwt", "jwks", "oidc", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
+        .iter()
+        .any(|start| name.starts_with(start))
+}
+
+/// Returns the finding for an OIDC login whose redirect path is not among the paths that have the login.
+pub fn uncovered_callback(path: &str) -> Finding {
+    let message = format!("no path with the OIDC login covers its redirect path {path}, so a login may not finish");
+    let hint = "add that path, or choose a redirect path below one of the existing paths";
+    Finding::warning(Reason::InvalidValue, message, hint)
 }
 
 /// Returns the policies that target an object, by section and then the oldest first.

@@ -1,7 +1,8 @@
--- Access control: client certificates, address lists, passwords and external authentication.
+-- Access control: client certificates, address lists, passwords, API keys and external authentication.
 local Request = require("haptic.request")
 local readings, rules = require("haptic.readings"), require("haptic.rules")
 local has_password = require("haptic.passwords")
+local credentials = Map.new("maps/credentials.map", Map._str)
 local access = {}
 package.loaded["haptic.access"] = access
 
@@ -87,15 +88,52 @@ local function is_equal(a, b)
   return true
 end
 
+-- Returns whether the request has all checks and firewalls of a target.
+local function has_checks_of(request, target)
+  for _, filter in ipairs({ "checks", "firewall" }) do
+    local own = "," .. (request:filter(filter) or "") .. ","
+    for item in (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") do
+      if not own:find("," .. item .. ",", 1, true) then return false end
+    end
+  end
+  return true
+end
+
+-- Returns a text that is equal for equal values.
+local function canonical(value)
+  if type(value) ~= "table" then return ("%q"):format(value) end
+  local fields = {}
+  for key, field in pairs(value) do table.insert(fields, key .. "=" .. canonical(field)) end
+  table.sort(fields)
+  return "(" .. table.concat(fields, ",") .. ")"
+end
+
+-- Lists the conditions that a request must meet for a policy, as restrictions.rs of the route model does.
+access.restrictions = Request.cached(function(text)
+  local policy, all = Request.parse_policy(text), {}
+  local function add(list, value) table.insert(list, value and canonical(value) or nil) end
+  for _, level in ipairs({ policy, table.unpack(policy.guards or {}) }) do
+    local own = {}
+    add(own, level.addresses and { level.addresses, level.address_header })
+    for _, field in ipairs({ "basic", "api_key", "auth" }) do add(own, level[field]) end
+    for _, item in ipairs(level.satisfy_any and own[2] and { table.concat(own) } or own) do table.insert(all, item) end
+    add(all, level.certificate)
+  end
+  add(all, policy.server)
+  add(all, policy.location)
+  return all
+end)
+
 -- A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
 -- the path of a route that has other access control.
 function access.check_rewrite(request, path)
   local target = not request.txn:get_var("txn.listener") and readings.ingress(request.txn, path) or ""
   if target:find("^haptic%-closed") then request:reply(403) end
   if target:find("^haptic%-default") or not target:find("[|&]guard=1") then return end
+  if not has_checks_of(request, target) then request:reply(403) end
   local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
   local own_block, other_block = own.location or {}, other.location or {}
-  for _, field in ipairs({ "addresses", "basic", "auth", "certificate", "access", "locations", "rules" }) do
+  for _, field in ipairs({ "guards", "addresses", "basic", "api_key", "auth", "certificate", "access", "locations", "rules" }) do
     local wanted = other_block[field] or field ~= "rules" and other[field]
     if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
   end
@@ -113,6 +151,41 @@ local function check_password(request)
   if not basic then return nil end
   if has_password(request, basic.secret) then return 200 end
   return 401, { ["www-authenticate"] = { 'Basic realm="' .. basic.realm:gsub('["\\]', "\\%0") .. '"' } }
+end
+
+-- Takes an API key out of the request, and returns it. Several levels may read the same header.
+local function take_key(request, header)
+  request.sent_keys = request.sent_keys or {}
+  if not request.sent_keys[header] then
+    request.sent_keys[header] = request:header(header) or ""
+    request:set_header(header)
+  end
+  return request.sent_keys[header]
+end
+
+-- Runs before any rule, so that no variable or service can read a key.
+function access.hide_keys(request)
+  for _, level in ipairs(request.levels) do
+    if level.policy.api_key then take_key(request, level.policy.api_key.header) end
+  end
+end
+
+-- The map has digests, so the time of the lookup reveals nothing about a key.
+local function check_api_key(request)
+  local wanted, converters = request.policy.api_key, request.txn.sc
+  if not wanted then return nil end
+  local key = take_key(request, wanted.header)
+  local consumer = key ~= "" and credentials:lookup(wanted.secret .. "|" .. converters:hex(converters:sha2(key)):lower())
+  if not consumer then return 401 end
+  if wanted.consumer then request:set_header(wanted.consumer, Request.decode(consumer)) end
+  return 200
+end
+
+-- Removes the client's own consumer header, and keeps later authentication services from setting it.
+local function reserve_consumer_header(request, name)
+  request:set_header(name)
+  request.authentications = request.authentications or {}
+  table.insert(request.authentications, { auth = { copy = { name } }, headers = {} })
 end
 
 -- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
@@ -220,7 +293,9 @@ function access.enforce(request)
   for name in pairs(policy.auth and policy.auth.copy and request.txn.http:req_get_headers() or {}) do
     if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
   end
-  if policy.auth or policy.certificate then
+  local consumer_header = policy.api_key and policy.api_key.consumer
+  if consumer_header then reserve_consumer_header(request, consumer_header) end
+  if policy.auth or policy.certificate or consumer_header then
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")
   end
@@ -232,7 +307,7 @@ function access.enforce(request)
     return by_snippet == 403 and 403 or by_list or by_snippet
   end
   local denied, challenge
-  for _, check in ipairs({ check_addresses, check_password, check_external }) do
+  for _, check in ipairs({ check_addresses, check_password, check_api_key, check_external }) do
     local status, headers = check(request)
     if status == 200 and policy.satisfy_any then
       denied = nil

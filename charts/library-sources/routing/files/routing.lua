@@ -262,13 +262,43 @@ local function choose(txn, value, request, pointers)
   return target, length
 end
 
--- If a pointer of a prefix passes its tests, the host's first pattern that does replaces the prefix's target.
+-- Returns the set of conditions that a request must meet for a target with access control. Limits are not among them.
+local function restrictions_of(target)
+  local function items(filter) return (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") end
+  local found, policy = {}, target:match("[|&]policy=([^&]*)")
+  -- An override of route-access.lua may lack the function.
+  local list = (package.loaded["haptic.access"] or {}).restrictions
+  for _, item in ipairs(policy and list and list(policy) or { policy }) do found[item] = true end
+  for application in items("firewall") do found[application] = true end
+  if not next(found) and not items("checks")() then found[target:match("^[^|]*")] = true end
+  local next_name = items("check_names")
+  for id in items("checks") do found[id] = next_name() ~= "rate-limit" or nil end
+  return found
+end
+
+local function includes(set, other)
+  for item in pairs(other) do
+    if not set[item] then return false end
+  end
+  return true
+end
+
+-- Returns the target for a request that both match. It has the access control of both, or rejects the request.
+local function select_stricter(pattern, prefix)
+  if not is_guarded(prefix) or pattern:find("^haptic%-closed") then return pattern end
+  if not is_guarded(pattern) or prefix:find("^haptic%-closed") then return prefix end
+  local of_pattern, of_prefix = restrictions_of(pattern), restrictions_of(prefix)
+  return includes(of_pattern, of_prefix) and pattern or includes(of_prefix, of_pattern) and prefix
+    or "haptic-ambiguous||guard=1"
+end
+
+-- If a pointer of a prefix passes its tests, the host's first pattern that does competes with the prefix's target.
 local function follow(txn, root, request, pointers, target)
   for _, pointer in ipairs(pointers) do
     if passes(txn, pointer, request) then
       local patterns = routes:lookup(root)
       local other = patterns and choose(txn, patterns, request)
-      return other and (is_guarded(other) or not is_guarded(target)) and other or target
+      return other and select_stricter(other, target) or target
     end
     charge(request, pointer.tenant)
   end

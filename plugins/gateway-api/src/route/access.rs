@@ -3,7 +3,7 @@
 use route_model::{Access as Verdict, Policy, regex};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, text_of};
+use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, policies::names_a_check, text_of};
 
 use super::{Route, parents::Attachment, problems::Problems};
 use crate::rule::RouteKind;
@@ -12,6 +12,7 @@ use crate::rule::RouteKind;
 pub(super) struct Access {
     /// The policy of `default_annotations`, and the same without its authentication.
     pub(super) defaults: [Policy; 2],
+    pub(super) has_default_checks: bool,
     pub(super) is_closed: bool,
 }
 
@@ -22,6 +23,7 @@ struct DefaultAccess {
     closed: bool,
     /// Whether the URL of the authentication server has `$host`.
     needs_host: bool,
+    has_checks: bool,
     policy: Policy,
 }
 
@@ -48,11 +50,12 @@ impl Route<'_> {
             problems.limited.push(message.to_owned());
         }
         let mut unenforced = self.restricting_keys(translation)?;
-        if default.closed || (!is_http && !default.policy.is_empty()) {
+        if default.closed || (!is_http && (default.has_checks || !default.policy.is_empty())) {
             unenforced.push("the access control in default_annotations".to_owned());
         }
         let access = Access {
             defaults: if is_http { [default.policy, exempt] } else { Default::default() },
+            has_default_checks: is_http && default.has_checks,
             is_closed: closes && !unenforced.is_empty(),
         };
         let problem = format!("haptic cannot enforce {} on this {}", unenforced.join(", "), self.kind);
@@ -69,7 +72,8 @@ impl Route<'_> {
             ));
         }
         let is_guard = |filter: &Value| filter["type"] == "ExtensionRef" || filter["type"] == "ExternalAuth";
-        if access.is_closed || !self.policies.is_empty() || self.filters().any(is_guard) {
+        let has_policies = access.has_default_checks || !self.policies.is_empty();
+        if access.is_closed || has_policies || self.filters().any(is_guard) {
             translation.on_failure(|translation| self.close_hosts(translation, attachments));
         }
         Ok(access)
@@ -91,7 +95,10 @@ impl Route<'_> {
         let Some(default) = found else {
             // The unit that reads the default has failed.
             let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
-            let closed = given.keys().any(|key| ["list", "auth", "client-ca"].iter().any(|word| key.contains(word)));
+            let closed = given.keys().any(|key| {
+                ["list", "auth", "client-ca"].iter().any(|word| key.contains(word))
+                    || key.strip_prefix("haptic.rs/").is_some_and(names_a_check)
+            });
             return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
         };
         let is_unsafe = default.needs_host && self.has_unsafe_hosts();
@@ -117,6 +124,7 @@ impl Route<'_> {
             );
             let is_snippet = name.ends_with("snippet") || name.starts_with("config-");
             if names.is_match(name)
+                || (key.starts_with("haptic.rs/") && names_a_check(name))
                 || (is_snippet && directives.is_match(&text))
                 || !translation.value(misspelt).is_null()
             {

@@ -37,6 +37,13 @@ impl Scope<'_> {
         Ok(Ok(name))
     }
 
+    /// Records whether a rule with these matches takes the redirect paths of its logins.
+    pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
+        for path in &effect.callbacks {
+            *self.used.callbacks.entry(path.clone()).or_default() |= matches.iter().any(|it| it.may_take(path));
+        }
+    }
+
     /// Returns the targets for one backend of the rule with this name.
     pub(crate) fn effect(
         &self,
@@ -52,12 +59,14 @@ impl Scope<'_> {
         own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
         let (filters, policy) = (filtered.filters.clone(), self.access.defaults[0].clone());
         let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
-        if !outer.is_empty() || !own.scopes.is_empty() || !filtered.options.is_empty() || !filtered.guards.is_empty() {
+        let has_policies = self.access.has_default_checks || !outer.is_empty() || !own.scopes.is_empty();
+        if has_policies || !filtered.options.is_empty() || !filtered.guards.is_empty() {
             let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
             let request = Request {
                 outer,
                 own,
                 defaults: self.access.defaults.clone(),
+                has_default_checks: self.access.has_default_checks,
                 options: filtered.options.clone(),
                 filters: filtered.filters.clone(),
                 matches: matches.to_vec(),

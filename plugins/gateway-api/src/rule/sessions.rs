@@ -52,7 +52,7 @@ pub(super) fn span_backends(targets: &mut [Target]) -> bool {
     let essence = |target: &Target| {
         let mut policy = target.policy.clone();
         (policy.variables, policy.errors) = (Vec::new(), None);
-        (target.filters.clone(), policy)
+        (target.filters.clone(), policy, target.checks.clone())
     };
     if targets.iter().any(|target| essence(target) != essence(&targets[0])) {
         return false;

@@ -7,12 +7,13 @@ use translation::{Query, Result, Stop, Translation};
 
 use super::{Input, Origin, Settings, Table};
 use crate::{
+    checks::Family,
     ingress::{access, references::References},
     options::{OptionMap, Options, View},
 };
 
 /// The options of the defaults that protect the routes of Gateways, besides those of the authentication.
-const ACCESS_OPTIONS: [&str; 9] = [
+const ACCESS_OPTIONS: [&str; 12] = [
     "allow-list",
     "deny-list",
     "server-block",
@@ -22,6 +23,9 @@ const ACCESS_OPTIONS: [&str; 9] = [
     "basic-auth-secret",
     "basic-auth-format",
     "basic-auth-realm",
+    "api-key-secret",
+    "api-key-header",
+    "api-key-consumer-header",
 ];
 
 #[derive(Deserialize)]
@@ -67,6 +71,7 @@ pub(crate) fn access(
 ) -> Result<()> {
     let mut given: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
     let has_client_ca = Options::read(&given)?.client_ca().is_some();
+    let has_checks = !Family::all_of(&given).is_empty();
     given.retain(|name, _| ACCESS_OPTIONS.contains(&name.as_str()) || (default_auth && name.starts_with("auth-")));
     let restricts =
         given.keys().any(|name| ["-list", "-block", "-secret", "-url"].iter().any(|end| name.ends_with(end)));
@@ -80,7 +85,8 @@ pub(crate) fn access(
         Policy::default()
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
-    let access = json!({ "closed": resolved.is_closed || has_client_ca, "needs_host": needs_host, "policy": policy });
+    let closed = resolved.is_closed || has_client_ca;
+    let access = json!({ "closed": closed, "needs_host": needs_host, "has_checks": has_checks, "policy": policy });
     translation.emit("default-access", json!([default_auth.to_string()]), access);
     Ok(())
 }

@@ -7,7 +7,7 @@ use route_model::{
 use serde_json::{Value, json};
 use translation::{distinct, pair};
 
-use super::{Input, haproxy_forms as haproxy, ingress_nginx};
+use super::{Input, check_forms, haproxy_forms as haproxy, ingress_nginx};
 use crate::options::Rate;
 
 const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
@@ -46,6 +46,12 @@ pub(super) fn parse(form: &str, untrimmed: &str, input: &Input) -> Result<Value,
         "replacements" => json!(replacements(text)),
         "headers" => json!(headers(text)),
         "rates" => json!(rates(text)),
+        "texts" => json!(check_forms::texts(text)),
+        "scopes" => json!(check_forms::scopes(text)),
+        "algorithms" => json!(check_forms::algorithms(text)),
+        "claims" => json!(check_forms::claims(text)),
+        "claim-headers" => json!(check_forms::claim_headers(text)),
+        "identity-header" => text_if(check_forms::is_identity_header(text)),
         "secret" => json!(reference(text, &input.namespace, is_secret)),
         "service" => json!(reference(text, &input.namespace, is_service)),
         "nginx-next-upstream" => json!(ingress_nginx::next_upstream(text)),
@@ -140,11 +146,11 @@ pub(super) fn is_in(words: &str, word: &str) -> bool {
     words.split(' ').any(|known| known == word)
 }
 
-fn words(text: &str) -> Vec<String> {
+pub(super) fn words(text: &str) -> Vec<String> {
     items(text).flat_map(str::split_whitespace).map(str::to_owned).collect()
 }
 
-fn checked(items: Vec<String>, limit: usize, is_valid: fn(&str) -> bool) -> Option<Vec<String>> {
+pub(super) fn checked(items: Vec<String>, limit: usize, is_valid: fn(&str) -> bool) -> Option<Vec<String>> {
     ((1..=limit).contains(&items.len()) && items.iter().all(|item| is_valid(item))).then_some(items)
 }
 

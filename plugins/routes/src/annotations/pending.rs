@@ -17,6 +17,8 @@ pub(super) struct Pending {
     pub(super) oauth_path: Option<String>,
     /// The entries of the setting `annotation_forms` that findings quote.
     pub(super) forms: Vec<String>,
+    /// The YAML texts to parse, by their key.
+    pub(super) documents: BTreeMap<String, String>,
     /// The patterns and texts to match with Unicode support, which the plugin omits for its size.
     pub(super) matches: Vec<[String; 2]>,
 }
@@ -28,6 +30,7 @@ pub(super) struct Resolved {
     pub(super) variables: Vec<String>,
     pub(super) oauth_service: Option<ServiceRef>,
     pub(super) forms: Value,
+    pub(super) documents: Value,
     /// The patterns and texts that match.
     pub(super) matches: Vec<[String; 2]>,
 }
@@ -40,6 +43,9 @@ impl Pending {
             matches: self.matches,
             ..Resolved::default()
         };
+        for (key, text) in &self.documents {
+            resolved.documents[key] = translation.value(Query::yaml(&format!("annotation {key}"), text));
+        }
         resolved
             .matches
             .retain(|[pattern, text]| translation.value(Query::filter("regex_match", json!([text, pattern]))) == true);

@@ -3,14 +3,17 @@
 use std::{cell::RefCell, collections::BTreeMap};
 
 use route_model::{Regex, regex};
-use serde_json::Value;
+use serde_json::{Value, json};
 use translation::{FIX_ANNOTATION, Finding, Reason};
 
 use super::{
-    Input, Origin, Progress, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
+    Input, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
     table::{Annotation, Class, Finish, Key, Table},
 };
-use crate::options::{OptionMap, Options, View, positive};
+use crate::{
+    checks,
+    options::{OptionMap, Options, View, positive},
+};
 
 const MAX_CHARACTERS: usize = 32_768;
 
@@ -132,6 +135,7 @@ impl<'a> TableReader<'a> {
             (Some(values), _) => values.get(&text.to_lowercase()).cloned().unwrap_or_default(),
             _ if text.is_empty() || text.chars().count() > MAX_CHARACTERS => Value::Null,
             (_, Some(pattern)) => self.matches(pattern, text).then_some(text).into(),
+            _ if key.form == "plugins" => self.plugins(annotation),
             _ => forms::parse(&key.form, &annotation.text, self.input)?,
         };
         let most = positive(key.max).unwrap_or(if key.form == "size" { 1 << 60 } else { (1 << 31) - 1 });
@@ -147,13 +151,21 @@ impl<'a> TableReader<'a> {
             Finish::Haproxytech => haproxytech::Parameters::has(option),
             Finish::HaproxyIngress => haproxy_ingress::Parameters::has(option),
         });
-        if key.access && !is_parameter && !Options::has(option) {
+        if key.access && !is_parameter && !Options::has(option) && !checks::is_known_option(option) {
             let message = format!("annotation {} restricts access with the unknown option {option}", annotation.key);
             self.close(Finding::invalid(message, "fix its entry in the setting annotation_vocabularies"));
         }
         self.progress.is_extended |= !key.basic || (option.starts_with("backend-") && option != "backend-snippet");
         self.options.insert(option.to_owned(), value);
         Ok(None)
+    }
+
+    fn plugins(&mut self, annotation: &Annotation<'_>) -> Value {
+        let document = check_forms::plugin_document(annotation.text.trim()).unwrap_or_else(|| {
+            self.progress.pending.documents.insert(annotation.key.to_owned(), annotation.text.clone());
+            self.input.resolved.documents[annotation.key].clone()
+        });
+        json!(check_forms::plugins(&document))
     }
 
     fn matches(&mut self, pattern: &str, text: &str) -> bool {

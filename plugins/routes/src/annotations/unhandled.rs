@@ -3,7 +3,9 @@
 use route_model::regex;
 use serde::Deserialize;
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, non_empty, text_of};
+use translation::{
+    Finding, Query, Reason, Result, Translation, controller_key_name, non_empty, policies::names_a_check, text_of,
+};
 
 use super::basic;
 use crate::options::OptionMap;
@@ -156,7 +158,8 @@ impl Unhandled {
             Some(meant) if meant != name => format!("{key} (did you mean haptic.rs/{meant}?)"),
             _ => key.to_owned(),
         };
-        let restricts = !text.is_empty() && meant.is_some_and(|meant| NATIVE_ACCESS.contains(&&*meant));
+        let is_access = |name: &str| NATIVE_ACCESS.contains(&name) || names_a_check(name);
+        let restricts = !text.is_empty() && (names_a_check(name) || meant.as_deref().is_some_and(is_access));
         if restricts { &mut self.access } else { &mut self.unknown }.push(label);
         Ok(())
     }

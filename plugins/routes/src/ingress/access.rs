@@ -1,6 +1,6 @@
 //! The part of a policy that controls access.
 
-use route_model::{Access, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
+use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
 use translation::pair;
 
 use crate::options::{Options, is_on};
@@ -29,6 +29,11 @@ pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result
             secret: format!("{secret}:{}", options.basic_auth_format.as_deref().unwrap_or("htpasswd")),
             realm: options.basic_auth_realm.clone().unwrap_or_default(),
             forward: is_on(options.basic_auth_forward),
+        }),
+        api_key: options.api_key_secret.as_ref().map(|secret| ApiKey {
+            secret: format!("{secret}:keys"),
+            header: options.api_key_header.as_deref().unwrap_or("x-api-key").to_ascii_lowercase(),
+            consumer: options.api_key_consumer_header.as_deref().map(str::to_ascii_lowercase),
         }),
         auth: destination.map(|destination| external_auth(options, destination)),
         certificate: certificate(options),

@@ -1,13 +1,18 @@
 //! Resolves the Secrets, Services and URLs that options refer to. Each step reports why it has no result.
 
+use std::collections::BTreeMap;
+
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use route_model::{Destination, regex};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Authority, Finding, Query, Reason, Result, Revocations, Translation, text_of};
 
-use super::{facts::Hosts, passwords, url};
-use crate::options::{OptionMap, Options, is_on};
+use super::{api_keys, facts::Hosts, passwords, url};
+use crate::{
+    checks::Declared,
+    options::{OptionMap, Options, is_on},
+};
 
 /// The references of one namespace.
 #[derive(Clone, Copy)]
@@ -26,6 +31,8 @@ pub(crate) struct Resolved {
     pub(crate) fallback: Option<String>,
     /// The backend's directives, if the operator allows them.
     pub(crate) directives: Option<String>,
+    /// The object's own checks, in their order.
+    pub(crate) checks: Vec<Declared>,
 }
 
 /// An option and its value. It may refer to any namespace if it is the operator's default.
@@ -88,6 +95,9 @@ impl References<'_> {
             let format = options.basic_auth_format.as_deref().unwrap_or("htpasswd");
             resolved.is_closed |= !self.declare_users(translation, secret, format)?;
         }
+        if let Some(secret) = &options.api_key_secret {
+            resolved.is_closed |= !self.declare_api_keys(translation, secret)?;
+        }
         if let Some(url) = &options.auth_url {
             resolved.auth = self.locate_auth(translation, url, options.auth_service.as_deref(), hosts)?;
             resolved.is_closed |= resolved.auth.is_none();
@@ -102,6 +112,11 @@ impl References<'_> {
             resolved.is_closed |= !self.verifies_clients(translation, options.client_ca(), hosts)?;
         }
         Ok(resolved)
+    }
+
+    /// Returns whether a check may read a Secret. Naming the Secret of a default does not permit that.
+    pub(crate) fn may_read(self, translation: &mut Translation, option: &str, secret: &str) -> Result<bool> {
+        self.is_permitted(translation, "Secret", secret, Source(option, ""))
     }
 
     /// Returns whether a Secret can verify client certificates.
@@ -154,8 +169,34 @@ impl References<'_> {
 
     /// Returns whether anybody can log in.
     fn declare_users(self, translation: &mut Translation, secret: &str, format: &str) -> Result<bool> {
-        if !self.is_permitted(translation, "Secret", secret, Source("basic-auth-secret", secret))? {
+        let data = self.read_secret(translation, Source("basic-auth-secret", secret), format)?;
+        let namespace = secret.split_once('/').map_or(self.namespace, |(namespace, _)| namespace);
+        Ok(data.is_some_and(|data| passwords::declare(translation, namespace, secret, format, &data)))
+    }
+
+    /// Returns whether any API key is usable.
+    fn declare_api_keys(self, translation: &mut Translation, secret: &str) -> Result<bool> {
+        // An older script would ignore the field.
+        let scripts: Vec<String> = translation.get(Query::templates(r"function\scheck_api_key"))?;
+        let data = self.read_secret(translation, Source("api-key-secret", secret), "map")?;
+        if scripts.is_empty() {
+            let message = "the loaded route-access.lua does not support API keys";
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, "update the override"));
             return Ok(false);
+        }
+        Ok(data.is_some_and(|data| api_keys::declare(translation, secret, &data)))
+    }
+
+    /// Returns all entries of a Secret for the format `map`, and otherwise only `auth`.
+    fn read_secret(
+        self,
+        translation: &mut Translation,
+        source: Source<'_>,
+        format: &str,
+    ) -> Result<Option<BTreeMap<String, String>>> {
+        let secret = source.1;
+        if !self.is_permitted(translation, "Secret", secret, source)? {
+            return Ok(None);
         }
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
         let object = Query::object("secrets", &[namespace, name]);
@@ -169,11 +210,11 @@ impl References<'_> {
         let (encoded, plain) = (entries("data"), entries("stringData"));
         if translation.value(object.field(&["metadata", "name"])).is_null() {
             translation.warn(&missing_secret(secret));
-            return Ok(false);
+            return Ok(None);
         }
-        let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or_else(|| "?".to_owned())));
-        let data = decoded.chain(plain.into_iter().map(|(key, value)| (key, text_of(&value)))).collect();
-        Ok(passwords::declare(translation, namespace, secret, format, &data))
+        // The replacement is neither a hash nor a key.
+        let decoded = encoded.into_iter().map(|(key, value)| (key, decode(&value).unwrap_or("\u{fffd}".to_owned())));
+        Ok(Some(decoded.chain(plain.into_iter().map(|(key, value)| (key, text_of(&value)))).collect()))
     }
 
     fn locate_auth(

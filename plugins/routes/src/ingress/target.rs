@@ -8,7 +8,10 @@ use serde::Deserialize;
 use translation::{Finding, non_empty, pair};
 
 use super::{ServiceRef, access, headers, references::Resolved};
-use crate::options::{HttpsRedirect, Options, Rate, is_on, positive};
+use crate::{
+    checks::{self, Stage},
+    options::{HttpsRedirect, Options, Rate, is_on, positive},
+};
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge";
 /// The headers with which ingress-nginx's `default-backend` selects its page for a Service without endpoints.
@@ -65,12 +68,14 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     let mut target = Target { filters: input.filters(), policy: input.policy(&lookup)?, ..Target::default() };
     let mut request = access::certificate_headers(options);
     let copied = options.auth_response_headers.iter().flatten().map(|name| pair(name, ""));
-    let policy = &mut target.policy;
+    let (policy, mut own_checks) = (&mut target.policy, input.references.checks.clone());
     if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
         // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         (policy.basic, policy.auth, policy.certificate, policy.satisfy_any) = (None, None, None, false);
         policy.replace_path.clear();
-        request.extend(copied.clone());
+        let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|check| check.headers);
+        let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
+        request.extend(copied.clone().chain(identity));
     } else {
         request.extend(input.rewrite(&lookup, policy));
     }
@@ -82,10 +87,10 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
         request.extend(FALLBACK_HEADERS.map(|(name, value)| pair(name, value)));
     }
     let findings = headers::add_edits(&mut target, options, request);
+    target.checks = checks::without_details(&own_checks);
+    target.update_shortcut();
     let policy = &mut target.policy;
-    if policy.is_empty() {
-        target.filters.plain = target.filters.shortcut().map(str::to_owned);
-    } else {
+    if !policy.is_empty() {
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
         policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |it| &it.prefix).to_owned());

@@ -4,7 +4,7 @@ use route_model::{Filters, HeaderNames, Headers};
 use serde_json::{Value, json};
 use translation::{distinct, non_empty, parse};
 
-use crate::options::OptionMap;
+use crate::{checks::Declared, options::OptionMap};
 
 /// The options that edit the headers of the request and of the response.
 const HEADER_OPTIONS: [[&str; 2]; 2] =
@@ -12,7 +12,7 @@ const HEADER_OPTIONS: [[&str; 2]; 2] =
 
 /// The names of the request's and the response's headers that some policies decide on.
 #[derive(Default)]
-pub(super) struct ReservedHeaders([Vec<String>; 2]);
+pub(crate) struct ReservedHeaders([Vec<String>; 2]);
 
 /// Removes the options for which the rule has a filter of its own.
 pub(super) fn remove_overridden(options: &mut OptionMap, rule: &Filters) {
@@ -48,6 +48,10 @@ fn name_of(item: &Value) -> &str {
     item.get(0).unwrap_or(item).as_str().unwrap_or_default()
 }
 
+fn consumer_header(options: &OptionMap) -> Option<&str> {
+    options.get("api-key-consumer-header")?.as_str()
+}
+
 /// CGI-style servers treat `_` as `-`.
 fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace('_', "-")
@@ -64,10 +68,23 @@ impl ReservedHeaders {
         let has_hsts = options.get("hsts").is_some_and(|value| value != "false");
         self.0[1].extend(has_hsts.then(|| "strict-transport-security".to_owned()));
         self.0[0].extend(options.contains_key("client-ca-secret").then(|| "ssl-client-*".to_owned()));
+        self.0[0].extend(consumer_header(options).map(normalized));
+    }
+
+    /// Adds the headers that carry the identity which the checks verify.
+    pub(crate) fn add_checks(&mut self, checks: &[Declared]) {
+        self.0[0].extend(checks.iter().flat_map(|check| &check.headers).map(|name| normalized(name)));
+    }
+
+    /// Returns the problem if an inner object's checks or API keys would replace one of these headers.
+    pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &OptionMap) -> Option<String> {
+        let names = checks.iter().flat_map(|check| &check.headers).map(String::as_str);
+        let name = names.chain(consumer_header(options)).find(|name| self.has(0, name))?;
+        Some(format!("a login would replace the header {name}, which an outer policy decides on; use another header"))
     }
 
     /// Removes the edits of these headers from some options, and returns their names.
-    pub(super) fn remove_from_options(&self, options: &mut OptionMap) -> Vec<String> {
+    pub(crate) fn remove_from_options(&self, options: &mut OptionMap) -> Vec<String> {
         let mut removed = Vec::new();
         let edits = HEADER_OPTIONS.iter().enumerate().flat_map(|(side, it)| it.map(|it| (side, it)));
         for (side, option) in edits.chain([(0, "auth-response-headers")]) {

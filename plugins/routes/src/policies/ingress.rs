@@ -7,7 +7,11 @@ use translation::{
 };
 
 use super::merge::{CUMULATIVE, Merged};
-use crate::{annotations::fields::path_of, options::OptionMap};
+use crate::{
+    annotations::fields::{PREFIX, path_of},
+    checks::{Declared, Family},
+    options::OptionMap,
+};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -27,10 +31,19 @@ pub(crate) struct Applied {
 
 pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Applied> {
     let Input { namespace, name, mut annotations, reports } = input;
-    let names = policies::attached(translation, &namespace, "Ingress", &name)?.into_iter().map(|policy| policy.name);
-    let level = Level { namespace, scopes: vec![names.collect()] };
+    let level = level_of(translation, namespace, &name)?;
     let Merged { reading, mut invalid, .. } = Merged::of(translation, &level)?;
     let (claimed, mut findings) = (translation.get::<Vec<String>>(Query::hook("handled-annotations"))?, Vec::new());
+    let replaced = Family::all_of(&reading.annotations);
+    annotations.retain(|key, _| {
+        let is_lost =
+            key.starts_with(PREFIX) && Family::includes(&replaced, key) && !reading.annotations.contains_key(key);
+        if is_lost {
+            let message = format!("annotation {key} has no effect, because a RoutePolicy configures that check");
+            findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "move it to the policy"));
+        }
+        !is_lost
+    });
     for (key, mut text) in reading.annotations {
         if claimed.contains(&key) {
             invalid = Some(format!("another library implements {key}, so a RoutePolicy cannot set it"));
@@ -55,4 +68,20 @@ pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Appli
         }
     }
     Ok(Applied { annotations, closed: invalid.is_some() })
+}
+
+/// Returns the checks that the policies of an Ingress have declared, or why they close its routes.
+pub(crate) fn checks(
+    translation: &mut Translation,
+    namespace: &str,
+    name: &str,
+) -> Result<std::result::Result<Vec<Declared>, String>> {
+    let level = level_of(translation, namespace.to_owned(), name)?;
+    let Merged { reading, invalid, unresolved } = Merged::of(translation, &level)?;
+    Ok(invalid.or(unresolved).map_or(Ok(reading.resolved.checks), Err))
+}
+
+fn level_of(translation: &mut Translation, namespace: String, name: &str) -> Result<Level> {
+    let names = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
+    Ok(Level { namespace, scopes: vec![names.collect()] })
 }

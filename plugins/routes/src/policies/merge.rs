@@ -7,15 +7,16 @@ use translation::{
 };
 
 use super::Reading;
-use crate::annotations::fields::PREFIX;
+use crate::{annotations::fields::PREFIX, checks::Family};
 
 /// The option that every policy of an object adds to.
 pub(super) const CUMULATIVE: &str = "deny-list";
 /// The starts of the options that each object enforces on its own.
-const GUARD_OPTIONS: [&str; 10] = [
+const GUARD_OPTIONS: [&str; 11] = [
     "allow-list",
     "deny-list",
     "basic-auth-",
+    "api-key-",
     "auth-",
     "client-",
     "satisfy",
@@ -70,6 +71,13 @@ impl Merged {
             later.options.remove("basic-auth-format");
             later.annotations.remove(&format);
         }
+        let replaced = Family::all_of(&later.options);
+        for given in [&mut own.options, &mut own.annotations] {
+            given.retain(|name, _| !Family::includes(&replaced, name));
+        }
+        own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
+        own.resolved.checks.append(&mut later.resolved.checks);
+        own.resolved.checks.sort_by_key(|check| check.stage);
         take_references(own, &mut later);
         own.annotations.extend(later.annotations);
         own.options.extend(later.options);
@@ -80,7 +88,8 @@ impl Merged {
 /// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.
 pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
     let (mut defaults, mut lost) = (outer.clone(), Vec::new());
-    defaults.options.retain(|name, _| !GUARD_OPTIONS.iter().any(|start| name.starts_with(start)));
+    let is_guard = |name: &str| GUARD_OPTIONS.iter().any(|start| name.starts_with(start)) || Family::of(name).is_some();
+    defaults.options.retain(|name, _| !is_guard(name));
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
     for (name, value) in &defaults.options {
@@ -99,6 +108,7 @@ pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
         }
     }
     defaults.resolved.auth = None;
+    defaults.resolved.checks = std::mem::take(&mut inner.resolved.checks);
     take_references(&mut defaults, inner);
     defaults.resolved.directives = Some(directives).filter(|text| !text.is_empty());
     inner.resolved = defaults.resolved;

@@ -7,9 +7,10 @@ use translation::{
     policies::{Attached, MAX_POLICIES},
 };
 
-use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::CUMULATIVE};
+use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::CUMULATIVE, ownership};
 use crate::{
     annotations::fields::path_of,
+    checks::Family,
     options::{OptionMap, Options, View},
 };
 
@@ -38,9 +39,16 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
     let targets: Vec<TargetRef> = listed.filter_map(|target| translation::parse(target).ok()).collect();
     let mut ancestors = Vec::new();
     for target in &targets {
-        let Some(problem) = reporter.check(translation, target)? else { continue };
+        let Some(problem) = reporter.check(translation, target)? else {
+            let TargetRef { kind, name, .. } = target;
+            let message = format!("the policy does not apply to {kind} {name}, which this installation does not serve");
+            let hint = "check the class or the parents of the target, unless another installation serves it";
+            translation.warn(&Finding::warning(Reason::TargetNotServed, message, hint));
+            continue;
+        };
         if let Err((reason, message)) = &problem {
-            translation.warn(&Finding::warning(*reason, message, "").error_if(*reason != Reason::TargetNotFound));
+            let is_own_error = ![Reason::TargetNotFound, Reason::TargetNotServed].contains(reason);
+            translation.warn(&Finding::warning(*reason, message, "").error_if(is_own_error));
         }
         ancestors.push((target.clone(), problem.err()));
     }
@@ -49,6 +57,11 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
             let group = if kind == "Ingress" { "networking.k8s.io" } else { GATEWAY_GROUP }.to_owned();
             ancestors.push((TargetRef { group, kind, name, section_name: String::new() }, None));
         }
+    }
+    if targets.is_empty() && ancestors.is_empty() {
+        let message = "the policy has no effect, because it has no target and no served route refers to it";
+        let hint = "set spec.targetRefs, or add an ExtensionRef filter to a rule";
+        translation.warn(&Finding::warning(Reason::UnusedPolicy, message, hint));
     }
     if reporter.reading.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
         let (cause, hint) =
@@ -98,7 +111,9 @@ impl Reporter<'_> {
         let found = translation.value(Query::object(resource, &[self.namespace, name]).field(&["metadata", "name"]));
         Ok(match sections {
             None if found.is_null() => missing(format!("{kind} {}/{name} does not exist", self.namespace)),
-            None => None,
+            None => ownership::is_own(translation, resource, self.namespace, name).then(|| {
+                Err((Reason::TargetNotServed, format!("{kind} {name} is not served; see its status and Events")))
+            }),
             Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
                 missing(format!("{kind} {name} has no section {section_name}"))
             }
@@ -125,8 +140,10 @@ impl Reporter<'_> {
         for older in rivals.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
             let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
             let options: OptionMap = translation.get(query)?;
-            let lost = self.reading.options.iter().filter(|(option, value)| {
-                *option != CUMULATIVE && options.get(*option).is_some_and(|other| other != *value)
+            let families = Family::all_of(&options);
+            let lost = self.reading.options.iter().filter(|(option, value)| match options.get(*option) {
+                Some(other) => *option != CUMULATIVE && other != *value,
+                None => Family::includes(&families, option),
             });
             conflicts.extend(lost.map(|(option, _)| format!("{} of the older policy {}", path_of(option), older.name)));
         }

@@ -1,6 +1,6 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
-use route_model::{Block, Guard, Match, Operator, PathType, Policy, Subject, Target, Test, regex};
+use route_model::{Block, Check, Guard, Match, Operator, PathType, Policy, Subject, Target, Test, regex};
 use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct,
@@ -17,6 +17,7 @@ use crate::{
         basic,
         fields::{PREFIX, path_of},
     },
+    checks::{self, Declared},
     ingress::{
         ServiceRef, access,
         backend::{self, Balance},
@@ -41,7 +42,8 @@ const INGRESS_OPTIONS: [(&str, &str); 7] = [
 struct Layers {
     /// The access control of the setting `default_annotations`.
     default: Policy,
-    guards: Vec<Guard>,
+    /// The guard and the checks of that setting and of each parent, the outermost first.
+    outer: Vec<(Option<Guard>, Vec<Check>)>,
     own: Reading,
     effect: Effect,
 }
@@ -50,10 +52,12 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
     let hsts = translation.get(Query::setting("hsts"))?;
     let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::of(translation, level));
     let levels: Vec<Merged> = levels.collect::<Result<_>>()?;
+    let default_checks = if request.has_default_checks { checks::of_defaults(translation)? } else { Ok(Vec::new()) };
     translation.wait()?;
     let is_restricted = levels.last().is_some_and(|own| own.reading.restricts() || own.invalid.is_some());
-    if let Some(problem) = levels.iter().find_map(|level| problem_of(level, &request)) {
-        return Ok(Effect { closed: Some(problem), is_restricted, ..Effect::default() });
+    let closed = levels.iter().find_map(|level| problem_of(level, &request)).or(default_checks.clone().err());
+    if closed.is_some() {
+        return Ok(Effect { closed, is_restricted, ..Effect::default() });
     }
     if !request.is_http {
         // The other options of a parent are defaults for its HTTP routes.
@@ -63,7 +67,8 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
         let limited = skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", path_of(name))).collect();
         return Ok(Effect { limited, ..Effect::default() });
     }
-    let mut layers = Layers::new(levels.into_iter().map(|level| level.reading).collect(), &mut request)?;
+    let readings = levels.into_iter().map(|level| level.reading).collect();
+    let mut layers = Layers::new(readings, &default_checks.unwrap_or_default(), &mut request)?;
     layers.effect.is_restricted = is_restricted;
     layers.add_backend(translation, &request)?;
     layers.add_targets(&request, &Settings { https_redirect: false, public_https_port: 443, hsts })?;
@@ -109,6 +114,12 @@ fn take_default(readings: &[Reading], request: &mut Request) -> Policy {
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
 }
 
+/// Returns the guard for the default access control. The access rules of its blocks belong to the first guard.
+fn guard_of_default(default: &Policy) -> Option<Guard> {
+    let has_blocks = [&default.server, &default.location] != [&Block::default(); 2];
+    Some(Guard::from(default.clone())).filter(|guard| has_blocks || *guard != Guard::default())
+}
+
 /// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
 /// authentication copies their headers. Otherwise a client's own are removed.
 fn take_unused_auth(options: &mut OptionMap, default: &mut Policy) -> Result<Vec<String>> {
@@ -138,16 +149,23 @@ fn as_path(matching: &Match) -> Match {
 
 impl Layers {
     /// `readings` has the policies of each object, with those of the route last.
-    fn new(mut readings: Vec<Reading>, request: &mut Request) -> Result<Self> {
-        let (mut effect, mut guards, mut reserved, mut edits) =
+    fn new(mut readings: Vec<Reading>, default_checks: &[Declared], request: &mut Request) -> Result<Self> {
+        let (mut effect, mut levels, mut reserved, mut edits) =
             (Effect::default(), Vec::new(), ReservedHeaders::default(), Vec::new());
         let mut identity = Vec::new();
         let mut default = take_default(&readings, request);
         let mut has_outer_auth = default.auth.is_some();
+        reserved.add_checks(default_checks);
+        let mut seen = checks::without_details(default_checks);
         for reading in &mut readings {
+            // A policy can be attached at several levels, and its limit must count a request once.
+            reading.resolved.checks.retain(|declared| !seen.contains(&declared.check));
+            seen.extend(checks::without_details(&reading.resolved.checks));
+            effect.closed = effect.closed.or(reserved.find_overwritten(&reading.resolved.checks, &reading.options));
             use_listener_ca(&mut reading.options);
             edits.extend(reserved.remove_from_options(&mut reading.options));
             reserved.add(&reading.options);
+            reserved.add_checks(&reading.resolved.checks);
             if reading.options.contains_key("auth-url") {
                 has_outer_auth = true;
                 continue;
@@ -162,7 +180,8 @@ impl Layers {
             let options = Options::read(&outer.options)?;
             let policy =
                 Policy { limits: target::limits(&options), ..access::of(&options, outer.resolved.auth.as_ref())? };
-            guards.splice(..0, Some(Guard::from(policy)).filter(|guard| *guard != Guard::default()));
+            let guard = Some(Guard::from(policy)).filter(|guard| *guard != Guard::default());
+            levels.insert(0, (guard, checks::without_details(&outer.resolved.checks)));
             identity.extend(access::certificate_headers(&options).into_iter().map(|header| json!(header)));
             for name in merge::inherit(&mut own, outer) {
                 effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", path_of(&name)));
@@ -183,7 +202,9 @@ impl Layers {
         });
         filters::remove_overridden(&mut own.options, &request.filters);
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
-        Ok(Self { default, guards, own, effect })
+        effect.callbacks = own.resolved.checks.iter().filter_map(|check| check.callback.clone()).collect();
+        levels.insert(0, (guard_of_default(&default), checks::without_details(default_checks)));
+        Ok(Self { default, outer: levels, own, effect })
     }
 
     fn add_backend(&mut self, translation: &mut Translation, request: &Request) -> Result<()> {
@@ -217,7 +238,8 @@ impl Layers {
         } else {
             let problem = "the backend settings of a RoutePolicy, which the override of gateway-backend does not read";
             let protects = options.backend_ca_secret.is_some() || resolved.directives.is_some();
-            self.effect.closed = protects.then(|| format!("it needs {problem}; update the override"));
+            let closed = protects.then(|| format!("it needs {problem}; update the override"));
+            self.effect.closed = self.effect.closed.take().or(closed);
             self.effect.limited.push(problem.to_owned());
         }
         Ok(())
@@ -226,9 +248,6 @@ impl Layers {
     fn add_targets(&mut self, request: &Request, settings: &Settings) -> Result<()> {
         let (options, references) = (&Options::read(&self.own.options)?, &self.own.resolved);
         let default = &self.default;
-        let has_blocks = [&default.server, &default.location] != [&Block::default(); 2];
-        // The access rules of the default's blocks belong to the first guard.
-        self.guards.splice(..0, Some(Guard::from(default.clone())).filter(|it| has_blocks || *it != Guard::default()));
         let service = request.service.as_ref();
         let service = service.map(|it| ServiceRef { name: it.name.clone(), port: json!({ "number": it.port }) });
         let denies = |text: &String| regex!(r"\b(?:deny|reject|tarpit|silent-drop|auth)\b").is_match(text);
@@ -252,10 +271,7 @@ impl Layers {
             // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
             let has_groups = regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string());
             policy.pattern.take_if(|_| !has_groups);
-            policy.guards.clone_from(&self.guards);
-            if policy.is_empty() {
-                target.filters.plain = target.filters.shortcut().map(str::to_owned);
-            }
+            target.enclose(&self.outer);
             self.effect.targets.push(target);
         }
         let targets = &mut self.effect.targets;

@@ -59,6 +59,7 @@ const LABEL: &str = "[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?";
 const ORIGIN: &str = r"(?i:\*|null|[a-z][a-z0-9+.-]*://(?:\*\.)?[a-z0-9._-]+(?::[0-9]{1,5})?/?)";
 const RATE: &str = "[1-9][0-9]{0,5}/[1-9][0-9]{0,3}[smh](?: burst [1-9][0-9]{0,5})?";
 const CONDITIONS: &str = "none conn-failure empty-response response-timeout junk-response 403 404 429 500 502 503 504";
+const ALGORITHMS: &str = "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 EdDSA HS256 HS384 HS512";
 
 /// CEL for the milliseconds of a duration and the bytes of a size.
 const MILLISECONDS: &str =
@@ -153,6 +154,14 @@ impl Row {
                 self.list(json!({ "type": "string", "enum": CONDITIONS.split(' ').collect::<Value>() }), None)
             }
             "headers" => self.list(header(), Some(100)),
+            "texts" | "claims" => self.list(matching(r"[^\x00-\x1f\x7f,]{1,256}"), Some(32)),
+            "scopes" => self.list(matching(r"[^\s,]{1,256}"), Some(32)),
+            "algorithms" => {
+                self.list(json!({ "type": "string", "enum": ALGORITHMS.split(' ').collect::<Value>() }), Some(32))
+            }
+            "claim-headers" => self.list(claim_header(), Some(32)),
+            "identity-header" => self.text("[A-Za-z0-9._-]{1,128}", MAX_CHARACTERS),
+            "plugins" => self.list(plugin(), Some(4)),
             "replacements" => self.list(replacement(), Some(20)),
             _ => json!({ "type": "string", "maxLength": MAX_CHARACTERS }),
         }
@@ -239,6 +248,38 @@ fn header() -> Value {
         ("name", "The name of the header.", "[A-Za-z0-9._-]+", 128),
         ("value", "The value, which may have variables such as `$host`.", LINE, MAX_TEMPLATE_CHARACTERS),
     ])
+}
+
+fn claim_header() -> Value {
+    pair([
+        ("name", "The name of the header.", "[A-Za-z0-9._-]+", 128),
+        ("claim", "The name of the claim, with dots for a nested one.", "[!-~]+", 256),
+    ])
+}
+
+fn plugin() -> Value {
+    json!({
+        "type": "object",
+        "required": ["name"],
+        "properties": {
+            "name": {
+                "type": "string",
+                "description": "The name of an HAProxyPlugin that the configuration loads.",
+                "pattern": "^[a-z0-9][a-z0-9.-]*$",
+                "maxLength": 253,
+            },
+            "settings": {
+                "type": "object",
+                "description": "The plugin's settings for these routes.",
+                "x-kubernetes-preserve-unknown-fields": true,
+            },
+            "failurePolicy": {
+                "type": "string",
+                "description": "With `Fail`, the default, a request gets 503 if the plugin fails. With `Ignore`, it continues.",
+                "enum": ["Fail", "Ignore"],
+            },
+        },
+    })
 }
 
 fn replacement() -> Value {

@@ -4,12 +4,14 @@ mod hosts;
 
 use std::collections::BTreeMap;
 
+use route_model::Check;
 use serde_json::{Value, json};
 use translation::{Metadata, Result, Translation, non_empty};
 
 use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
 use crate::{
     annotations::basic,
+    checks::{self, ingress::IngressChecks},
     ingress::{
         ServiceRef, Spec,
         backend::{self, Balance},
@@ -44,6 +46,8 @@ struct Planner<'a> {
     aliases: Vec<String>,
     /// Whether access to the Ingress is restricted, or must be.
     is_guarded: bool,
+    /// The checks of the setting `default_annotations`.
+    default_checks: Vec<Check>,
     annotated: Annotated,
 }
 
@@ -65,10 +69,15 @@ pub(super) fn translate(
     let aliases =
         if own_hosts.iter().any(|host| !host.is_empty()) { hosts.free(translation, wanted)? } else { Vec::new() };
     let (references, names) = (References { namespace: &metadata.namespace }, [&*own_hosts, &aliases].concat());
+    let is_closed = summary.closed || context.is_closed;
+    let checks = if is_closed { None } else { IngressChecks::declare(translation, metadata, &main.given)? };
     let mut resolve = |scope: &mut Scope, is_closed: bool| -> Result<()> {
-        if !is_closed && !context.is_closed {
-            scope.resolved = Some(references.resolve(translation, &scope.options, &names)?).filter(|it| !it.is_closed);
+        let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
+        if checks.protect_headers(translation, &mut scope.given) {
+            scope.options = Options::read(&scope.given)?;
         }
+        let resolved = references.resolve(translation, &scope.options, &names)?;
+        scope.resolved = Some(Resolved { checks: checks.own.clone(), ..resolved }).filter(|it| !it.is_closed);
         Ok(())
     };
     resolve(&mut main, summary.closed)?;
@@ -78,6 +87,7 @@ pub(super) fn translate(
         resolve(&mut scope, service.closed)?;
         services.insert(name, scope);
     }
+    let checks = checks.unwrap_or_default();
     let mut planner = Planner {
         metadata,
         spec,
@@ -88,9 +98,11 @@ pub(super) fn translate(
         own_hosts,
         aliases,
         is_guarded: summary.protected || main.resolved.is_none(),
+        default_checks: checks::without_details(&checks.defaults),
         annotated: Annotated::default(),
     };
     let listed = paths::list(spec, Some(&main.options), &context.marks);
+    checks.report_callbacks(translation, &listed.iter().map(|path| &path.matching).collect::<Vec<_>>());
     planner.add_roots(translation, &main, &listed)?;
     planner.add_redirects(translation, &main, &listed)?;
     let plan_path = |path: IngressPath<'_>| {
@@ -186,7 +198,7 @@ impl Planner<'_> {
             canary = Some(Options { canary_affinity: Some(false), ..Options::default() });
         }
         let fallback = resolved.fallback.clone().filter(|_| service.as_ref().is_some_and(is_down));
-        let (target, findings) = target::of_path(&target::Input {
+        let (mut target, findings) = target::of_path(&target::Input {
             options,
             references: resolved,
             path: target::Path { text: &path.text, matching: &path.matching, is_prefix: path.path_type == "Prefix" },
@@ -200,6 +212,9 @@ impl Planner<'_> {
             },
             settings: self.settings,
         })?;
+        if !self.default_checks.is_empty() {
+            target.enclose(&[(None, self.default_checks.clone())]);
+        }
         for finding in &findings {
             translation.warn(finding);
         }

@@ -1,0 +1,115 @@
+//! The checks that the request host runs for a target, and their parameters in its text.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Guard, Target, policy::is_default, text};
+
+/// A check that the macro `declare_check` has declared, or the application of a firewall.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Check {
+    pub id: String,
+    /// `jwt`, `oidc`, `rate-limit`, `plugin:NAME` or `firewall`.
+    pub name: String,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub reads_body: bool,
+    /// Whether a request continues if the check has no decision.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_optional: bool,
+}
+
+// === impl Check ===
+
+impl Check {
+    pub const FIREWALL: &str = "firewall";
+
+    /// Returns whether an external agent decides, and not the request host.
+    pub fn is_firewall(&self) -> bool {
+        self.name == Self::FIREWALL
+    }
+}
+
+// === impl Target ===
+
+impl Target {
+    /// Sets the guards and the checks of the objects around the route, the outermost first.
+    ///
+    /// If the first level with a check has no guard, it gets an empty one to mark its place.
+    pub fn enclose(&mut self, levels: &[(Option<Guard>, Vec<Check>)]) {
+        let mut outer = Vec::new();
+        for (guard, checks) in levels {
+            let is_first = self.checks_after.is_none() && !checks.iter().all(Check::is_firewall);
+            self.policy.guards.extend(guard.clone().or(is_first.then(Guard::default)));
+            if is_first {
+                self.checks_after = Some(self.policy.guards.len());
+            }
+            outer.extend(checks.iter().cloned());
+        }
+        self.checks.splice(..0, outer);
+        self.update_shortcut();
+    }
+
+    /// Sets the filter `plain` if nothing but its filters applies to the target, and removes it otherwise.
+    pub fn update_shortcut(&mut self) {
+        let may_skip = self.policy.is_empty() && self.checks.is_empty();
+        self.filters.plain = self.filters.shortcut().filter(|_| may_skip).map(str::to_owned);
+    }
+
+    /// Returns the level after which the checks run. The guards count from 1, and the route is the last level.
+    pub fn check_level(&self) -> usize {
+        self.checks_after.unwrap_or(self.policy.guards.len() + 1)
+    }
+
+    pub(crate) fn check_parameters(&self) -> Vec<(&'static str, String)> {
+        let (firewalls, checks): (Vec<_>, Vec<_>) = self.checks.iter().partition(|check| check.is_firewall());
+        let applications: BTreeSet<_> = firewalls.into_iter().map(|check| check.id.as_str()).collect();
+        let firewall = (!applications.is_empty()).then(|| (Check::FIREWALL, Vec::from_iter(applications).join(",")));
+        if checks.is_empty() {
+            return firewall.into_iter().collect();
+        }
+        let list = |field: fn(&Check) -> &str| {
+            checks.iter().map(|check| text::encode(field(check), ":")).collect::<Vec<_>>().join(",")
+        };
+        let all = [
+            ("checks", Some(list(|check| &check.id))),
+            ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
+            ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
+            ("checks_after", (!self.policy.is_empty()).then(|| self.check_level().to_string())),
+            ("check_names", Some(list(|check| &check.name))),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
+    }
+
+    /// Reads a parameter. The text does not record which check has a flag, so all of them get it.
+    pub(crate) fn set_check_parameter(&mut self, name: &str, value: &str) -> Option<()> {
+        let items = value.split(',').map(text::decode).collect::<Option<Vec<_>>>()?;
+        match name {
+            "checks" => self.checks = items.into_iter().map(|id| Check { id, ..Check::default() }).collect(),
+            "checks_body" => self.checks.iter_mut().for_each(|check| check.reads_body = true),
+            "checks_optional" => self.checks.iter_mut().for_each(|check| check.is_optional = true),
+            "checks_after" => self.checks_after = Some(value.parse().ok()?),
+            "check_names" => self.checks.iter_mut().zip(items).for_each(|(check, name)| check.name = name),
+            Check::FIREWALL => {
+                self.checks.extend(items.into_iter().map(|id| Check { id, name: name.to_owned(), ..Check::default() }));
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    pub(crate) fn validate_checks(&self) -> Result<(), String> {
+        let is_valid = |it: &Check| text::is_lower_word(&it.id, if it.is_firewall() { 1..=63 } else { 16..=16 }, "_-");
+        if let Some(check) = self.checks.iter().find(|check| !is_valid(check)) {
+            return Err(format!("`{}` is not the ID of a check", check.id));
+        }
+        if !(1..=self.policy.guards.len() + 1).contains(&self.check_level()) {
+            return Err("`checks_after` must be the number of a guard".to_owned());
+        }
+        if self.filters.plain.is_some() && !self.checks.is_empty() {
+            return Err("the filter `plain` would skip the checks".to_owned());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! The forms of the options for checks. Each parser returns `None` for an invalid text.
+
+use route_model::{
+    Header,
+    text::{is_line, is_lower_word, is_word},
+};
+use serde_json::Value;
+use translation::{pair, parse};
+
+use super::forms::{checked, is_in, items, lines, words};
+use crate::checks::PluginUse;
+
+const MAX_ITEMS: usize = 32;
+const MAX_PLUGINS: usize = 4;
+const ALGORITHMS: &str = "RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 EdDSA HS256 HS384 HS512";
+
+pub(super) fn texts(text: &str) -> Option<Vec<String>> {
+    checked(items(text).map(str::to_owned).collect(), MAX_ITEMS, |item| is_line(item, 256))
+}
+
+pub(super) fn scopes(text: &str) -> Option<Vec<String>> {
+    checked(words(text), MAX_ITEMS, |scope| is_word(scope, 1..=256, "!#$%&'()*+./:;<=>?@[]^_`{|}~-"))
+}
+
+pub(super) fn algorithms(text: &str) -> Option<Vec<String>> {
+    checked(words(text), MAX_ITEMS, |name| is_in(ALGORITHMS, name))
+}
+
+/// Parses items of the form `CLAIM` or `CLAIM=VALUE`.
+pub(super) fn claims(text: &str) -> Option<Vec<(String, Option<String>)>> {
+    let claim = |item: &String| {
+        let (name, value) = item.split_once('=').map_or((&**item, None), |(name, it)| (name.trim(), Some(it.trim())));
+        // An empty value is more likely a failed substitution than a requirement.
+        (is_claim(name) && value != Some("")).then(|| (name.to_owned(), value.map(str::to_owned)))
+    };
+    texts(text)?.iter().map(claim).collect()
+}
+
+pub(super) fn claim_headers(text: &str) -> Option<Vec<Header>> {
+    let header = |line: &str| {
+        let (name, claim) = line.split_once(':').map(|(name, claim)| (name.trim(), claim.trim()))?;
+        (is_identity_header(name) && is_claim(claim)).then(|| pair(name, claim))
+    };
+    (lines(text).count() <= MAX_ITEMS).then(|| lines(text).map(header).collect())?
+}
+
+/// Returns whether a header can carry a credential or an identity.
+pub(super) fn is_identity_header(name: &str) -> bool {
+    let name = name.to_ascii_lowercase().replace('_', "-");
+    is_word(&name, 1..=128, ".-")
+        && !is_in("host content-length transfer-encoding connection upgrade te", &name)
+        && !name.starts_with("x-haptic-")
+}
+
+/// Returns the document for a list of names or for JSON. Any other text may be YAML.
+pub(super) fn plugin_document(text: &str) -> Option<Value> {
+    if items(text).all(is_plugin) {
+        return Some(items(text).map(|name| serde_json::json!({ "name": name })).collect());
+    }
+    serde_json::from_str(text).ok()
+}
+
+pub(super) fn plugins(document: &Value) -> Option<Vec<PluginUse>> {
+    let list = document.as_array().filter(|list| (1..=MAX_PLUGINS).contains(&list.len()))?;
+    let plugin = |item: &Value| parse::<PluginUse>(item).ok().filter(|it| item.is_object() && is_plugin(&it.name));
+    list.iter().map(plugin).collect()
+}
+
+fn is_plugin(name: &str) -> bool {
+    is_lower_word(name, 1..=253, ".-") && !name.starts_with(['.', '-'])
+}
+
+fn is_claim(name: &str) -> bool {
+    (1..=256).contains(&name.len()) && name.chars().all(|c| c.is_ascii_graphic())
+}

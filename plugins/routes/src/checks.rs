@@ -1,0 +1,161 @@
+//! The options that a process beside HAProxy enforces: `jwt-*`, `oidc-*`, the shared rate limit, plugins and `firewall`.
+//!
+//! The checks of an object are declared once, from its own options. They never merge with those of another object.
+
+mod firewall;
+pub(crate) mod ingress;
+mod settings;
+
+use route_model::Check;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use translation::{Finding, Query, Reason, Result, Translation};
+
+pub(crate) use self::settings::{PluginUse, is_known_option, problem_of};
+use crate::{ingress::references::References, options::OptionMap};
+
+/// The collection with the checks of the setting `default_annotations`. It is empty if they cannot be enforced.
+const DEFAULTS: &str = "_default-checks";
+
+/// The options that one policy of an object sets as a whole.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Family {
+    Limit,
+    Login,
+    Plugins,
+    Firewall,
+}
+
+/// The order of the checks of one object.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    LimitByAddress,
+    Login,
+    LimitByKey,
+    Plugin,
+    Firewall,
+}
+
+/// A check, and what its routes need to know of its settings.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Declared {
+    pub(crate) check: Check,
+    pub(crate) stage: Stage,
+    /// The request headers that carry the identity which it verifies.
+    pub(crate) headers: Vec<String>,
+    /// The path to which the identity provider redirects.
+    pub(crate) callback: Option<String>,
+}
+
+/// The object whose options select the checks.
+#[derive(Clone, Copy)]
+pub(crate) enum Owner<'a> {
+    /// A namespace, a kind and a name.
+    Object(&'a str, &'a str, &'a str),
+    /// The setting `default_annotations` of the installation in this namespace. It may use any Secret.
+    Defaults(&'a str),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefaultsInput {
+    namespace: String,
+}
+
+/// Declares the checks of some options in their order. Returns `None` after a finding if one cannot be enforced.
+pub(crate) fn declare(
+    translation: &mut Translation,
+    owner: Owner<'_>,
+    options: &OptionMap,
+) -> Result<Option<Vec<Declared>>> {
+    let (tenant, name) = match owner {
+        Owner::Object(namespace, kind, name) => (namespace, format!("{kind}/{name}")),
+        Owner::Defaults(namespace) => (namespace, "Setting/default_annotations".to_owned()),
+    };
+    let mut results = Vec::new();
+    for mut wanted in settings::list(options)? {
+        if let Some((option, secret)) = &mut wanted.secret {
+            let references = References { namespace: tenant };
+            if matches!(owner, Owner::Object(..)) && !references.may_read(translation, option, &secret.name)? {
+                results.push(None);
+                continue;
+            }
+            secret.name = secret.name.strip_prefix(&format!("{tenant}/")).unwrap_or(&secret.name).to_owned();
+        }
+        let mut check = wanted.definition;
+        (check["tenant"], check["owner"]) = (json!(tenant), json!(name));
+        if let Some((_, secret)) = wanted.secret {
+            check["secret"] = json!(secret);
+        }
+        let result: Option<std::result::Result<Check, String>> = translation.get(Query::check(&check))?;
+        let result = result.unwrap_or(Err("an override of the snippet _lookups does not support it".to_owned()));
+        if let Err(problem) = &result {
+            let message = format!("{} cannot be enforced: {problem}", wanted.label);
+            translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));
+        }
+        let (stage, headers, callback) = (wanted.stage, wanted.headers, wanted.callback);
+        results.push(result.ok().map(|check| Declared { check, stage, headers, callback }));
+    }
+    if let Some(application) = options.get("firewall") {
+        results.push(firewall::resolve(translation, application)?);
+    }
+    Ok(results.into_iter().collect())
+}
+
+/// Declares and emits the checks of the setting `default_annotations`.
+pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInput) -> Result<()> {
+    let DefaultsInput { namespace } = input;
+    let options: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
+    if let Some(checks) = declare(translation, Owner::Defaults(&namespace), &options)? {
+        translation.emit(DEFAULTS, json!([]), json!(checks));
+    }
+    Ok(())
+}
+
+/// Returns the checks of the setting `default_annotations`, or why they close the routes.
+pub(crate) fn of_defaults(translation: &mut Translation) -> Result<std::result::Result<Vec<Declared>, String>> {
+    let found: Option<Vec<Declared>> = translation.get(Query::first(DEFAULTS, json!([])))?;
+    let problem = "a check of the setting default_annotations cannot be enforced; see the configuration's findings";
+    Ok(found.ok_or(problem.to_owned()))
+}
+
+pub(crate) fn without_details(checks: &[Declared]) -> Vec<Check> {
+    checks.iter().map(|declared| declared.check.clone()).collect()
+}
+
+// === impl Family ===
+
+impl Family {
+    /// Returns the family of an option, or of its native annotation.
+    pub(crate) fn of(option: &str) -> Option<Self> {
+        match option.strip_prefix("haptic.rs/").unwrap_or(option) {
+            "plugins" => Some(Self::Plugins),
+            "firewall" => Some(Self::Firewall),
+            name if name.starts_with("shared-rate-limit") => Some(Self::Limit),
+            name if name.starts_with("jwt-") || name.starts_with("oidc-") => Some(Self::Login),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn all_of(options: &OptionMap) -> Vec<Self> {
+        options.keys().filter_map(|option| Self::of(option)).collect()
+    }
+
+    /// Returns whether an option belongs to one of these families.
+    pub(crate) fn includes(families: &[Self], option: &str) -> bool {
+        Self::of(option).is_some_and(|family| families.contains(&family))
+    }
+}
+
+// === impl Stage ===
+
+impl Stage {
+    pub(crate) fn family(self) -> Family {
+        match self {
+            Self::LimitByAddress | Self::LimitByKey => Family::Limit,
+            Self::Login => Family::Login,
+            Self::Plugin => Family::Plugins,
+            Self::Firewall => Family::Firewall,
+        }
+    }
+}

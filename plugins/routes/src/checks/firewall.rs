@@ -1,0 +1,30 @@
+//! The option `firewall`. An external agent decides, so it needs no declaration for the request host.
+
+use route_model::Check;
+use serde_json::Value;
+use translation::{Finding, Query, Reason, Result, Translation, text_of};
+
+use super::{Declared, Stage};
+use crate::options::OptionMap;
+
+/// Returns the check for an application, or `None` after a finding.
+pub(super) fn resolve(translation: &mut Translation, application: &Value) -> Result<Option<Declared>> {
+    let (application, agents) =
+        (text_of(application), translation.get::<OptionMap>(Query::setting("firewall_agents"))?);
+    let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
+    let known: Vec<_> = lists.flatten().map(text_of).collect();
+    let templates: Vec<String> = translation.get(Query::templates(r"param\(firewall\)"))?;
+    let hint = if !templates.iter().any(|name| name == "filters/69-firewall") {
+        "load a current version of the library route-policies".to_owned()
+    } else if known.is_empty() {
+        "add it to the setting firewall_agents".to_owned()
+    } else if !known.contains(&application) {
+        format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))
+    } else {
+        let check = Check { id: application, name: Check::FIREWALL.to_owned(), ..Check::default() };
+        return Ok(Some(Declared { check, stage: Stage::Firewall, headers: Vec::new(), callback: None }));
+    };
+    let message = format!("no firewall serves the application {application}");
+    translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));
+    Ok(None)
+}

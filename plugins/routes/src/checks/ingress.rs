@@ -1,0 +1,78 @@
+//! The checks of an Ingress: those of the defaults, of its RoutePolicies and of its own annotations.
+
+use route_model::Match;
+use translation::{Finding, Metadata, Reason, Result, Translation, distinct, policies::uncovered_callback};
+
+use super::{Declared, Family, Owner};
+use crate::{
+    options::{DEFAULT_CHECKS, OptionMap},
+    policies::{self, filters::ReservedHeaders},
+};
+
+#[derive(Default)]
+pub(crate) struct IngressChecks {
+    pub(crate) defaults: Vec<Declared>,
+    pub(crate) own: Vec<Declared>,
+}
+
+impl IngressChecks {
+    /// Declares the checks. Returns `None` after a finding if one cannot be enforced.
+    pub(crate) fn declare(
+        translation: &mut Translation,
+        Metadata { namespace, name, .. }: &Metadata,
+        options: &OptionMap,
+    ) -> Result<Option<Self>> {
+        let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
+        if options.contains_key(DEFAULT_CHECKS) {
+            defaults = super::of_defaults(translation)?;
+        }
+        if !Family::all_of(options).is_empty() {
+            of_policies = policies::ingress::checks(translation, namespace, name)?;
+            translation.wait()?;
+        }
+        let (defaults, mut own) = match (defaults, of_policies) {
+            (Ok(defaults), Ok(own)) => (defaults, own),
+            (Err(problem), _) | (_, Err(problem)) => {
+                translation.warn(&Finding::warning(Reason::UnresolvedReference, problem, ""));
+                return Ok(None);
+            }
+        };
+        // The options also have the fields of the policies, which have declared their checks themselves.
+        let declared: Vec<_> = own.iter().map(|check| check.stage.family()).collect();
+        let mut options = options.clone();
+        options.retain(|option, _| !Family::includes(&declared, option));
+        let Some(annotated) = super::declare(translation, Owner::Object(namespace, "Ingress", name), &options)? else {
+            return Ok(None);
+        };
+        own.extend(annotated);
+        own.sort_by_key(|check| check.stage);
+        let mut reserved = ReservedHeaders::default();
+        reserved.add_checks(&defaults);
+        if let Some(problem) = reserved.find_overwritten(&own, &options) {
+            translation.warn(&Finding::warning(Reason::RouteConflict, problem, ""));
+            return Ok(None);
+        }
+        Ok(Some(Self { defaults, own }))
+    }
+
+    /// Removes the edits of the headers that the checks of the defaults set, and returns whether there were any.
+    pub(crate) fn protect_headers(&self, translation: &mut Translation, options: &mut OptionMap) -> bool {
+        let mut reserved = ReservedHeaders::default();
+        reserved.add_checks(&self.defaults);
+        let names = distinct(reserved.remove_from_options(options));
+        for name in &names {
+            let message = format!("the edit of the header {name} is skipped, because default_annotations sets it");
+            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove the edit"));
+        }
+        !names.is_empty()
+    }
+
+    /// Reports a login whose callback none of the paths takes.
+    pub(crate) fn report_callbacks(&self, translation: &mut Translation, matches: &[&Match]) {
+        for path in self.own.iter().filter_map(|check| check.callback.as_deref()) {
+            if !matches.iter().any(|matching| matching.may_take(path)) {
+                translation.warn(&uncovered_callback(path));
+            }
+        }
+    }
+}
