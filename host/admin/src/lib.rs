@@ -20,7 +20,7 @@ mod stage;
 
 pub use debug::{DebugState, Variables};
 pub use health::{Health, HealthReport, IterationHealth, START_GRACE};
-pub use server::{DebugServer, MetricsServer, ProbeServer, ServeError, SharedRegistry};
+pub use server::{DebugServer, MetricsServer, MetricsText, ProbeServer, ServeError, SharedRegistry};
 pub use stage::Stage;
 
 #[cfg(test)]

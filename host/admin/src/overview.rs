@@ -10,11 +10,13 @@
 //! iterations ─────────────┘  └───▶ explained() searches, /debug/explain
 //! ```
 
+mod checks;
 mod document;
 mod record;
 
 use std::{fmt, sync::Arc};
 
+pub use checks::RequestChecks;
 pub use document::StatusDocument;
 use haptic_kubernetes::{Leadership, States};
 use haptic_model::Finding;
@@ -25,6 +27,7 @@ use haptic_pipeline::{
     plugin_loader::PluginState,
 };
 use haptic_stages::{
+    agent::Connect,
     bus::{EventBus, Subscription},
     events::{Event, EventKind, Render},
 };
@@ -79,6 +82,7 @@ pub struct Observer {
 struct Inner {
     process: RwLock<Option<Arc<ProcessInfo>>>,
     iteration: RwLock<Option<Arc<IterationInfo>>>,
+    connect: RwLock<Option<Connect>>,
     record: Mutex<Record>,
     plugins: Mutex<PluginStatuses>,
 }
@@ -97,6 +101,11 @@ impl Overview {
         // Its configuration was accepted, so clear earlier errors. A later rejection is reported again.
         self.0.record.lock().config = ConfigRecord::default();
         *self.0.iteration.write() = Some(Arc::new(info));
+    }
+
+    /// Sets the way to reach the agents, from which the decisions of checks are read.
+    pub fn set_connect(&self, connect: Connect) {
+        *self.0.connect.write() = Some(connect);
     }
 
     /// Clears the active iteration, unless a later one has replaced it.
@@ -149,6 +158,13 @@ impl Overview {
             self.0.plugins.lock().list(&states, active, process.clock.timestamp())
         });
         StatusDocument::new(health, process.as_deref(), iteration.as_deref(), &record, plugins.unwrap_or_default())
+    }
+
+    /// Reads the decisions of checks from the pods. Returns `None` if the newest render has no checks.
+    pub async fn request_checks(&self) -> Option<RequestChecks> {
+        let connect = self.0.connect.read().clone()?;
+        let pods = self.0.record.lock().pods_with_checks()?;
+        Some(RequestChecks::read(&pods, &connect).await)
     }
 
     /// Runs `query` on the deployed render, or else on the newest one. Returns `None` if nothing has been rendered yet.

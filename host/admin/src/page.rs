@@ -17,7 +17,10 @@ use minijinja::{Environment, Value, context, value::Serde};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
-use crate::{Health, overview::Overview};
+use crate::{
+    Health,
+    overview::{Overview, RequestChecks, StatusDocument},
+};
 
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; \
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
@@ -74,8 +77,9 @@ pub(crate) fn router(health: Health, overview: Overview) -> Router {
 
 async fn page(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
     let query = search.clone();
+    let request_checks = state.overview.request_checks().await;
     let html = spawn_blocking(move || {
-        let status = state.overview.document(state.health.healthz());
+        let status = state.document(request_checks);
         let answers = query.answers(&state.overview);
         let template = PAGES.get_template("page.html")?;
         template.render(context! {
@@ -96,7 +100,8 @@ async fn page(State(state): State<PageState>, Query(search): Query<Search>) -> R
 }
 
 async fn status(State(state): State<PageState>) -> Response {
-    match spawn_blocking(move || state.overview.document(state.health.healthz())).await {
+    let request_checks = state.overview.request_checks().await;
+    match spawn_blocking(move || state.document(request_checks)).await {
         Ok(document) => Json(document).into_response(),
         Err(error) => internal_error(&error),
     }
@@ -116,6 +121,16 @@ async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -
         )
             .into_response(),
         Err(error) => internal_error(&error),
+    }
+}
+
+// === impl PageState ===
+
+impl PageState {
+    fn document(&self, request_checks: Option<RequestChecks>) -> StatusDocument {
+        let mut document = self.overview.document(self.health.healthz());
+        document.request_checks = request_checks;
+        document
     }
 }
 

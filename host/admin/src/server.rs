@@ -7,7 +7,7 @@
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::{Query, State},
     http::{StatusCode, header},
     middleware::from_fn,
@@ -39,6 +39,9 @@ const MAX_HEADER_BYTES: usize = 16 << 10;
 
 /// A metrics registry that accepts new metrics while it is being served.
 pub type SharedRegistry = Arc<RwLock<Registry>>;
+
+/// A source of metrics that are in no registry, as OpenMetrics text without `# EOF`.
+pub type MetricsText = Arc<dyn Fn() -> Arc<str> + Send + Sync>;
 
 /// Serves `/healthz`, `/readyz` and `/livez` to the kubelet. They are unauthenticated, so they are read-only and expose
 /// no secrets.
@@ -155,6 +158,12 @@ impl DebugServer {
         Server::bind("debug", Limits::default(), address, router).await.map(Self)
     }
 
+    /// Appends `text` to the registry's metrics.
+    #[must_use]
+    pub fn with_metrics(self, text: MetricsText) -> Self {
+        Self(self.0.with_metrics(text))
+    }
+
     pub fn address(&self) -> SocketAddr {
         self.0.address
     }
@@ -172,6 +181,12 @@ impl MetricsServer {
     /// Returns an error if the address cannot be bound.
     pub async fn bind(address: SocketAddr, registry: SharedRegistry) -> Result<Self, ServeError> {
         Server::bind("metrics", Limits::default(), address, metrics_router(registry)).await.map(Self)
+    }
+
+    /// Appends `text` to the registry's metrics.
+    #[must_use]
+    pub fn with_metrics(self, text: MetricsText) -> Self {
+        Self(self.0.with_metrics(text))
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -200,6 +215,10 @@ impl Server {
         let listener = listen(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Ok(Self { name, limits, listener, address, router })
+    }
+
+    fn with_metrics(self, text: MetricsText) -> Self {
+        Self { router: self.router.layer(Extension(text)), ..self }
     }
 
     async fn run(self, shutdown: CancellationToken) {
@@ -263,15 +282,17 @@ async fn events(State(context): State<DebugContext>, Query(query): Query<EventsQ
 }
 
 fn metrics_router(registry: SharedRegistry) -> Router {
-    Router::new()
-        .route("/metrics", get(|State(registry): State<SharedRegistry>| async move { metrics(&registry) }))
-        .with_state(registry)
+    Router::new().route("/metrics", get(metrics)).with_state(registry)
 }
 
-fn metrics(registry: &SharedRegistry) -> Response {
+async fn metrics(State(registry): State<SharedRegistry>, appended: Option<Extension<MetricsText>>) -> Response {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let mut encoded = String::new();
-    match text::encode(&mut encoded, &registry.read()) {
+    let result = text::encode_registry(&mut encoded, &registry.read());
+    if let Some(Extension(appended)) = appended {
+        encoded.push_str(&appended());
+    }
+    match result.and_then(|()| text::encode_eof(&mut encoded)) {
         Ok(()) => ([(header::CONTENT_TYPE, OPEN_METRICS)], encoded).into_response(),
         Err(error) => {
             (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to encode the metrics: {error}\n")).into_response()

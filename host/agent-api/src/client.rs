@@ -6,7 +6,7 @@ mod pool;
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use haptic_model::PlanId;
+use haptic_model::{Digest, PlanId};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
     Method, Request, StatusCode,
@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::{
-    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, ErrorBody, Serving,
+    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, CheckTotals, ErrorBody, Serving,
     client::pool::{Age, Pool, PooledConnection, Transport},
     tls::ClientIdentity,
 };
@@ -39,7 +39,7 @@ pub struct ClientTimeouts {
     pub connect: Duration,
     /// Timeout for `GET /v1/state`, `PUT /v1/plan` and probes.
     pub read: Duration,
-    /// Timeout for `POST /v1/apply` and the verified state. It must be longer than a reload.
+    /// Timeout for `POST /v1/apply`, modules and the verified state. It must be longer than a reload.
     pub apply: Duration,
 }
 
@@ -150,6 +150,28 @@ impl AgentClient {
             StatusCode::CONFLICT => Ok(false),
             status => Err(unexpected("PUT", &path, status, &response)),
         }
+    }
+
+    /// Stores a Wasm module with `PUT /v1/modules/DIGEST`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the agent is unreachable or rejects the module.
+    pub async fn put_module(&self, digest: Digest, module: Bytes) -> Result<(), ClientError> {
+        let path = format!("/v1/modules/{digest}");
+        match self.request(&Method::PUT, &path, "application/wasm", module, self.timeouts.apply).await? {
+            (StatusCode::NO_CONTENT, _) => Ok(()),
+            (status, response) => Err(unexpected("PUT", &path, status, &response)),
+        }
+    }
+
+    /// Fetches `GET /v1/checks`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the agent is unreachable or its response is unexpected.
+    pub async fn check_totals(&self) -> Result<Vec<CheckTotals>, ClientError> {
+        self.read("/v1/checks", self.timeouts.read).await
     }
 
     async fn read<T: DeserializeOwned>(&self, path: &str, limit: Duration) -> Result<T, ClientError> {

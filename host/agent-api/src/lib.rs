@@ -1,4 +1,5 @@
-//! The messages between controller and agent, API version 1: `/v1/state`, `/v1/serving`, `/v1/apply` and `/v1/plan`.
+//! The messages between controller and agent, API version 1: `/v1/state`, `/v1/serving`, `/v1/apply`, `/v1/plan`,
+//! `/v1/modules` and `/v1/checks`.
 //!
 //! This crate defines the message types and the framing of an apply body. The `tls` feature adds mTLS authentication,
 //! and the `client` feature adds a thin client over a Unix socket or mTLS. It contains no deployment logic. Its users
@@ -11,6 +12,7 @@
 
 mod audit;
 mod body;
+mod checks;
 #[cfg(feature = "client")]
 mod client;
 pub mod limits;
@@ -24,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 pub use audit::{LiveBackend, LiveServer, WorkerAudit};
 pub use body::{ApplyBody, MalformedBody};
+pub use checks::{CheckTotals, FailedCheck};
 #[cfg(feature = "client")]
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
 
@@ -45,6 +48,10 @@ pub const FEATURE_CRT_LIST_DEL_ENTRY: &str = "crt_list_del_entry";
 pub const FEATURE_FILE_DELTA: &str = "file_delta";
 /// The feature flag of an agent that supports [`Op::Barrier`] and [`ApplyManifest::guards`].
 pub const FEATURE_GUARDS: &str = "guards";
+/// The feature flag of an agent that runs the checks of a file set, and serves `/v1/modules` and `/v1/checks`.
+pub const FEATURE_REQUEST_HOST: &str = "request_host";
+/// Maximum size of a Wasm module, in bytes.
+pub const MAX_MODULE_BYTES: usize = 64 << 20;
 /// Maximum number of files in one set.
 pub const MAX_FILES: usize = 50_000;
 /// Maximum number of operations in one apply. A diff with more requests a reload instead.
@@ -107,6 +114,9 @@ pub struct ApplyManifest {
     /// [`FEATURE_GUARDS`] ignores them.
     #[serde(default, skip_serializing_if = "GuardChanges::is_empty")]
     pub guards: GuardChanges,
+    /// The Wasm modules that the sender can upload. A check fails if its module is neither listed nor on the agent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modules: Vec<Digest>,
     /// The reasons for requesting a reload. The agent echoes them in its state.
     #[serde(default)]
     pub reasons: Vec<Reason>,
@@ -218,6 +228,9 @@ pub struct AgentState {
     pub reload_pending: bool,
     /// Servers and backends pending deletion, as `backend/server` or `backend`.
     pub pending_deletes: Vec<String>,
+    /// The first 1,000 checks that the request host does not run as their files describe them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_checks: Vec<FailedCheck>,
     /// Number of reloads since the agent started.
     pub reloads: u64,
     /// The last apply's outcome.
@@ -243,6 +256,9 @@ pub struct Serving {
     /// Number of [`AgentState::pending_deletes`]. `None` if the agent does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending_deletes: Option<usize>,
+    /// The [digest](FailedCheck::digest) of [`AgentState::failed_checks`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_checks: Option<Digest>,
 }
 
 /// The HAProxy processes that the agent manages.
@@ -310,6 +326,9 @@ pub struct ApplyResult {
     /// time omits them, because its [`Op::CertNew`] and [`Op::CertDel`] are the only changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inventory: Option<Inventory>,
+    /// [`AgentState::failed_checks`] after this apply. They do not affect `ok`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_checks: Vec<FailedCheck>,
     /// Durations of the steps.
     pub timing: Timing,
 }
@@ -337,6 +356,9 @@ pub struct Conflict {
     /// Files whose content the agent needs, if the reason is `missing`.
     #[serde(default)]
     pub missing: Vec<FilePath>,
+    /// Those of [`ApplyManifest::modules`] that the agent needs, if the reason is `missing`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_modules: Vec<Digest>,
     /// The agent's current state to diff against, without the plan document.
     pub state: Box<AgentState>,
 }
@@ -353,8 +375,10 @@ pub enum ConflictReason {
     UnknownBaseline,
     /// A different worker is running. Fetch the state and diff again.
     WorkerMismatch,
-    /// The content of some files is neither in the body nor on disk.
+    /// The content of some files is neither in the body nor on disk, or modules must be uploaded.
     Missing,
+    /// The request host is still loading the checks of this set. Repeat the request.
+    Loading,
 }
 
 /// The response with status 400, 413 or 503.

@@ -3,6 +3,7 @@
 
 mod apply;
 mod binds;
+mod checks;
 mod deletions;
 mod environment;
 mod fence;
@@ -20,8 +21,9 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
-    FEATURE_FILE_PATCH, FEATURE_GUARDS, HaproxyState, Inventory, Serving, WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
+    FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory, Serving,
+    WorkerIdentity,
 };
 use haptic_haproxy::{
     inspect::Inspector,
@@ -40,12 +42,13 @@ use tracing::{Instrument as _, error, info, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, ApplyRejection, ApplyStep, PlanStored, Request,
-    engine::old_workers::Check,
+    engine::{checks::CheckSync, old_workers::Check},
     history::History,
     listing::Listing,
     output::OutputReader,
     passwords::PasswordServer,
     record::{Record, RecordFile},
+    request_host::{ModuleStore, RequestHost},
     sensitive::SensitiveFiles,
     sizing::Sizing,
     tree::{Tree, file_error},
@@ -86,6 +89,8 @@ pub struct AgentTask {
     log_file: Option<PathBuf>,
     sizing: Sizing,
     passwords: Option<PasswordServer>,
+    request_host: RequestHost,
+    checks: CheckSync,
     /// The workers that are finishing their connections, oldest first.
     old_workers: Vec<ProcessIdentity>,
     old_worker_check_at: Option<Instant>,
@@ -122,6 +127,7 @@ enum Wake {
     Delete,
     Start,
     CheckOldWorkers,
+    CleanUpChecks,
     Shutdown,
 }
 
@@ -182,6 +188,8 @@ impl AgentTask {
             log_file: None,
             sizing,
             passwords: config.verify_passwords.then(|| PasswordServer::new(&config.run_dir, sizing)),
+            request_host: RequestHost::open(&config)?,
+            checks: CheckSync::default(),
             old_workers: Vec::new(),
             old_worker_check_at: None,
             old_worker_maps: HashMap::new(),
@@ -204,9 +212,15 @@ impl AgentTask {
             config,
         };
         task.recover_guards();
+        // After an interrupted apply, the worker may use checks that the recovery removes from the disk.
+        task.sync_checks();
         task.recover().await?;
         task.guard_old_workers().await;
         Ok(task)
+    }
+
+    pub(crate) fn modules(&self) -> Arc<ModuleStore> {
+        self.request_host.modules.clone()
     }
 
     /// Runs until `shutdown` is cancelled, every handle is dropped, or an error occurs that is not specific to one
@@ -217,6 +231,7 @@ impl AgentTask {
         watchdog.spawn(self.watchdog.clone().run(self.watched.subscribe()));
         loop {
             self.repair_if_unknown();
+            self.schedule_check_cleanup();
             let wake = self.wake(&shutdown).await;
             let outcome = match wake {
                 Wake::Shutdown | Wake::Request(None) => return Ok(()),
@@ -239,6 +254,10 @@ impl AgentTask {
                 Wake::Start => self.restart().await,
                 Wake::CheckOldWorkers => {
                     self.limit_old_workers(Check::Periodic).await;
+                    Ok(())
+                }
+                Wake::CleanUpChecks => {
+                    self.clean_up_checks();
                     Ok(())
                 }
             };
@@ -264,6 +283,7 @@ impl AgentTask {
             () = exited => Wake::MasterExited,
             () = self.health.replaced.notified() => Wake::WorkerReplaced,
             () = at(self.old_worker_check_at) => Wake::CheckOldWorkers,
+            () = at(self.checks.cleanup_at) => Wake::CleanUpChecks,
             () = at(load_at) => Wake::Load,
             request = self.inbox.recv() => Wake::Request(request),
             () = at(delete_at) => Wake::Delete,
@@ -281,10 +301,13 @@ impl AgentTask {
             }
             Request::Serving { reply } => {
                 let pending_deletes = Some(self.deletions.len());
-                let _ = reply.send(Serving { running_plan: self.running_plan(), pending_deletes, ..self.serving() });
+                let failed_checks = FailedCheck::digest(&self.request_host.table().failed_checks());
+                let running_plan = self.running_plan();
+                let _ = reply.send(Serving { running_plan, pending_deletes, failed_checks, ..self.serving() });
             }
             Request::Apply { body, reply } => {
                 let summary = apply::ApplySummary::of(&body);
+                let is_delta = body.manifest.delta.is_some();
                 let span = info_span!("apply", correlation = summary.correlation());
                 let outcome = match self.apply(*body).instrument(span).await {
                     Err(apply::ApplyError::Agent(error)) if error.is_simulated_crash() => return Err(error),
@@ -297,6 +320,12 @@ impl AgentTask {
                         Ok(result)
                     }
                 };
+                if !matches!(&outcome, Err(ApplyRejection::Conflict(it)) if it.reason == ConflictReason::Loading) {
+                    self.settle_checks();
+                }
+                if outcome.is_ok() && !is_delta {
+                    self.sync_checks();
+                }
                 self.report_outcome(&summary, &outcome);
                 let _ = reply.send(outcome);
             }
@@ -328,6 +357,7 @@ impl AgentTask {
             worker: self.running.map(|running| identity(running.worker)),
             reload_pending: self.record.reload_pending,
             pending_deletes: None,
+            failed_checks: None,
         }
     }
 
@@ -347,9 +377,15 @@ impl AgentTask {
         AgentState {
             api_version: API_VERSION,
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
-            features: [FEATURE_FILE_PATCH, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA, FEATURE_GUARDS]
-                .map(str::to_owned)
-                .into(),
+            features: [
+                FEATURE_FILE_PATCH,
+                FEATURE_CRT_LIST_DEL_ENTRY,
+                FEATURE_FILE_DELTA,
+                FEATURE_GUARDS,
+                FEATURE_REQUEST_HOST,
+            ]
+            .map(str::to_owned)
+            .into(),
             haproxy,
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),
@@ -360,6 +396,7 @@ impl AgentTask {
             inventory: self.inventory.clone().unwrap_or_default(),
             reload_pending: self.record.reload_pending,
             pending_deletes: self.deletions.iter().map(ToString::to_string).collect(),
+            failed_checks: self.request_host.table().failed_checks(),
             reloads: self.reloads,
             last_apply: self.last_apply.clone(),
             audit: None,

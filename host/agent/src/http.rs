@@ -5,13 +5,14 @@ use std::time::Duration;
 use axum::{
     Json, Router,
     body::Bytes,
-    extract::{DefaultBodyLimit, FromRequest, Query, Request, State},
+    extract::{DefaultBodyLimit, FromRequest, Path, Query, Request, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
-use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES};
-use haptic_model::PlanId;
+use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_MODULE_BYTES};
+use haptic_model::{Digest, PlanId};
+use haptic_util::ErrorChain;
 use serde::Deserialize;
 use tokio::time::timeout;
 
@@ -43,6 +44,8 @@ impl Agent {
             .route("/v1/serving", get(serving))
             .route("/v1/apply", post(apply).layer(DefaultBodyLimit::max(MAX_BODY_BYTES)))
             .route("/v1/plan", put(put_plan).layer(DefaultBodyLimit::max(MAX_PLAN_BYTES)))
+            .route("/v1/modules/{digest}", put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)))
+            .route("/v1/checks", get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }))
             .route("/healthz", get(healthz))
             .route("/readyz", get(readyz))
             .with_state(self.clone())
@@ -107,6 +110,18 @@ async fn put_plan(
             failure(StatusCode::CONFLICT, format!("{applied} has been applied in the meantime; fetch the state again"))
         }
         Err(error) => unavailable(&error),
+    }
+}
+
+async fn put_module(
+    State(agent): State<Agent>,
+    Path(digest): Path<Digest>,
+    CompleteBody(module): CompleteBody,
+) -> Response {
+    match agent.put_module(digest, module).await {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(error @ AgentError::ModuleDigest(_)) => failure(StatusCode::BAD_REQUEST, error.to_string()),
+        Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! The agent that runs in each HAProxy pod. It owns HAProxy's files, process and sockets, and brings them to the state
 //! that the controller requests.
 //!
-//! [`Agent`] serves `/v1/state`, `/v1/apply` and `/v1/plan`, and [`AgentTask`] processes the requests one at a time.
+//! [`Agent`] serves the API, and [`AgentTask`] processes the requests one at a time.
 //! Both `haptic agent` and `haptic run --standalone` use this crate. Rendering, diffing, Kubernetes access and Wasm
 //! belong to the controller, which communicates with the agent only through the messages in `haptic-agent-api`.
 //!
@@ -22,6 +22,7 @@ mod metrics;
 mod output;
 mod passwords;
 mod record;
+mod request_host;
 mod sensitive;
 mod serve;
 mod sizing;
@@ -38,20 +39,21 @@ use std::{
     time::Duration,
 };
 
-use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, Conflict, Serving};
+use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, CheckTotals, Conflict, Serving};
 use haptic_haproxy::{process::StartError, version::HaproxyBinary};
-use haptic_model::PlanId;
+use haptic_model::{Digest, PlanId};
 use haptic_otlp::SpanQueue;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::{metrics::DropReason, watchdog::WorkerHealth};
+use crate::{metrics::DropReason, request_host::ModuleStore, watchdog::WorkerHealth};
 
 pub use console::{Console, LineQueue};
 pub use engine::AgentTask;
 #[cfg(debug_assertions)]
 pub use fault::{Fault, FaultAction, FaultHook, FaultTarget, InvalidFault, ScriptedFault};
 pub use metrics::AgentMetrics;
+pub use request_host::{FixedHost, HostCommand, HostFailure};
 pub use serve::{
     HANDSHAKE_TIMEOUT, MAX_CONNECTIONS, Readiness, RefreshOutcome, ServeError, ServerCertificates, TlsFiles,
     TlsFilesError,
@@ -73,7 +75,7 @@ pub struct AgentConfig {
     /// Directory of the file set. The agent owns every entry whose name does not start with a dot. The `.haptic`
     /// subdirectory holds staged files and backups, so that renames never cross file systems.
     pub base_dir: PathBuf,
-    /// Directory of the agent's record and the stored plan documents.
+    /// Directory of the agent's record, the stored plan documents and the modules of checks.
     pub state_dir: PathBuf,
     /// Directory of the sockets, `agent.cfg`, the fallback certificate and HAProxy's output pipes. Keep it short,
     /// because Unix socket paths are limited to 97 bytes.
@@ -97,6 +99,8 @@ pub struct AgentConfig {
     pub own_ports: BTreeSet<u16>,
     /// Whether the agent verifies passwords for HAProxy. Disable it if HAProxy is to keep serving after the agent exits.
     pub verify_passwords: bool,
+    /// The command that runs the request host. Without it, every check fails.
+    pub request_host: Option<HostCommand>,
     /// The destination of HAProxy's standard output. Without it, requests are counted but not logged.
     pub console: Option<Console>,
     /// The destination of the spans of sampled requests.
@@ -114,6 +118,7 @@ pub struct Agent {
     requests: mpsc::Sender<Request>,
     serving: watch::Receiver<Serving>,
     health: Arc<WorkerHealth>,
+    modules: Arc<ModuleStore>,
     metrics: AgentMetrics,
 }
 
@@ -134,6 +139,8 @@ pub enum AgentError {
     },
     #[error(transparent)]
     Start(#[from] StartError),
+    #[error("the module does not match the digest {0}")]
+    ModuleDigest(Digest),
     /// The task was dropped or has exited.
     #[error("the agent has stopped")]
     Stopped,
@@ -191,6 +198,7 @@ impl AgentConfig {
             max_old_workers: MAX_OLD_WORKERS,
             own_ports: BTreeSet::new(),
             verify_passwords: true,
+            request_host: None,
             console: None,
             spans: None,
             metrics: AgentMetrics::default(),
@@ -208,7 +216,7 @@ impl AgentError {
         match self {
             #[cfg(debug_assertions)]
             Self::Crashed => true,
-            Self::File { .. } | Self::Record { .. } | Self::Start(_) | Self::Stopped => false,
+            Self::File { .. } | Self::Record { .. } | Self::Start(_) | Self::ModuleDigest(_) | Self::Stopped => false,
         }
     }
 }
@@ -228,7 +236,7 @@ impl Agent {
         }
         let health = Arc::new(WorkerHealth::default());
         let task = AgentTask::open(config, inbox, serving_tx, health.clone()).await?;
-        Ok((Self { requests, serving, health, metrics }, task))
+        Ok((Self { requests, serving, health, modules: task.modules(), metrics }, task))
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
@@ -251,6 +259,17 @@ impl Agent {
     /// Stores the document of the applied plan, so that a restarted controller can use it as its baseline.
     pub async fn put_plan(&self, plan_id: PlanId, document: bytes::Bytes) -> Result<PlanStored, AgentError> {
         self.call(|reply| Request::PutPlan { plan_id, document, reply }).await?
+    }
+
+    /// Verifies and stores a Wasm module for the checks of a later apply.
+    pub async fn put_module(&self, digest: Digest, module: bytes::Bytes) -> Result<(), AgentError> {
+        let store = self.modules.clone();
+        tokio::task::spawn_blocking(move || store.put(digest, &module)).await.map_err(|_| AgentError::Stopped)?
+    }
+
+    /// Returns the decisions of the checks, as of the request host's last probe.
+    pub fn check_totals(&self) -> Vec<CheckTotals> {
+        request_host::check_totals(&self.metrics.request_host_text())
     }
 
     /// Fails readiness from now on, and sets `proc.haptic_draining` in the current and all later workers. HAProxy keeps

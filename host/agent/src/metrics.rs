@@ -47,6 +47,7 @@ type IntegerGauge = Gauge<u64, AtomicU64>;
 pub struct AgentMetrics {
     registry: Arc<RwLock<Registry>>,
     families: Families,
+    request_host: Arc<RwLock<Arc<str>>>,
 }
 
 #[derive(Clone)]
@@ -75,6 +76,8 @@ struct Families {
     dropped_lines: Family<ReasonLabel, Counter>,
     old_workers: IntegerGauge,
     old_workers_stopped: Family<ReasonLabel, Counter>,
+    request_host_up: IntegerGauge,
+    request_host_restarts: Counter,
 }
 
 /// The stage at which an apply was rejected.
@@ -175,7 +178,7 @@ impl AgentMetrics {
         families.register_haproxy(&mut registry);
         families.register_traffic(&mut registry);
         families.initialize_series();
-        Self { registry: Arc::new(RwLock::new(registry)), families }
+        Self { registry: Arc::new(RwLock::new(registry)), families, request_host: Arc::default() }
     }
 
     /// Adds the metrics about requests, log lines and old workers to another registry.
@@ -188,6 +191,11 @@ impl AgentMetrics {
         self.families.request_spans.clone()
     }
 
+    /// Returns the request host's own metrics as OpenMetrics text without `# EOF`. They are in no registry.
+    pub fn request_host_text(&self) -> Arc<str> {
+        self.request_host.read().clone()
+    }
+
     /// Encodes the metrics in the OpenMetrics text format.
     ///
     /// # Errors
@@ -195,7 +203,9 @@ impl AgentMetrics {
     /// Fails if a collector in the registry fails.
     pub(crate) fn text(&self) -> Result<String, std::fmt::Error> {
         let mut encoded = String::new();
-        text::encode(&mut encoded, &self.registry.read())?;
+        text::encode_registry(&mut encoded, &self.registry.read())?;
+        encoded.push_str(&self.request_host_text());
+        text::encode_eof(&mut encoded)?;
         Ok(encoded)
     }
 
@@ -233,6 +243,7 @@ impl AgentMetrics {
     pub(crate) fn observe_rejection(&self, rejection: &ApplyRejection) {
         self.rejected(match rejection {
             ApplyRejection::Invalid(_) => Stage::Shape,
+            ApplyRejection::Conflict(conflict) if conflict.reason == ConflictReason::Loading => return,
             ApplyRejection::Conflict(conflict) if conflict.reason == ConflictReason::Missing => Stage::Content,
             ApplyRejection::Conflict(_) => Stage::Fence,
             ApplyRejection::Unavailable(_) => Stage::Agent,
@@ -295,6 +306,16 @@ impl AgentMetrics {
         self.families.old_workers_stopped.get_or_create(&ReasonLabel { reason: reason.label() }).inc();
     }
 
+    /// Records the metrics that the request host has reported, or that it is not running.
+    pub(crate) fn set_request_host(&self, text: Option<String>) {
+        self.families.request_host_up.set(u64::from(text.is_some()));
+        *self.request_host.write() = text.unwrap_or_default().into();
+    }
+
+    pub(crate) fn restarted_request_host(&self) {
+        self.families.request_host_restarts.inc();
+    }
+
     pub(crate) fn queued(&self, requests: usize) {
         self.families.queue.set(requests as u64);
     }
@@ -340,6 +361,8 @@ impl Families {
             dropped_lines: Family::default(),
             old_workers: Gauge::default(),
             old_workers_stopped: Family::default(),
+            request_host_up: Gauge::default(),
+            request_host_restarts: Counter::default(),
             request_spans: SpanCounts::default(),
         }
     }
@@ -415,6 +438,16 @@ impl Families {
             "haptic_agent_old_workers_stopped",
             "Old workers that the agent stopped early, by the limit that they exceeded",
             self.old_workers_stopped.clone(),
+        );
+        registry.register(
+            "haptic_request_host_up",
+            "Whether the request host is running, which it does only while there are checks",
+            self.request_host_up.clone(),
+        );
+        registry.register(
+            "haptic_request_host_restarts",
+            "Restarts of the request host after it exited or hung",
+            self.request_host_restarts.clone(),
         );
     }
 

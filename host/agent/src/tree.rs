@@ -361,6 +361,10 @@ impl Content {
 // === impl FileWrite ===
 
 impl FileWrite {
+    pub(crate) fn bytes(&self) -> &[u8] {
+        self.content.bytes()
+    }
+
     pub(crate) fn is_config(&self) -> bool {
         self.path.as_str() == CONFIG_PATH
     }

@@ -192,6 +192,7 @@ pub async fn run_standalone(
     let warnings = accepted.warnings;
     let observer = overview.observe(&bus, options.clock.clone());
     supervisor.spawn("Overview", observer.run());
+    overview.set_connect(connect.clone());
     overview.set_active(IterationInfo { number: ITERATION, compiled: compiled.clone(), cluster: None });
 
     let (manifests, plugins, clock) = (findings.subscribe(), gate.plugins.subscribe(), options.clock);

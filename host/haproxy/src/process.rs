@@ -34,7 +34,9 @@ pub use bind::{BindError, failed_binds, test_bind};
 pub use master::{Master, Processes, ReloadError};
 pub use pipes::{OutputPipes, PIPE_BYTES};
 pub use scan::{Memory, start_ticks};
-pub use settings::{DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, Settings};
+pub use settings::{
+    DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, REQUEST_SOCKET_VARIABLE, Settings,
+};
 
 /// Maximum length of a Unix socket path that HAProxy can bind, allowing for the `.PID.tmp` suffix that it appends.
 pub const MAX_SOCKET_PATH: usize = 97;

@@ -1,5 +1,6 @@
 //! `haptic agent`.
 
+mod host_command;
 mod init;
 mod listeners;
 mod query;
@@ -9,7 +10,7 @@ use std::{
     fs::DirBuilder,
     num::{NonZeroU64, NonZeroUsize},
     os::unix::fs::DirBuilderExt as _,
-    path::PathBuf,
+    path::{PathBuf, absolute},
     process::ExitCode,
     time::Duration,
 };
@@ -17,6 +18,7 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, Limits, MAX_OLD_WORKERS};
+use haptic_haproxy::process::check_socket_path;
 use prometheus_client::registry::Registry;
 use tokio::{
     task::JoinSet,
@@ -31,6 +33,7 @@ use crate::{
     process_metrics, stop,
 };
 
+pub(crate) use host_command::host_command;
 pub(crate) use span_export::SpanExport;
 
 /// Time that in-flight requests get to finish on shutdown.
@@ -112,7 +115,7 @@ impl AgentOptions {
         let base = self.base_dir.context("--base-dir is missing")?;
         let state = self.state_dir.context("--state-dir is missing")?;
         let run = self.run_dir.context("--run-dir is missing")?;
-        let mut config = AgentConfig::new(&base, &state, &run, binary);
+        let mut config = with_absolute_paths(AgentConfig::new(&base, &state, &run, binary));
         config.reload_interval_min = Duration::from_millis(self.reload_interval_min);
         config.limits = Limits {
             memory_bytes: self.memory_limit.map(NonZeroU64::get),
@@ -120,6 +123,7 @@ impl AgentOptions {
         };
         config.max_old_workers = self.max_old_workers;
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
+        config.request_host = Some(host_command(self.log_format));
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();
@@ -169,6 +173,22 @@ impl AgentOptions {
         spans.stop().await;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Makes the paths absolute, so that HAProxy can start in the base directory, where it finds SPOE files. A relative run
+/// directory stays relative if its sockets would otherwise be too long.
+fn with_absolute_paths(mut config: AgentConfig) -> AgentConfig {
+    let fits = |run: &PathBuf| check_socket_path(&run.join("worker.sock")).is_ok();
+    if let (Some(run), Ok(base)) = (absolute(&config.run_dir).ok().filter(fits), absolute(&config.base_dir))
+        && (config.run_dir.is_relative() || config.base_dir.is_relative())
+    {
+        (config.run_dir, config.base_dir) = (run, base);
+        // A bare name is looked up in `PATH`.
+        if let Some(binary) = absolute(&config.haproxy.path).ok().filter(|_| config.haproxy.path.iter().count() > 1) {
+            config.haproxy.path = binary;
+        }
+    }
+    config
 }
 
 /// Waits for the first listener task to exit, which is unexpected before shutdown.

@@ -5,6 +5,7 @@
 
 mod client;
 mod helper;
+mod host;
 mod mock;
 mod stats;
 
@@ -18,7 +19,7 @@ use std::{
 use anyhow::Context as _;
 use clap::Subcommand;
 use haptic_haproxy::check::{CheckSeverity, Checker, Sandbox, SandboxSpec};
-use haptic_model::FileSet;
+use haptic_model::Rendered;
 use haptic_pipeline::{
     check::{Cancellation, CheckBudget},
     validation_tests::request::{Exchange, RequestRunner, RunError, Scenario},
@@ -29,6 +30,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The exit code of a process that could not become the confined HAProxy.
 const EXEC_FAILED: u8 = 125;
+/// The status of a request whose check has failed.
+const CHECK_FAILED: u16 = 503;
 const INPUT: &str = "input.json";
 const OUTPUT: &str = "output.json";
 const MAX_ALERTS: usize = 3;
@@ -36,13 +39,15 @@ const MAX_ALERTS: usize = 3;
 /// Sends requests through the checker's HAProxy.
 pub(crate) struct SandboxRunner(pub(crate) Checker);
 
-/// The hidden commands that the processes in the sandbox run. Each takes the directory of its input.
+/// The hidden commands that the processes in the sandbox run. `directory` holds their input.
 #[derive(Subcommand, Debug)]
 pub(crate) enum SandboxCommand {
     /// Enter the sandbox and send the requests
     Helper { directory: PathBuf },
     /// Become the confined HAProxy
     Haproxy { directory: PathBuf },
+    /// Become a request host without network access
+    RequestHost,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -56,17 +61,24 @@ type Output = Result<Vec<Result<Exchange, String>>, RunError>;
 // === impl SandboxRunner ===
 
 impl RequestRunner for SandboxRunner {
-    fn run(&self, files: &FileSet, scenario: &Scenario, budget: CheckBudget, cancelled: &Cancellation) -> Output {
+    fn run(&self, rendered: &Rendered, scenario: &Scenario, budget: CheckBudget, cancelled: &Cancellation) -> Output {
         let run = || -> anyhow::Result<Output> {
-            let sandbox = Sandbox::new(&self.0.clone().with_limits(budget.limits()), files)?;
+            let sandbox = Sandbox::new(&self.0.clone().with_limits(budget.limits()), &rendered.files)?;
             let directory = std::path::absolute(sandbox.exchange_directory())?;
             write(&directory.join(INPUT), &Input { sandbox: sandbox.spec().clone(), scenario: scenario.clone() })?;
             let time = REQUEST_TIMEOUT.saturating_mul(u32::try_from(scenario.requests.len())?);
-            let mut messages = sandbox.run(&mut command("helper", &directory), time, cancelled)?;
+            let send = || sandbox.run(&mut command("helper", &directory), time, cancelled);
+            let (messages, mut check_errors) = host::with_host(rendered, &sandbox.request_socket(), send)?;
+            let mut messages = messages?;
+            check_errors.truncate(MAX_ALERTS);
             messages.retain(|message| message.severity == CheckSeverity::Error);
             let alerts: Vec<_> = messages.into_iter().take(MAX_ALERTS).map(|message| message.text).collect();
-            let output = read(&directory.join(OUTPUT));
-            Ok(with_alerts(output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}")))), &alerts))
+            let output: anyhow::Result<Output> = read(&directory.join(OUTPUT));
+            let mut output = output.unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))));
+            for exchange in output.iter_mut().flatten().flatten().filter(|it| it.status == CHECK_FAILED) {
+                exchange.check_errors.clone_from(&check_errors);
+            }
+            Ok(with_alerts(output, &alerts))
         };
         run().unwrap_or_else(|error| Err(RunError::Failed(format!("{error:#}"))))
     }
@@ -76,7 +88,9 @@ impl RequestRunner for SandboxRunner {
 
 impl SandboxCommand {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let (Self::Helper { directory } | Self::Haproxy { directory }) = &self;
+        let (Self::Helper { directory } | Self::Haproxy { directory }) = &self else {
+            return Err(host::exec()).context("starting the request host");
+        };
         let input: Input = read(&directory.join(INPUT))?;
         if let Self::Haproxy { .. } = self {
             crate::output::print_error(&format!("[ALERT] (1) : {}\n", input.sandbox.exec_haproxy()));

@@ -86,7 +86,16 @@ impl RunOptions {
                 let marker = state.join(haptic_store::SKIP_MARKER);
                 fs::write(&marker, "").with_context(|| format!("writing {}", marker.display()))?;
                 let (debug, metrics) = (self.debug_listen, self.cluster.metrics_listen);
-                Box::pin(self.standalone.run(self.haproxy, debug, metrics, &state, self.otlp_endpoint, stop)).await
+                Box::pin(self.standalone.run(
+                    self.haproxy,
+                    debug,
+                    metrics,
+                    &state,
+                    self.otlp_endpoint,
+                    self.log_format,
+                    stop,
+                ))
+                .await
             }
         }
     }

@@ -5,8 +5,8 @@ pub mod client;
 use std::{future::Future, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
-use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, Conflict, Serving};
-use haptic_model::Plan;
+use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, CheckTotals, Conflict, Serving};
+use haptic_model::{Digest, Plan};
 use thiserror::Error;
 
 use crate::pod::Endpoint;
@@ -25,6 +25,12 @@ pub trait Agent: Send + Sync {
 
     /// Stores the document of the applied plan on the agent, so that a later leader has a baseline.
     fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanUploaded, AgentError>>;
+
+    /// Stores a Wasm module on the agent.
+    fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>>;
+
+    /// Returns the decisions of the pod's checks.
+    fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>>;
 }
 
 /// A factory that creates the client for an agent endpoint.

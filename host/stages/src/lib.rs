@@ -10,6 +10,7 @@
 
 pub mod agent;
 pub mod bus;
+pub mod checks;
 pub mod config_loader;
 pub mod coordinator;
 pub mod deployer;

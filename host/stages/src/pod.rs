@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use haptic_agent_api::Timing;
-use haptic_model::{BindRecord, MinorVersion, Mode, PlanId, Reason, Verdict};
+use haptic_model::{BindRecord, Finding, MinorVersion, Mode, PlanId, Reason, Verdict};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -50,6 +50,9 @@ pub struct PodReport {
     /// The addresses that the pod could not bind, if that caused the error.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unbound: Vec<BindRecord>,
+    /// The checks that the pod's request host does not run. The rest of the render is not affected.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub failed_checks: Vec<Finding>,
     /// The time taken to diff against the baseline.
     #[serde(skip)]
     pub diff: Duration,
@@ -105,6 +108,9 @@ impl fmt::Display for PodReport {
         }
         for (index, reason) in self.reasons.iter().enumerate() {
             write!(f, "{} {reason}", if index == 0 { " because" } else { ";" })?;
+        }
+        if let Some(first) = self.failed_checks.first() {
+            write!(f, ", except for {} of its checks: {first}", self.failed_checks.len())?;
         }
         match &self.error {
             Some(error) => write!(f, ": {error}"),

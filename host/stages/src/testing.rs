@@ -79,6 +79,7 @@ pub fn pod_report(pod: &str, plan: PlanId, outcome: PodOutcome) -> PodReport {
         ops_run: 0,
         error: None,
         unbound: Vec::new(),
+        failed_checks: Vec::new(),
         diff: Duration::ZERO,
         apply: Duration::ZERO,
         timing: None,

@@ -1,6 +1,8 @@
 //! The deployment status of one pod.
 
-use haptic_model::{Mode, PlanId};
+use std::{collections::BTreeSet, sync::Arc};
+
+use haptic_model::{Declarations, Finding, Mode, PlanId};
 use haptic_pipeline::clock::Timestamp;
 use haptic_stages::pod::{PodOutcome, PodReport};
 use serde::Serialize;
@@ -34,6 +36,9 @@ pub struct PodStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<PodError>,
     pub consecutive_errors: u32,
+    /// The checks that its request host does not run. They are shown as findings of their objects.
+    #[serde(skip)]
+    pub failed_checks: Arc<[Finding]>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -49,6 +54,18 @@ pub struct PodError {
     pub message: String,
     pub first_seen: Timestamp,
     last_seen: Timestamp,
+}
+
+/// Returns the declarations of a deployed render, without the statuses of objects that have a failed check.
+pub fn confirmed<'a>(deployed: &Declarations, failed_checks: impl Iterator<Item = &'a Finding>) -> Declarations {
+    let failed: BTreeSet<_> = failed_checks.filter_map(|finding| finding.object.as_ref()).collect();
+    let mut confirmed = deployed.clone();
+    if !failed.is_empty() {
+        for (key, _) in deployed.statuses.iter().filter(|(_, status)| failed.contains(&status.subject.object)) {
+            confirmed.statuses.remove(key);
+        }
+    }
+    confirmed
 }
 
 // === impl PodStatus ===
@@ -69,6 +86,7 @@ impl PodStatus {
             last_reload: None,
             last_error: None,
             consecutive_errors: 0,
+            failed_checks: Arc::default(),
         }
     }
 
@@ -81,6 +99,7 @@ impl PodStatus {
         }
         self.running_plan = report.running_plan;
         self.consecutive_errors = 0;
+        self.failed_checks = report.failed_checks.as_slice().into();
         // A no-op keeps the details of the last real apply, which are more informative.
         if report.mode == Some(Mode::Noop) {
             return;

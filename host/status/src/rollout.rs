@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::PodDeploymentStatus;
-use haptic_model::PlanId;
+use haptic_model::{Finding, PlanId};
 use haptic_pipeline::clock::Timestamp;
 use haptic_stages::{
     events::Render,
@@ -34,6 +34,8 @@ pub(crate) struct PodRecord {
     current: Instant,
     /// A report can arrive before the discovery event for its pod.
     discovered: bool,
+    /// Whether the controller has ever read its agent's state.
+    has_responded: bool,
 }
 
 /// The rollout state of a render across the fleet.
@@ -71,7 +73,7 @@ pub(crate) enum OutOfSyncReason {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FailingPod {
     pub(crate) pod: Arc<str>,
-    /// Whether a deployment to it has ever succeeded.
+    /// Whether its agent has ever responded.
     pub(crate) has_responded: bool,
     pub(crate) error: String,
 }
@@ -116,6 +118,7 @@ impl Rollout {
     fn reported(&mut self, report: &PodReport, now: Timestamp) {
         let record = self.record(&report.pod);
         record.plan = Some(report.plan);
+        record.has_responded |= report.verdict.is_some() || report.applied_plan.is_some();
         let status = record.status.get_or_insert_with(|| PodStatus::new(now));
         match report.outcome {
             PodOutcome::Failed => status.failed(report, now),
@@ -143,9 +146,14 @@ impl Rollout {
         let failing_pods = self.all().filter_map(|(name, record)| {
             let status = record.status.as_ref().filter(|status| status.consecutive_errors >= FAILURE_THRESHOLD)?;
             let error = status.last_error.as_ref().map(|error| error.message.clone()).unwrap_or_default();
-            Some(FailingPod { pod: name.clone(), has_responded: status.applied_plan.is_some(), error })
+            Some(FailingPod { pod: name.clone(), has_responded: record.has_responded, error })
         });
         failing_pods.collect()
+    }
+
+    /// Returns the checks that the request hosts do not run, once for each pod.
+    pub(crate) fn failed_checks(&self) -> impl Iterator<Item = &Finding> {
+        self.all().filter_map(|(_, record)| record.status.as_ref()).flat_map(|status| status.failed_checks.iter())
     }
 
     /// Returns the published status of each pod. `before` holds the entries that a previous leader published.
@@ -168,7 +176,8 @@ impl Rollout {
     }
 
     fn record(&mut self, pod: &Arc<str>) -> &mut PodRecord {
-        let new = || PodRecord { status: None, plan: None, current: Instant::now(), discovered: false };
+        let new =
+            || PodRecord { status: None, plan: None, current: Instant::now(), discovered: false, has_responded: false };
         self.pods.entry(pod.clone()).or_insert_with(new)
     }
 }

@@ -15,14 +15,14 @@ use serde::Serialize;
 use crate::{
     HealthReport,
     overview::{
-        ClusterInfo, IterationInfo, ProcessInfo,
+        ClusterInfo, IterationInfo, ProcessInfo, RequestChecks,
         document::findings::{FindingEntry, Objects, entries, listed},
         record::{PodRecord, Reconciliation, Record},
     },
 };
 
 /// Maximum number of pods listed.
-const MAX_PODS: usize = 200;
+pub(super) const MAX_PODS: usize = 200;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -54,6 +54,9 @@ pub struct StatusDocument {
     pub reconciliations: Vec<Reconciliation>,
     pub objects: Objects,
     plugins: Vec<PluginStatus>,
+    /// Set by [`Overview::request_checks`](super::Overview::request_checks), which has to wait for the pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub request_checks: Option<RequestChecks>,
     pub resources: Vec<Resource>,
 }
 
@@ -226,6 +229,7 @@ impl StatusDocument {
             reconciliations: record.reconciliations.iter().cloned().collect(),
             objects: objects(process, record, newest.map(AsRef::as_ref)),
             plugins,
+            request_checks: None,
             resources: iteration.map(resources).unwrap_or_default(),
         }
     }
@@ -303,7 +307,9 @@ impl ActivePlan {
 fn objects(process: Option<&ProcessInfo>, record: &Record, newest: Option<&Render>) -> Objects {
     let manifests = process.map(|process| process.manifests.borrow().clone()).unwrap_or_default();
     let rendered = newest.map(|render| render.output.findings.as_slice()).unwrap_or_default();
-    Objects::of(manifests.all().chain(rendered).chain(record.gate_findings()))
+    let statuses = record.pods.values().filter_map(|pod| pod.status.as_ref());
+    let failed_checks = statuses.flat_map(|status| status.failed_checks.iter());
+    Objects::of(manifests.all().chain(rendered).chain(record.gate_findings()).chain(failed_checks))
 }
 
 fn pods(records: &BTreeMap<Arc<str>, PodRecord>) -> TruncatedList<PodEntry> {

@@ -12,6 +12,7 @@ use haptic_pipeline::{
     execute::{Phase, PipelineError},
 };
 use haptic_stages::{
+    checks::has_checks,
     events::{Correlation, Event, GateOutcome, GateVerdict, Render, Trigger},
     pod::{Pod, PodOutcome, PodReport},
     telemetry::commentator::describe_result,
@@ -149,6 +150,12 @@ impl Record {
     pub(super) fn searchable_render(&self, is_leader: bool) -> Option<Arc<Render>> {
         let own = || self.deployed.as_ref().map(|(render, _)| render.clone()).or_else(|| self.newest.clone());
         if is_leader { own().or_else(|| self.warm.clone()) } else { self.warm.clone().or_else(own) }
+    }
+
+    /// Returns the discovered pods if the newest render has checks.
+    pub(super) fn pods_with_checks(&self) -> Option<Vec<Pod>> {
+        let newest = self.newest.as_ref().or(self.warm.as_ref())?;
+        has_checks(&newest.output.rendered.files).then(|| self.pods.values().filter_map(|it| it.pod.clone()).collect())
     }
 
     /// Returns HAProxy's errors for the most recently checked render.

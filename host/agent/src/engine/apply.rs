@@ -92,6 +92,7 @@ impl AgentTask {
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
         let changes =
             self.tree.compare(&manifest, &parts).map_err(|content_error| self.content_error(content_error))?;
+        self.stage_checks(&manifest, &changes).await?;
         let is_unchanged = changes.is_empty();
         let tree = match self.listing.set {
             Some(set) if is_unchanged && manifest.delta.is_some() => set.tree,
@@ -438,6 +439,7 @@ impl AgentTask {
             unbound: Vec::new(),
             rolled_back: false,
             inventory: None,
+            failed_checks: Vec::new(),
             timing: Timing::default(),
         }
     }
@@ -448,6 +450,7 @@ impl AgentTask {
 
     fn finish(&self, mut result: ApplyResult, ok: bool) -> ApplyResult {
         result.ok = ok;
+        result.failed_checks = self.request_host.table().failed_checks();
         result.applied_plan = self.record.applied.map(|set| set.plan);
         result.running_plan = self.record.running;
         result.lkg_plan = self.record.lkg.map(|set| set.plan);

@@ -54,6 +54,7 @@ impl AgentTask {
             draining: self.health.is_draining(),
             fallback_certificate: fallback_certificate::ensure(&self.config.run_dir)?,
             password_socket: self.serve_passwords(),
+            request_socket: self.request_host.socket.clone(),
             agent_ports: self.config.own_ports.clone(),
             max_connections: self.sizing.max_connections,
             threads: self.sizing.threads,

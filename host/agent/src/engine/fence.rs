@@ -87,7 +87,7 @@ impl AgentTask {
         Err(self.conflict(ConflictReason::WorkerMismatch, message))
     }
 
-    fn conflict(&self, reason: ConflictReason, message: String) -> ApplyRejection {
+    pub(crate) fn conflict(&self, reason: ConflictReason, message: String) -> ApplyRejection {
         self.conflict_missing(reason, message, Vec::new())
     }
 
@@ -97,7 +97,11 @@ impl AgentTask {
         message: String,
         missing: Vec<FilePath>,
     ) -> ApplyRejection {
+        ApplyRejection::Conflict(Box::new(Conflict { missing, ..self.new_conflict(reason, message) }))
+    }
+
+    pub(crate) fn new_conflict(&self, reason: ConflictReason, message: String) -> Conflict {
         let state = Box::new(self.state(false));
-        ApplyRejection::Conflict(Box::new(Conflict { reason, message, missing, state }))
+        Conflict { reason, message, missing: Vec::new(), missing_modules: Vec::new(), state }
     }
 }

@@ -21,6 +21,7 @@ impl AgentTask {
     /// HAProxy's output.
     pub(crate) async fn load(&mut self) -> Result<Result<(), String>, AgentError> {
         self.at(ApplyStep::Reloading)?;
+        self.await_restored_checks().await;
         let Some(before) = self.running.filter(|running| running.master.is_alive()) else {
             return self.start().await;
         };
@@ -94,6 +95,7 @@ impl AgentTask {
 
     async fn start(&mut self) -> Result<Result<(), String>, AgentError> {
         self.stopped = false;
+        self.await_restored_checks().await;
         match self.launch_haproxy().await {
             Ok(running) => {
                 self.config.metrics.started(Loaded::Loaded);
@@ -243,6 +245,7 @@ impl AgentTask {
             unneeded.extend(self.history.clear(&mut self.record.to_lkg));
             applied = self.record.lkg;
         }
+        self.sync_checks();
         let digest = self.tree.digest();
         let applied = applied.filter(|applied| applied.tree == digest);
         self.record.applied = applied;

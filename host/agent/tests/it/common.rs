@@ -232,6 +232,7 @@ impl Pod {
             ops,
             in_place_ops: Vec::new(),
             guards: haptic_model::GuardChanges::default(),
+            modules: Vec::new(),
             reasons: Vec::new(),
             reload_interval_ms: None,
             correlation: None,

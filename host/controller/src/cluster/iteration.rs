@@ -201,6 +201,7 @@ impl Iteration {
         self.health.stage(Stage::Webhook);
         self.install_reviewer(prepared).await?;
         self.health.stage(Stage::Debug);
+        self.shared.debug_state.overview().set_connect(prepared.connect.clone());
         self.shared.debug_state.overview().set_active(IterationInfo {
             number: self.number,
             compiled: prepared.compiled.clone(),

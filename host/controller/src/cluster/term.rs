@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_admin::IterationHealth;
-use haptic_model::{FileSet, MinorVersion, Plan, PlanId};
+use haptic_model::{FileSet, MinorVersion, Plan, PlanId, RequestModules};
 use haptic_pipeline::check::CheckBudget;
 use haptic_stages::{
     bus::{EventBus, Subscription},
@@ -49,6 +49,7 @@ pub(super) struct Acknowledged {
     seq: u64,
     pub(super) plan: Arc<Plan>,
     pub(super) files: Arc<FileSet>,
+    pub(super) modules: RequestModules,
 }
 
 /// The leader-only stage that maintains the [`TermState`].
@@ -131,7 +132,8 @@ impl TermState {
                 if runs && self.acknowledged.as_ref().is_none_or(|known| known.seq <= render.seq) {
                     let rendered = &render.output.rendered;
                     let (plan, files) = (rendered.plan.clone(), rendered.files.clone());
-                    self.acknowledged = Some(Acknowledged { seq: render.seq, plan, files });
+                    let modules = rendered.modules.clone();
+                    self.acknowledged = Some(Acknowledged { seq: render.seq, plan, files, modules });
                     self.intend(render.seq, render.plan());
                 }
             }

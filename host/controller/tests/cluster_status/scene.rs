@@ -326,6 +326,7 @@ fn report(render: &Arc<Render>, pod: &str, outcome: PodOutcome) -> PodReport {
         ops_run: 1,
         error: applied.is_none().then(|| "the agent does not respond".to_owned()),
         unbound: Vec::new(),
+        failed_checks: Vec::new(),
         diff: Duration::ZERO,
         apply: Duration::ZERO,
         timing: None,

@@ -109,6 +109,7 @@ fn command(binary: &Path, tree: &Path, mode: CheckMode, parent: Parent) -> Comma
         .env(fallback::VARIABLE, fallback::bind_arguments(tree))
         // As under an agent, so that the check skips the hashes that HAProxy would not compute there either.
         .env(crate::process::PASSWORD_SOCKET_VARIABLE, "unix@/nonexistent")
+        .env(crate::process::REQUEST_SOCKET_VARIABLE, "unix@/nonexistent")
         .stdin(Stdio::piped())
         // Setting the current user and group changes nothing, but makes the standard library use a plain `fork`.
         // seccomp can distinguish that from the `vfork` of `os.execute`, `io.popen` and `posix_spawn`.

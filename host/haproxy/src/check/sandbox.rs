@@ -40,6 +40,7 @@ const BINARY: &str = "haproxy";
 const LOADER: &str = "loader";
 const LIBRARIES: &str = "lib";
 const SETTINGS: &str = "agent.cfg";
+const REQUEST_SOCKET: &str = "checks.sock";
 /// The locations of `@system-ca`. Each gets a certificate, because HAProxy rejects an empty directory.
 const CA_DIRECTORIES: [&str; 3] = ["etc/ssl/certs", "etc/pki/tls/certs", "usr/lib/ssl/certs"];
 /// The directories in which configurations usually create sockets.
@@ -84,6 +85,7 @@ impl<'a> Sandbox<'a> {
             draining: false,
             fallback_certificate: inside.join(fallback::FILE_NAME),
             password_socket: None,
+            request_socket: Path::new("/").join(REQUEST_SOCKET),
             agent_ports: BTreeSet::new(),
             max_connections: 100,
             threads: 1,
@@ -98,6 +100,11 @@ impl<'a> Sandbox<'a> {
 
     pub fn spec(&self) -> &SandboxSpec {
         &self.spec
+    }
+
+    /// Returns the path at which a request host outside the sandbox must listen.
+    pub fn request_socket(&self) -> PathBuf {
+        self.spec.root.join(REQUEST_SOCKET)
     }
 
     /// Returns a directory for the helper's input and output. HAProxy cannot see its files.

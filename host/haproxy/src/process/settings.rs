@@ -11,6 +11,8 @@ use crate::process::ports;
 pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
 /// The environment variable with the address at which the agent verifies passwords.
 pub const PASSWORD_SOCKET_VARIABLE: &str = "HAPTIC_PASSWORD_SOCKET";
+/// The environment variable with the address of the request host.
+pub const REQUEST_SOCKET_VARIABLE: &str = "HAPTIC_REQUEST_SOCKET";
 /// The environment variable with the TCP ports of HAProxy and of the agent's process, separated by `|`.
 pub const OWN_PORTS_VARIABLE: &str = "HAPTIC_OWN_PORTS";
 
@@ -57,6 +59,8 @@ pub struct Settings {
     pub fallback_certificate: PathBuf,
     /// The socket at which the agent verifies passwords. Without it, HAProxy has to compute the hashes.
     pub password_socket: Option<PathBuf>,
+    /// The socket at which the request host listens while there are checks.
+    pub request_socket: PathBuf,
     /// The TCP ports on which the agent's process listens.
     pub agent_ports: BTreeSet<u16>,
     /// `maxconn`, unless `haproxy.cfg` decides it.
@@ -85,6 +89,8 @@ impl Settings {
             if self.access_log { "setenv HAPTIC_ACCESS_LOG stdout" } else { "unsetenv HAPTIC_ACCESS_LOG" }.to_owned(),
             if self.ipv6 { "setenv HAPTIC_IPV6 1" } else { "unsetenv HAPTIC_IPV6" }.to_owned(),
             assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
+            assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
+            "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD".to_owned(),
             assign(OWN_PORTS_VARIABLE, (!ports.is_empty()).then(|| ports.join("|"))),
         ];
         if self.draining {

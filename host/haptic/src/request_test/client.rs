@@ -78,6 +78,7 @@ async fn send_on(
         backends: Vec::new(),
         received: Vec::new(),
         alerts: Vec::new(),
+        check_errors: Vec::new(),
     })
 }
 

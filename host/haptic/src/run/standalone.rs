@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use clap::Args;
-use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, SharedRegistry};
+use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, MetricsText, SharedRegistry};
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
 use haptic_controller::{RunMode, StandaloneOptions, run_standalone};
 use haptic_haproxy::version::HaproxyBinary;
@@ -22,8 +22,9 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    agent::SpanExport,
-    builtin, exit, logging,
+    agent::{SpanExport, host_command},
+    builtin, exit,
+    logging::{self, LogFormat},
     offline::{self, HaproxyChoice},
     output, plugin, process_metrics,
     run::{create_private_dir, otlp},
@@ -54,6 +55,7 @@ struct LocalAgent {
 // === impl StandaloneArgs ===
 
 impl StandaloneArgs {
+    #[expect(clippy::too_many_arguments, reason = "it has one caller, and the arguments are unrelated")]
     pub(super) async fn run(
         self,
         haproxy: Vec<PathBuf>,
@@ -61,6 +63,7 @@ impl StandaloneArgs {
         metrics_listen: Option<SocketAddr>,
         state: &Path,
         otlp_endpoint: Option<String>,
+        log_format: LogFormat,
         stop: CancellationToken,
     ) -> anyhow::Result<ExitCode> {
         let console = logging::never_block()?;
@@ -80,6 +83,9 @@ impl StandaloneArgs {
         let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
         let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
+        config.request_host = (!self.once).then(|| host_command(log_format));
+        let agent_metrics = config.metrics.clone();
+        let host_metrics: MetricsText = Arc::new(move || agent_metrics.request_host_text());
         let exited = CancellationToken::new();
         let mut servers = JoinSet::new();
         if let Some(address) = debug_listen {
@@ -88,12 +94,12 @@ impl StandaloneArgs {
                 DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await?;
             tracing::info!("status page: http://{}/", server.address());
             config.own_ports.insert(server.address().port());
-            servers.spawn(server.run(exited.clone()));
+            servers.spawn(server.with_metrics(host_metrics.clone()).run(exited.clone()));
         }
         if let Some(address) = metrics_listen {
             let server = MetricsServer::bind(address, registry.clone()).await?;
             config.own_ports.insert(server.address().port());
-            servers.spawn(server.run(exited.clone()));
+            servers.spawn(server.with_metrics(host_metrics).run(exited.clone()));
         }
         if let Some(exporter) = exporter {
             servers.spawn(exporter.run(exited.clone()));

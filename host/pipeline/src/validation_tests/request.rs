@@ -6,7 +6,7 @@ use std::{
 };
 
 use haptic_api::{Assertion, AssertionType, BackendResponse, ExpectedBackendRequest, ExpectedOutcome, TestRequest};
-use haptic_model::{BindRecord, FileSet, Plan, Rendered, ServerAddress};
+use haptic_model::{BindRecord, Plan, Rendered, ServerAddress};
 use reqwest::{
     Method, StatusCode,
     header::{HeaderName, HeaderValue},
@@ -24,10 +24,10 @@ const QUOTED_CHARACTERS: usize = 200;
 
 /// Sends requests through an isolated HAProxy.
 pub trait RequestRunner: Sync {
-    /// Starts one HAProxy on `files` and returns the outcome of each request of the scenario, in order. Blocks.
+    /// Starts one HAProxy on `rendered` and returns the outcome of each request of the scenario, in order. Blocks.
     fn run(
         &self,
-        files: &FileSet,
+        rendered: &Rendered,
         scenario: &Scenario,
         budget: CheckBudget,
         cancelled: &Cancellation,
@@ -87,6 +87,8 @@ pub struct Exchange {
     pub received: Vec<ReceivedRequest>,
     /// HAProxy's alerts during the whole test, such as Lua errors.
     pub alerts: Vec<String>,
+    /// The possible reasons why a check of the request has failed.
+    pub check_errors: Vec<String>,
 }
 
 /// A request that a mock server received.
@@ -127,7 +129,7 @@ pub(super) fn evaluate(
         Requests::Skip(reason) => Err(RunError::Unsupported(reason.to_owned())),
         Requests::IfPossible(runner) | Requests::Required(runner) => {
             let scenario = Scenario::new(&rendered.plan, requests);
-            runner.run(&rendered.files, &scenario, run.candidate.settings.check, run.cancelled)
+            runner.run(rendered, &scenario, run.candidate.settings.check, run.cancelled)
         }
     };
     for (position, index) in indexes.into_iter().enumerate() {
@@ -262,6 +264,7 @@ fn compare(assertion: &Assertion, exchange: &Exchange) -> Result<(), String> {
         return Ok(());
     }
     differences.extend(exchange.alerts.iter().map(|alert| format!("HAProxy logged: {alert}")));
+    differences.extend(exchange.check_errors.iter().cloned());
     Err(differences.join("; "))
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use haptic_agent_api::{AgentClient, AgentState, ApplyError, ApplyManifest, Serving, tls::ClientIdentity};
-use haptic_model::{Plan, PlanId};
+use haptic_agent_api::{AgentClient, AgentState, ApplyError, ApplyManifest, CheckTotals, Serving, tls::ClientIdentity};
+use haptic_model::{Digest, Plan, PlanId};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::OnceCell;
@@ -123,6 +123,24 @@ impl Agent for WireAgent {
                 Ok(false) => Ok(PlanUploaded { outcome: PlanStored::Superseded, bytes }),
                 Err(error) => Err(self.error(operation, error)),
             }
+        })
+    }
+
+    fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>> {
+        const OPERATION: &str = "storing a module";
+        Box::pin(async move {
+            self.clients(OPERATION)?
+                .calls
+                .put_module(digest, module)
+                .await
+                .map_err(|error| self.error(OPERATION, error))
+        })
+    }
+
+    fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>> {
+        const OPERATION: &str = "reading the decisions of checks";
+        Box::pin(async move {
+            self.clients(OPERATION)?.calls.check_totals().await.map_err(|error| self.error(OPERATION, error))
         })
     }
 }

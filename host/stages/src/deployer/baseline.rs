@@ -6,8 +6,8 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, Serving,
-    WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST,
+    FailedCheck, Serving, WorkerIdentity,
 };
 use haptic_haproxy::plan::{Baseline, Inventory};
 use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
@@ -38,6 +38,7 @@ pub(super) struct PodBaseline {
     features: Vec<String>,
     inventory: Inventory,
     pending_deletes: BTreeSet<String>,
+    pub(super) failed_checks: Vec<FailedCheck>,
     pub(super) reload_pending: bool,
     /// The plan that a restart falls back to.
     pub(super) last_known_good: Option<PlanId>,
@@ -86,6 +87,7 @@ impl PodBaseline {
             features: state.features.clone(),
             inventory: inventory(&state.inventory),
             pending_deletes: state.pending_deletes.into_iter().collect(),
+            failed_checks: state.failed_checks,
             reload_pending: state.reload_pending,
             last_known_good: state.lkg_plan,
             loaded_by_reload: state
@@ -109,6 +111,10 @@ impl PodBaseline {
 
     pub(super) fn supports_guards(&self) -> bool {
         self.features.iter().any(|feature| feature == FEATURE_GUARDS)
+    }
+
+    pub(super) fn supports_checks(&self) -> bool {
+        self.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST)
     }
 
     /// Adopts a plan with the same files as the running one. Its entries may differ in whether they are guards.
@@ -153,6 +159,7 @@ impl PodBaseline {
     /// Updates the baseline after a successful apply of `plan`. `ops` are the operations that [`is_tracked`] selects.
     pub(super) fn acknowledge(&mut self, plan: &Arc<Plan>, result: &ApplyResult, ops: &[Op]) {
         self.applied = result.applied_plan;
+        self.failed_checks.clone_from(&result.failed_checks);
         self.applied_document = Some(plan.clone());
         self.reload_pending = result.mode == Mode::Scheduled;
         // While a reload is pending, the worker keeps running the previous plan.

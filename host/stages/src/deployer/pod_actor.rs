@@ -6,9 +6,9 @@ mod state;
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_agent_api::BindAddress;
+use haptic_agent_api::{BindAddress, FailedCheck};
 use haptic_haproxy::plan::guard_changes;
-use haptic_model::{BindRecord, Mode, Plan, PlanId, Reason, ReasonCode};
+use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId, Reason, ReasonCode};
 use haptic_pipeline::{
     clock::sleep_until_due,
     redact::{redacted_output, withheld},
@@ -21,6 +21,7 @@ use tracing::Instrument as _;
 
 use crate::{
     agent::{Agent, ApplyResponse, StateQuery},
+    checks,
     deployer::{
         baseline::{PodBaseline, UNKNOWN_VERSION},
         inbox::{Assignment, Inbox, PendingWork},
@@ -56,6 +57,8 @@ pub(super) struct PodActor {
     cached_plans: Vec<Arc<Plan>>,
     /// The last promotion that the agent received.
     sent_promotion: Option<Promotion>,
+    /// The digest of the failed checks in the last report.
+    reported_checks: Option<Digest>,
     state: PodState,
 }
 
@@ -118,6 +121,7 @@ impl PodActor {
             drift: Vec::new(),
             cached_plans: Vec::new(),
             sent_promotion: None,
+            reported_checks: None,
             state: PodState::default(),
         }
     }
@@ -205,7 +209,11 @@ impl PodActor {
         }
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.state.is_polling()) else { return };
         match self.agent.serving().await {
-            Ok(now) if baseline.matches(&now) => {}
+            Ok(now) if baseline.matches(&now) && now.failed_checks == self.reported_checks => {}
+            Ok(now) if baseline.matches(&now) => {
+                self.invalidate_baseline();
+                self.record(PodEvent::Diverged);
+            }
             Ok(now) => self.redeploy(now.applied_plan, now.running_plan).await,
             Err(error) => tracing::warn!(pod = %self.pod.name, %error, "failed to read the pod's active plan"),
         }
@@ -379,6 +387,7 @@ impl PodActor {
             ops_run: 0,
             error: None,
             unbound: Vec::new(),
+            failed_checks: Vec::new(),
             diff: Duration::ZERO,
             apply: Duration::ZERO,
             timing: None,
@@ -402,6 +411,10 @@ impl PodActor {
             if let Some(replacement) = withheld(&reason.message, files) {
                 reason.message = replacement;
             }
+        }
+        if let Some(baseline) = self.baseline.as_ref().filter(|_| report.outcome != PodOutcome::Failed) {
+            self.reported_checks = FailedCheck::digest(&baseline.failed_checks);
+            report.failed_checks = baseline.failed_checks.iter().map(checks::finding).collect();
         }
         let done = PodResult { deployment: assignment.deployment, render: assignment.render.clone(), report };
         // The receiver is dropped only when the Deployer stops.

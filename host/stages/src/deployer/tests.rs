@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, WorkerAudit};
+use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, WorkerAudit};
 use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
 use haptic_pipeline::config::Pacing;
 use tokio::{task::JoinHandle, time::Instant};
@@ -48,6 +48,28 @@ async fn every_apply_carries_reload_interval() {
     }
     let intervals: Vec<_> = fixture.agent.applies().iter().map(|apply| apply.reload_interval_ms).collect();
     assert_eq!(intervals, [Some(2_000), Some(7_000)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn checks_need_a_new_agent_and_are_reported_while_they_fail() {
+    let mut fixture = Fixture::new();
+    let mut checked = Render::clone(&render(1, "a"));
+    let file = File::new(FilePath::new("general/request-checks/1.json").unwrap(), FileKind::General, "{}");
+    Arc::make_mut(&mut checked.output.rendered.files).insert(file.path.clone(), file);
+    fixture.schedule(&Arc::new(checked));
+    assert_eq!(fixture.report().await.error.as_deref(), Some(crate::checks::AGENT_TOO_OLD));
+    assert!(fixture.agent.applies().is_empty());
+
+    let (tenant, owner) = ("shop".to_owned(), "Ingress/web".to_owned());
+    fixture.agent.modify_state(|state| {
+        state.features.push(FEATURE_REQUEST_HOST.to_owned());
+        state.failed_checks.push(FailedCheck { id: "1".to_owned(), tenant, owner, error: "trap".to_owned() });
+    });
+    let report = fixture.report().await;
+    assert_eq!(report.outcome, PodOutcome::Serving);
+    assert_eq!(report.failed_checks[0].object.as_ref().unwrap().to_string(), "Ingress shop/web");
+    fixture.agent.modify_state(|state| state.failed_checks.clear());
+    assert!(fixture.report().await.failed_checks.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,10 +8,11 @@ use std::{
 
 use bytes::Bytes;
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, Conflict, ConflictReason, FEATURE_FILE_DELTA,
-    FEATURE_FILE_PATCH, HaproxyState, Inventory, Serving, Timing, Token, WorkerIdentity,
+    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, CheckTotals, Conflict, ConflictReason,
+    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FailedCheck, HaproxyState, Inventory, Serving, Timing, Token,
+    WorkerIdentity,
 };
-use haptic_model::{MinorVersion, Mode, Plan, PlanId};
+use haptic_model::{Digest, MinorVersion, Mode, Plan, PlanId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
@@ -99,6 +100,7 @@ impl FakeAgent {
             inventory: Inventory::default(),
             reload_pending: false,
             pending_deletes: Vec::new(),
+            failed_checks: Vec::new(),
             reloads: 0,
             last_apply: None,
             audit: None,
@@ -224,6 +226,7 @@ impl Agent for FakeAgent {
                 worker: state.haproxy.as_ref().map(|haproxy| haproxy.worker),
                 reload_pending: state.reload_pending,
                 pending_deletes: Some(state.pending_deletes.len()),
+                failed_checks: FailedCheck::digest(&state.failed_checks),
             })
         })
     }
@@ -266,6 +269,14 @@ impl Agent for FakeAgent {
             Ok(PlanUploaded { outcome: PlanStored::Stored, bytes: 0 })
         })
     }
+
+    fn put_module(&self, _: Digest, _: Bytes) -> BoxFuture<'_, Result<(), AgentError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 // === impl Inner ===
@@ -275,7 +286,7 @@ impl Inner {
         let state = &self.state;
         let conflict = |reason, missing| {
             let message = format!("{reason:?}");
-            Some(Conflict { reason, message, missing, state: Box::new(state.clone()) })
+            Some(Conflict { reason, message, missing, missing_modules: Vec::new(), state: Box::new(state.clone()) })
         };
         if manifest.token.leader_epoch < state.token.leader_epoch {
             return conflict(ConflictReason::StaleEpoch, Vec::new());
@@ -354,6 +365,7 @@ impl Inner {
             unbound: Vec::new(),
             lkg_plan: state.lkg_plan,
             inventory: None,
+            failed_checks: state.failed_checks.clone(),
             timing: Timing::default(),
         };
         state.last_apply = Some(result.clone());

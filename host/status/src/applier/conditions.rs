@@ -1,6 +1,8 @@
 //! Builds the conditions of the configuration object. They never name plans, so a change that is deployed normally
 //! leaves them unchanged.
 
+use std::collections::BTreeSet;
+
 use haptic_api::{
     ConditionStatus::{False, True, Unknown},
     ConfigConditionType as Kind, ConfigReason as Reason,
@@ -115,12 +117,18 @@ pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> Condit
         }
         return pending("nothing has been rendered yet");
     };
+    let failed_checks: BTreeSet<_> = inputs.rollout.failed_checks().cloned().collect();
     let out_of_sync = match inputs.rollout.state_of(newest.plan()) {
         RolloutState::Unknown => return pending("pod discovery has not finished yet"),
         RolloutState::NoPods => {
             let message = "no HAProxy pod found; next step: check that the pods are running in this object's namespace and \
                  that podSelector matches their labels";
             return draft(False, Reason::NoPods, message.to_owned());
+        }
+        RolloutState::InSync { .. } if !failed_checks.is_empty() => {
+            let checks = summarize(&Vec::from_iter(failed_checks));
+            let message = format!("the pods run the latest render, except for some checks: {checks}");
+            return draft(False, Reason::DeploymentFailed, message);
         }
         RolloutState::InSync { pods: 1 } => {
             return draft(True, Reason::AllPodsServe, "the pod runs the latest render".to_owned());

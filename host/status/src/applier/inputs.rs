@@ -91,6 +91,7 @@ impl StatusInputs {
         self.manifests
             .all()
             .chain(rendered)
+            .chain(self.rollout.failed_checks())
             .chain(writes)
             .chain(failed)
             .chain(gate_findings)

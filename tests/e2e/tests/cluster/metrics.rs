@@ -30,7 +30,7 @@ http-request set-header X-Poison {{ ingress.metadata.nothing.at.all }}
 ";
 /// Metrics that may stay at zero, because their event must not occur, is not part of this scenario, or needs another
 /// setup.
-const MAY_BE_ZERO: [&str; 25] = [
+const MAY_BE_ZERO: [&str; 27] = [
     // These templates fetch nothing. Tested in `fetch`.
     "haptic_http_fetches_total",
     "haptic_http_urls",
@@ -49,6 +49,9 @@ const MAY_BE_ZERO: [&str; 25] = [
     "haptic_certificate_expiry_timestamp_seconds",
     // Request tracing is off. Tested in standalone mode.
     "haptic_request_spans_total",
+    // No route has a check. Tested in standalone mode.
+    "haptic_request_host_up",
+    "haptic_request_host_restarts_total",
     "haptic_agent_log_lines_dropped_total",
     "haptic_agent_old_workers",
     "haptic_agent_old_workers_stopped_total",

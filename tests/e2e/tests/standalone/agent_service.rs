@@ -4,7 +4,7 @@ mod container;
 mod environment;
 mod logs;
 mod options;
-mod pod;
+pub(crate) mod pod;
 mod query;
 mod shutdown;
 mod sizing;

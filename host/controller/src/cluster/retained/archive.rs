@@ -6,7 +6,7 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 
 use bytes::Bytes;
-use haptic_model::{Digest, File, FileKind, FilePath, FileSet, Framer};
+use haptic_model::{Digest, File, FileKind, FilePath, FileSet, Framer, RequestModules};
 use serde::{Deserialize, Serialize};
 
 /// A Secret holds at most 1 MiB.
@@ -20,10 +20,11 @@ pub(super) struct Part {
     pub(super) digest: Digest,
 }
 
-/// Keeps the parts with the certificates, so that they are compressed only when a certificate changes.
+/// Keeps the parts with the certificates and with the modules, so that they are compressed only when they change.
 #[derive(Clone, Default)]
 pub(super) struct Encoder {
     certificates: Option<(Digest, Vec<Part>)>,
+    modules: (Vec<Digest>, Vec<Part>),
 }
 
 /// The line of JSON that precedes the content of a file.
@@ -48,6 +49,19 @@ impl Encoder {
         self.certificates.take_if(|(known, _)| *known != identity);
         let (_, cached) = self.certificates.get_or_insert_with(|| (identity, parts(&certificates)));
         cached.iter().cloned().chain(parts(&others)).collect()
+    }
+
+    /// Encodes the modules as files that are named by their digests. This is a blocking call.
+    pub(super) fn encode_modules(&mut self, modules: &RequestModules) -> Vec<Part> {
+        if !modules.keys().eq(&self.modules.0) {
+            let path = |digest: &Digest| FilePath::new(&digest.to_string()).expect("a digest is a valid path");
+            let files: Vec<_> = modules
+                .iter()
+                .map(|(digest, module)| File::new(path(digest), FileKind::General, module.clone()))
+                .collect();
+            self.modules = (modules.keys().copied().collect(), parts(&Vec::from_iter(&files)));
+        }
+        self.modules.1.clone()
     }
 }
 

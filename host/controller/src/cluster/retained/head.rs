@@ -43,6 +43,9 @@ pub(super) struct Checkpoint {
     pub(super) plan: PlanId,
     /// The digests of the archive's parts, in order.
     pub(super) parts: Vec<Digest>,
+    /// The digests of the parts with the modules of checks, which follow the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) module_parts: Vec<Digest>,
     pub(super) binds: BTreeSet<BindAddress>,
     pub(super) pod_labels: BTreeMap<String, String>,
     /// The minor versions of the fleet.

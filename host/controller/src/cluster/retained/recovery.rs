@@ -7,15 +7,16 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, ManifestFile, Token};
+use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATURE_REQUEST_HOST, ManifestFile};
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
-use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId};
+use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId, RequestModules};
 use haptic_pipeline::{
     check::{CancelOnDrop, CheckBudget, CheckRequest, CheckResult, NameResolution},
     redact::{redacted, redacted_output},
 };
 use haptic_stages::{
     agent::{Agent, ApplyResponse, StateQuery, client},
+    checks,
     pod::Endpoint,
 };
 use haptic_status::config_state::ConfigOwner;
@@ -143,6 +144,7 @@ impl Recovery {
         head.current().ok_or(Unavailable::Superseded(checkpoint.plan))?;
         let states = agreeing_states(&pods, checkpoint.plan, StateQuery::Verified).await?;
         let files = read_files(&secrets, owner, checkpoint).await?;
+        let modules = read_modules(&secrets, owner, checkpoint).await?;
         let running = states.iter().filter_map(|state| Some(state.haproxy.as_ref()?.minor));
         self.check(&files, checkpoint, running.collect()).await?;
 
@@ -156,7 +158,7 @@ impl Recovery {
             if !is_bootstrap(&states[index]) {
                 continue;
             }
-            match apply(pod, states[index].token, checkpoint, &files).await {
+            match apply(pod, &states[index], checkpoint, &files, &modules).await {
                 Ok(()) => {
                     self.active.set(1);
                     self.reports
@@ -228,14 +230,39 @@ pub(super) async fn read_files(
     owner: &ConfigOwner,
     checkpoint: &Checkpoint,
 ) -> Result<Arc<FileSet>, Unavailable> {
+    read_archive(secrets, owner, 0, &checkpoint.parts).await
+}
+
+/// Reads the modules. If they are damaged, only the checks that use them fail.
+pub(super) async fn read_modules(
+    secrets: &Secrets,
+    owner: &ConfigOwner,
+    checkpoint: &Checkpoint,
+) -> Result<RequestModules, Unavailable> {
+    if checkpoint.module_parts.is_empty() {
+        return Ok(RequestModules::default());
+    }
+    match read_archive(secrets, owner, checkpoint.parts.len(), &checkpoint.module_parts).await {
+        Ok(files) => Ok(Arc::new(files.values().map(|file| (file.digest, file.content.clone())).collect())),
+        Err(Unavailable::Damaged(_)) => Ok(RequestModules::default()),
+        Err(error) => Err(error),
+    }
+}
+
+async fn read_archive(
+    secrets: &Secrets,
+    owner: &ConfigOwner,
+    first: usize,
+    parts: &[Digest],
+) -> Result<Arc<FileSet>, Unavailable> {
     let damaged = |index| Unavailable::Damaged(part_name(&owner.name, index));
     let mut archive = Vec::new();
-    for (index, digest) in checkpoint.parts.iter().enumerate() {
+    for (index, digest) in (first..).zip(parts) {
         let part = secrets.part(index).await?.filter(|content| Digest::of(content) == *digest);
         archive.extend(part.ok_or_else(|| damaged(index))?);
     }
     let files = spawn_blocking(move || decode(&archive)).await;
-    files.ok().and_then(Result::ok).map(Arc::new).ok_or_else(|| damaged(0))
+    files.ok().and_then(Result::ok).map(Arc::new).ok_or_else(|| damaged(first))
 }
 
 /// Reads the state of every pod, in order. Fails unless each pod either runs `plan` or has no configuration.
@@ -259,7 +286,16 @@ fn is_bootstrap(state: &AgentState) -> bool {
     state.applied_plan.is_none() && state.running_plan.is_none() && state.lkg_plan.is_none() && state.files.is_empty()
 }
 
-async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &FileSet) -> Result<(), String> {
+async fn apply(
+    pod: &PodAgent,
+    state: &AgentState,
+    checkpoint: &Checkpoint,
+    files: &FileSet,
+    modules: &RequestModules,
+) -> Result<(), String> {
+    if checks::has_checks(files) && !state.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST) {
+        return Err(checks::AGENT_TOO_OLD.to_owned());
+    }
     let mut ordered: Vec<_> = files.values().collect();
     ordered.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
     let listed = ordered.iter().map(|file| ManifestFile {
@@ -273,7 +309,7 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
     let manifest = ApplyManifest {
         api_version: API_VERSION,
         plan_id: checkpoint.plan,
-        token,
+        token: state.token,
         expected_plan: None,
         expected_worker: None,
         validated_plan: None,
@@ -285,11 +321,13 @@ async fn apply(pod: &PodAgent, token: Token, checkpoint: &Checkpoint, files: &Fi
         ops: Vec::new(),
         in_place_ops: Vec::new(),
         guards: haptic_model::GuardChanges::default(),
+        modules: Vec::new(),
         reasons: Vec::new(),
         reload_interval_ms: None,
         correlation: Some("retained".to_owned()),
     };
-    match pod.agent.apply(manifest, ordered.iter().map(|file| file.content.clone()).collect()).await {
+    let parts = ordered.iter().map(|file| file.content.clone()).collect();
+    match checks::apply(&*pod.agent, manifest, parts, modules).await {
         Ok(ApplyResponse::Processed(result)) if result.ok => Ok(()),
         Ok(ApplyResponse::Processed(result)) => Err(redacted_output(&result.error.unwrap_or_default(), files)),
         Ok(ApplyResponse::Conflict(conflict)) => Err(conflict.message),

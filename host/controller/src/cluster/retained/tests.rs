@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::{
     archive::{Encoder, decode},
     head::{Head, Secrets},
-    recovery::{Unavailable, agrees, read_files},
+    recovery::{Unavailable, agrees, read_files, read_modules},
     *,
 };
 use crate::cluster::{
@@ -113,6 +113,31 @@ fn archive_round_trips_and_truncation_is_an_error() {
     let archive: Vec<u8> = parts.iter().flat_map(|part| part.content.clone()).collect();
     assert!(decode(&archive).unwrap() == *files);
     assert!(decode(&archive[..archive.len() - 1]).is_err());
+}
+
+#[tokio::test]
+async fn retains_the_modules_that_checks_use() {
+    let server = FakeApi::start().await;
+    let (used, unused) = (Digest::of(b"used"), Digest::of(b"unused"));
+    let plugin = json!({
+        "name": "gate", "module": used, "config": "{}", "memory_bytes": 1, "body_bytes": 0,
+        "grants": { "clock": false, "random": false, "urls": [] }, "accepts_partial_body": false,
+    });
+    let check = json!({
+        "tenant": "shop", "owner": "Ingress/web", "kind": { "plugin": plugin }, "settings": {}, "secrets": {},
+        "timeout_ms": 1, "on_failure": "deny",
+    });
+    let file = File::new(FilePath::new("general/request-checks/1.json").unwrap(), FileKind::General, check.to_string());
+    let mut checked = (*render(1, "a")).clone();
+    Arc::make_mut(&mut checked.output.rendered.files).insert(file.path.clone(), file);
+    checked.output.rendered.modules = Arc::new([(used, "used".into()), (unused, "unused".into())].into());
+    let checked = Arc::new(checked);
+    Leader::new(&server, 1).retain(&checked).await;
+
+    assert_eq!(restore(&server).await.unwrap(), checked.output.rendered.files);
+    let (secrets, head) = (Secrets::new(&server.api, &owner()), head(&server).await);
+    let modules = read_modules(&secrets, &owner(), head.current().unwrap()).await.unwrap();
+    assert_eq!(Vec::from_iter(modules.keys()), [&used]);
 }
 
 #[tokio::test]

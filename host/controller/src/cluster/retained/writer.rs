@@ -12,6 +12,7 @@ use haptic_kubernetes::{
 };
 use haptic_model::{Digest, PlanId};
 use haptic_pipeline::clock::sleep_until_due;
+use haptic_stages::checks::used_modules;
 use haptic_status::config_state::ConfigOwner;
 use tokio::{
     sync::watch,
@@ -149,15 +150,14 @@ impl Writer {
         &mut self,
         secrets: &Secrets,
         cache: &mut Cache,
-        Acknowledged { plan, files, .. }: &Acknowledged,
+        Acknowledged { plan, files, modules, .. }: &Acknowledged,
         state: &TermState,
     ) -> Result<(), ApiError> {
         let started = Instant::now();
-        let (mut encoder, files) = (std::mem::take(&mut self.encoder), files.clone());
+        let (mut encoder, files, modules) = (std::mem::take(&mut self.encoder), files.clone(), modules.clone());
+        let encode = move || (encoder.encode(&files), encoder.encode_modules(&used_modules(&files, &modules)), encoder);
         // The task is lost only when the runtime shuts down.
-        let Ok((parts, encoder)) = spawn_blocking(move || (encoder.encode(&files), encoder)).await else {
-            return Ok(());
-        };
+        let Ok((parts, mut module_parts, encoder)) = spawn_blocking(encode).await else { return Ok(()) };
         self.encoder = encoder;
         if parts.len() > MAX_PARTS {
             tracing::warn!(
@@ -168,11 +168,19 @@ impl Writer {
             (self.too_large, self.next_checkpoint) = (Some(plan.id), Instant::now() + MAX_INTERVAL);
             return Ok(());
         }
+        if parts.len() + module_parts.len() > MAX_PARTS {
+            tracing::warn!(
+                megabytes = module_parts.len(),
+                "the modules of request plugins are too large to retain; their checks fail on new pods while rendering fails"
+            );
+            module_parts.clear();
+        }
+        let all: Vec<_> = parts.iter().chain(&module_parts).collect();
         // Parts beyond the end are emptied, so that they keep no old private keys.
-        let (empty, count) = (Digest::of(&[]), parts.len().max(cache.parts.len()));
+        let (empty, count) = (Digest::of(&[]), all.len().max(cache.parts.len()));
         cache.parts.resize(count, empty);
         for index in 0..count {
-            let (content, digest) = parts.get(index).map_or((&[][..], empty), |part| (&part.content, part.digest));
+            let (content, digest) = all.get(index).map_or((&[][..], empty), |part| (&part.content, part.digest));
             if cache.parts[index] != digest {
                 secrets.put_part(index, content).await?;
                 cache.parts[index] = digest;
@@ -181,6 +189,7 @@ impl Writer {
         let checkpoint = Checkpoint {
             plan: plan.id,
             parts: parts.iter().map(|part| part.digest).collect(),
+            module_parts: module_parts.iter().map(|part| part.digest).collect(),
             binds: plan.binds.iter().map(|bind| BindAddress { address: bind.address, port: bind.port }).collect(),
             pod_labels: state.settings.pod_labels.clone(),
             haproxy: state.haproxy.clone(),
@@ -201,7 +210,7 @@ impl Cache {
     fn holds(&self, settled: &Acknowledged, state: &TermState) -> bool {
         self.stored.head.current().is_some_and(|checkpoint| {
             checkpoint.plan == settled.plan.id
-                && self.parts.starts_with(&checkpoint.parts)
+                && self.parts.starts_with(&[checkpoint.parts.as_slice(), &checkpoint.module_parts].concat())
                 && (&checkpoint.pod_labels, &checkpoint.haproxy) == (&state.settings.pod_labels, &state.haproxy)
         })
     }

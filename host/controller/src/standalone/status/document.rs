@@ -197,6 +197,11 @@ impl Condition {
         };
         let behind = pods.values().find(|pod| pod.outcome != PodOutcome::Serving || pod.running_plan != Some(newest));
         let (status, reason, message) = match behind.map(|pod| pod.outcome) {
+            None if pods.values().any(|pod| !pod.failed_checks.is_empty()) => (
+                ConditionStatus::False,
+                ConditionReason::DeploymentFailed,
+                "HAProxy runs the newest render, except for some checks; see objects.yaml",
+            ),
             None if !pods.is_empty() => {
                 (ConditionStatus::True, ConditionReason::AllPodsServe, "HAProxy runs the newest render")
             }

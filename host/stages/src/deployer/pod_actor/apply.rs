@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::{
     agent::{AgentError, ApplyResponse, StateQuery},
+    checks,
     deployer::{
         audit,
         baseline::{PodBaseline, UNKNOWN_VERSION, is_tracked},
@@ -31,6 +32,7 @@ const MAX_REPORTED_DIFFERENCES: usize = 8;
 impl PodActor {
     pub(super) async fn deploy(&mut self, assignment: &Assignment) -> Result<PodReport, DeployError> {
         let Assignment { render, token, .. } = assignment;
+        let has_checks = checks::has_checks(&render.output.rendered.files);
         let plan = &render.output.rendered.plan;
         let mut report = self.new_report(render);
         let (mut missing, mut refreshed) = (BTreeSet::new(), false);
@@ -49,6 +51,10 @@ impl PodActor {
             report.diff = started.elapsed();
             report.timing = Some(ApplyTiming { diff_started: started, apply_started: None, agent: Timing::default() });
             report.verdict = Some(decision.verdict);
+            if has_checks && !baseline.supports_checks() {
+                report.error = Some(checks::AGENT_TOO_OLD.to_owned());
+                return Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient });
+            }
             report.reasons.clone_from(&decision.reasons);
             report.reasons.extend(decision.notes.iter().cloned());
             if decision.verdict == Verdict::Reload && baseline.has_pending_work() && !refreshed {
@@ -60,7 +66,9 @@ impl PodActor {
             }
             // A new epoch is written even if nothing else changes, to fence the previous leader.
             let is_current = baseline.applied == Some(plan.id) && baseline.epoch == token.leader_epoch;
-            if decision.verdict == Verdict::Noop && is_current && missing.is_empty() {
+            // A failed check may lack its module, which the agent requests only in an apply.
+            let is_complete = missing.is_empty() && baseline.failed_checks.is_empty();
+            if decision.verdict == Verdict::Noop && is_current && is_complete {
                 baseline.refresh(plan);
                 return Ok(self.unchanged(report, plan));
             }
@@ -77,7 +85,11 @@ impl PodActor {
             let promotion = Promotion::of(validated, baseline);
             let (manifest, parts) = request::apply(&inputs, decision, baseline);
             let started = Instant::now();
-            let response = self.agent.apply(manifest, parts).await;
+            let response = if has_checks {
+                checks::apply(&*self.agent, manifest, parts, &render.output.rendered.modules).await
+            } else {
+                self.agent.apply(manifest, parts).await
+            };
             report.apply = started.elapsed();
             if let Some(timing) = &mut report.timing {
                 timing.apply_started = Some(started);
@@ -150,7 +162,7 @@ impl PodActor {
         tracing::debug!(pod = %self.pod.name, reason = ?conflict.reason, message = %conflict.message, "the agent reported a conflict");
         match conflict.reason {
             ConflictReason::StaleEpoch => Err(DeployError::Fenced { message: conflict.message }),
-            ConflictReason::Missing => Ok(conflict.missing),
+            ConflictReason::Missing | ConflictReason::Loading => Ok(conflict.missing),
             ConflictReason::PrevMismatch | ConflictReason::UnknownBaseline | ConflictReason::WorkerMismatch => {
                 self.invalidate_baseline();
                 Ok(Vec::new())

@@ -25,6 +25,7 @@ use crate::{
     config_state::ConfigOwner,
     own_writes::{OwnWrites, record},
     owner::config_reference,
+    pod::confirmed,
 };
 
 /// How long a status waits for its `deployed` layers. Most deployments are faster, which saves a write and avoids a
@@ -208,9 +209,10 @@ impl Writer for StatusWriter {
             self.manager = field_manager(owner?).into();
             self.owner = owner.cloned();
         }
+        let settled = inputs.settled.as_ref().map(|settled| &settled.output.rendered.declarations);
         let progress = Progress {
             newest: newest.output.rendered.declarations.clone(),
-            deployed: inputs.settled.as_ref().map(|settled| settled.output.rendered.declarations.clone()),
+            deployed: settled.map(|settled| confirmed(settled, inputs.rollout.failed_checks())),
         };
         let keys = progress.statuses_changed_since(&self.progress);
         self.progress = progress;

@@ -184,6 +184,9 @@
     - name: haptic_agent_old_workers
     - name: haptic_agent_old_workers_stopped_total
       note: The reasons are `memory` and `count`. See [Sizing](../operations/sizing.md#old-workers).
+    - name: haptic_request_host_up
+      note: While it runs, the agent also serves [its metrics](../operations/request-host.md#metrics).
+    - name: haptic_request_host_restarts_total
     - name: haptic_agent_log_lines_dropped_total
       note: The reasons are `stdout` and `stderr` (the agent's log reader is too slow), `haproxy` (HAProxy could not write to its pipe) and `truncated` (it wrote part of a line).
     - name: haptic_http_requests_total

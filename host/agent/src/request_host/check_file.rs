@@ -1,0 +1,44 @@
+//! The file of one check.
+
+use std::sync::Arc;
+
+use haptic_model::{Digest, FilePath};
+use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
+use serde::Deserialize;
+
+#[derive(Clone)]
+pub(crate) struct CheckFile {
+    pub(crate) path: FilePath,
+    pub(crate) digest: Digest,
+    /// `None` if the file is not valid for this version.
+    pub(super) spec: Option<Arc<CheckSpec>>,
+    pub(crate) module: Option<Digest>,
+    pub(super) owner: Owner,
+}
+
+/// The fields that even the file of another version has.
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct Owner {
+    pub(super) tenant: String,
+    #[serde(rename = "owner")]
+    pub(super) object: String,
+}
+
+/// Returns the ID of the check that a file describes, or `None` for any other file.
+pub(crate) fn check_id(path: &FilePath) -> Option<&str> {
+    path.as_str().strip_prefix(CHECKS_DIRECTORY)?.strip_suffix(".json").filter(|id| !id.contains('/'))
+}
+
+// === impl CheckFile ===
+
+impl CheckFile {
+    pub(crate) fn parse(path: &FilePath, digest: Digest, content: &[u8]) -> Self {
+        // The parser's message is dropped, because it may quote a Secret.
+        let spec = serde_json::from_slice::<CheckSpec>(content).ok().map(Arc::new);
+        let module = spec.as_ref().and_then(|spec| match &spec.kind {
+            CheckKind::Plugin(plugin) => plugin.module.parse().ok(),
+            CheckKind::Jwt { .. } | CheckKind::Oidc { .. } | CheckKind::RateLimit => None,
+        });
+        Self { path: path.clone(), digest, spec, module, owner: serde_json::from_slice(content).unwrap_or_default() }
+    }
+}

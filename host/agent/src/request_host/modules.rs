@@ -1,0 +1,93 @@
+//! The Wasm modules that checks use, in files that are named by their digests.
+
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
+
+use haptic_model::Digest;
+use haptic_util::AtomicFile;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tracing::warn;
+
+use crate::{AgentError, tree::file_error};
+
+/// Time for which an uploaded module waits for the apply that uses it.
+const UPLOAD_GRACE: Duration = Duration::from_mins(2);
+
+#[derive(Debug)]
+pub(crate) struct ModuleStore {
+    directory: PathBuf,
+    /// The stored modules, with the time of the upload until a check uses them.
+    modules: Mutex<BTreeMap<Digest, Option<Instant>>>,
+}
+
+// === impl ModuleStore ===
+
+impl ModuleStore {
+    pub(super) fn open(directory: PathBuf) -> Result<Self, AgentError> {
+        fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
+        let mut modules = BTreeMap::new();
+        for entry in fs::read_dir(&directory).map_err(file_error("list", &directory))?.flatten() {
+            if let Ok(digest) = entry.file_name().to_string_lossy().parse() {
+                modules.insert(digest, None);
+            } else {
+                // An interrupted upload left it.
+                let _ = fs::remove_file(entry.path());
+            }
+        }
+        Ok(Self { directory, modules: Mutex::new(modules) })
+    }
+
+    pub(crate) fn contains(&self, digest: Digest) -> bool {
+        self.modules.lock().contains_key(&digest)
+    }
+
+    /// Verifies and stores a module. This is a blocking call.
+    pub(crate) fn put(&self, digest: Digest, module: &[u8]) -> Result<(), AgentError> {
+        if Digest::of(module) != digest {
+            return Err(AgentError::ModuleDigest(digest));
+        }
+        let path = self.path(digest);
+        AtomicFile::new(&path).write(module).map_err(file_error("write", &path))?;
+        self.modules.lock().insert(digest, Some(Instant::now()));
+        Ok(())
+    }
+
+    /// Reads and verifies a module. A damaged one is removed, so that the controller sends it again. This is a blocking
+    /// call.
+    pub(super) fn read(&self, digest: Digest) -> Option<Vec<u8>> {
+        let module = fs::read(self.path(digest)).ok().filter(|module| Digest::of(module) == digest);
+        if module.is_none() && self.modules.lock().remove(&digest).is_some() {
+            warn!(module = digest.short(), "a stored module is missing or damaged");
+            self.remove_file(digest);
+        }
+        module
+    }
+
+    /// Records that checks use a module, so that it is removed as soon as they are.
+    pub(crate) fn mark_used(&self, digest: Digest) {
+        self.modules.lock().entry(digest).and_modify(|uploaded| *uploaded = None);
+    }
+
+    pub(crate) fn has_unused(&self, is_used: impl Fn(Digest) -> bool) -> bool {
+        !self.modules.lock().keys().copied().all(is_used)
+    }
+
+    pub(crate) fn remove_unused(&self, is_used: impl Fn(Digest) -> bool) {
+        self.modules.lock().retain(|digest, uploaded| {
+            let is_kept = is_used(*digest) || uploaded.is_some_and(|at| at.elapsed() < UPLOAD_GRACE);
+            if !is_kept {
+                self.remove_file(*digest);
+            }
+            is_kept
+        });
+    }
+
+    fn remove_file(&self, digest: Digest) {
+        // The next agent finds a file that remains.
+        let _ = fs::remove_file(self.path(digest));
+    }
+
+    fn path(&self, digest: Digest) -> PathBuf {
+        self.directory.join(digest.to_string())
+    }
+}

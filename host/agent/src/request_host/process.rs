@@ -1,0 +1,189 @@
+//! One process of the request host, and the commands that control it.
+
+use std::{
+    ffi::OsString,
+    io,
+    os::{fd::OwnedFd, unix::net},
+    path::{Path, PathBuf},
+    process::{ExitStatus, Stdio},
+    time::Duration,
+};
+
+use haptic_model::Digest;
+use haptic_request::{
+    CheckSpec,
+    control::{Command, Reply},
+};
+use haptic_util::truncate;
+use thiserror::Error;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::UnixStream,
+    process::{Child, ChildStderr},
+    task::JoinSet,
+    time::timeout,
+};
+
+use crate::{LineQueue, serve::bind_owner_only};
+
+/// Timeout for a command that may instantiate a plugin.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+const COMPILE_TIMEOUT: Duration = Duration::from_mins(15);
+/// Time that a host gets to exit after it has closed the control socket, and that its last log lines get.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_REPLY_BYTES: u64 = 32 << 20;
+const MAX_LOG_LINE_BYTES: u64 = 64 << 10;
+const MAX_ERROR_BYTES: usize = 500;
+
+/// The program of the request host, with its arguments and its whole environment.
+#[derive(Clone)]
+pub struct HostCommand {
+    pub program: PathBuf,
+    pub arguments: Vec<OsString>,
+    pub environment: Vec<(OsString, OsString)>,
+}
+
+/// A running host. Dropping it kills the process.
+pub(super) struct HostProcess {
+    child: Child,
+    control: BufReader<UnixStream>,
+    socket: PathBuf,
+    log: JoinSet<()>,
+}
+
+/// The reason why a host must be replaced.
+#[derive(Debug, Error)]
+pub enum HostFailure {
+    #[error("the request host could not be started: {0}")]
+    Start(#[source] io::Error),
+    #[error("the request host exited ({0})")]
+    Exited(ExitStatus),
+    #[error("the request host did not respond within {0:?}")]
+    Hung(Duration),
+    #[error("communication with the request host failed: {0}")]
+    Control(#[source] io::Error),
+}
+
+/// The host's reply, with its reason for a rejection.
+pub(super) type Verdict = Result<(), String>;
+
+// === impl HostProcess ===
+
+impl HostProcess {
+    /// Starts a host. HAProxy reaches it at `socket` only after [`Self::listen`].
+    pub(super) fn start(command: &HostCommand, socket: &Path, log: Option<LineQueue>) -> io::Result<Self> {
+        // Only the host keeps the listener, so connections are refused as soon as it exits.
+        let listener = bind_owner_only(&hidden(socket))?.into_std()?;
+        let (control, theirs) = net::UnixStream::pair()?;
+        control.set_nonblocking(true)?;
+        let mut child = tokio::process::Command::new(&command.program)
+            .arg0("haptic")
+            .args(&command.arguments)
+            .env_clear()
+            .envs(command.environment.iter().cloned())
+            .stdin(OwnedFd::from(theirs))
+            .stdout(OwnedFd::from(listener))
+            .stderr(if log.is_some() { Stdio::piped() } else { Stdio::null() })
+            // The host must outlive the drain that Ctrl-C starts.
+            .process_group(0)
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut forwarder = JoinSet::new();
+        if let Some((stderr, log)) = child.stderr.take().zip(log) {
+            forwarder.spawn(forward_log(stderr, log));
+        }
+        let control = BufReader::new(UnixStream::from_std(control)?);
+        Ok(Self { child, control, socket: socket.to_owned(), log: forwarder })
+    }
+
+    pub(super) fn pid(&self) -> Option<u32> {
+        self.child.id()
+    }
+
+    pub(super) async fn listen(&mut self) -> Result<(), HostFailure> {
+        let verdict = self.run(&Command::Listen, &[], COMMAND_TIMEOUT).await?;
+        let renamed =
+            verdict.map_err(io::Error::other).and_then(|()| std::fs::rename(hidden(&self.socket), &self.socket));
+        renamed.map_err(HostFailure::Start)
+    }
+
+    pub(super) async fn add_module(&mut self, digest: Digest, module: &[u8]) -> Result<Verdict, HostFailure> {
+        let command = Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64 };
+        self.run(&command, module, COMPILE_TIMEOUT).await
+    }
+
+    pub(super) async fn remove_module(&mut self, digest: Digest) -> Result<(), HostFailure> {
+        self.run(&Command::RemoveModule { sha256: digest.to_string() }, &[], COMMAND_TIMEOUT).await.map(drop)
+    }
+
+    pub(super) async fn set_check(&mut self, id: &str, spec: &CheckSpec) -> Result<Verdict, HostFailure> {
+        self.run(&Command::SetCheck { id: id.to_owned(), spec: Box::new(spec.clone()) }, &[], COMMAND_TIMEOUT).await
+    }
+
+    pub(super) async fn remove_check(&mut self, id: &str) -> Result<(), HostFailure> {
+        self.run(&Command::RemoveCheck { id: id.to_owned() }, &[], COMMAND_TIMEOUT).await.map(drop)
+    }
+
+    pub(super) async fn metrics(&mut self, limit: Duration) -> Result<String, HostFailure> {
+        match self.exchange(&Command::Metrics, &[], limit).await? {
+            Reply::Metrics(text) => Ok(text),
+            Reply::Done | Reply::Rejected(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
+        }
+    }
+
+    /// Waits for the process to exit.
+    pub(super) async fn exited(&mut self) -> HostFailure {
+        self.child.wait().await.map_or_else(HostFailure::Control, HostFailure::Exited)
+    }
+
+    /// Kills the process, and forwards the rest of its log.
+    pub(super) async fn stop(mut self) {
+        let stopped = async {
+            // It may have exited already.
+            let _ = self.child.kill().await;
+            self.log.join_next().await;
+        };
+        let _ = timeout(EXIT_TIMEOUT, stopped).await;
+    }
+
+    async fn run(&mut self, command: &Command, payload: &[u8], limit: Duration) -> Result<Verdict, HostFailure> {
+        match self.exchange(command, payload, limit).await? {
+            Reply::Done => Ok(Ok(())),
+            Reply::Rejected(reason) => Ok(Err(truncate(&reason, MAX_ERROR_BYTES))),
+            Reply::Metrics(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
+        }
+    }
+
+    async fn exchange(&mut self, command: &Command, payload: &[u8], limit: Duration) -> Result<Reply, HostFailure> {
+        let exchange = async {
+            let mut line = serde_json::to_vec(command)?;
+            line.push(b'\n');
+            self.control.write_all(&line).await?;
+            self.control.write_all(payload).await?;
+            line.clear();
+            (&mut self.control).take(MAX_REPLY_BYTES).read_until(b'\n', &mut line).await?;
+            serde_json::from_slice::<Reply>(&line).map_err(|_| io::Error::from(io::ErrorKind::InvalidData))
+        };
+        match timeout(limit, exchange).await {
+            Ok(Ok(reply)) => Ok(reply),
+            Ok(Err(error)) => Err(timeout(EXIT_TIMEOUT, self.exited()).await.unwrap_or(HostFailure::Control(error))),
+            Err(_) => Err(HostFailure::Hung(limit)),
+        }
+    }
+}
+
+/// Returns the path of the socket of a host that does not accept connections yet.
+fn hidden(socket: &Path) -> PathBuf {
+    socket.with_extension("next")
+}
+
+async fn forward_log(stderr: ChildStderr, log: LineQueue) {
+    let (mut stderr, mut line) = (BufReader::new(stderr), Vec::new());
+    while (&mut stderr).take(MAX_LOG_LINE_BYTES).read_until(b'\n', &mut line).await.is_ok_and(|bytes| bytes > 0) {
+        if !line.ends_with(b"\n") {
+            line.push(b'\n');
+        }
+        log.push(&line);
+        line.clear();
+    }
+}

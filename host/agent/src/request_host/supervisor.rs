@@ -1,0 +1,231 @@
+//! The task that starts, updates, probes and restarts the request host.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use haptic_model::{Digest, FilePath};
+use haptic_util::Backoff;
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, sleep, sleep_until},
+};
+use tracing::{info, warn};
+
+use crate::{
+    AgentConfig, AgentMetrics, LineQueue,
+    request_host::{
+        CheckFile, HostCommand, ModuleStore, Table, check_id,
+        process::{HostFailure, HostProcess, Verdict},
+    },
+};
+
+const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+/// A failure after this time resets the backoff.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of hosts that may fail while they load one module or check. It is not sent again, so that the others run.
+const MAX_CRASHES: u32 = 2;
+const STARTING: &str = "the request host is starting";
+
+pub(super) struct Supervisor {
+    command: HostCommand,
+    socket: PathBuf,
+    modules: Arc<ModuleStore>,
+    table: watch::Sender<Table>,
+    changes: watch::Receiver<Table>,
+    log: Option<LineQueue>,
+    metrics: AgentMetrics,
+    hang_timeout: Duration,
+    /// The number of hosts that failed while they loaded the module or the file with each digest.
+    crashes: BTreeMap<Digest, u32>,
+}
+
+// === impl Supervisor ===
+
+impl Supervisor {
+    pub(super) fn new(
+        config: &AgentConfig,
+        command: &HostCommand,
+        socket: &Path,
+        modules: &Arc<ModuleStore>,
+        table: &watch::Sender<Table>,
+    ) -> Self {
+        Self {
+            command: command.clone(),
+            socket: socket.to_owned(),
+            modules: modules.clone(),
+            table: table.clone(),
+            changes: table.subscribe(),
+            log: config.console.as_ref().map(|console| console.stderr.clone()),
+            metrics: config.metrics.clone(),
+            hang_timeout: config.hang_timeout,
+            crashes: BTreeMap::new(),
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        loop {
+            self.table.send_modify(|table| {
+                table.reset(STARTING.to_owned());
+                table.failures = 0;
+            });
+            // This task holds a sender, so the channel stays open.
+            let _ = self.changes.wait_for(|table| !table.is_empty()).await;
+            while !self.table.borrow().is_empty() {
+                let started = Instant::now();
+                if let Err(failure) = self.run_host().await {
+                    self.back_off(&failure, started.elapsed()).await;
+                } else {
+                    info!("stopped the request host, because no check is left");
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Runs one host until it fails or no check is left.
+    async fn run_host(&mut self) -> Result<(), HostFailure> {
+        let mut host = HostProcess::start(&self.command, &self.socket, self.log.clone()).map_err(HostFailure::Start)?;
+        self.table.send_modify(|table| table.pid = host.pid());
+        let outcome = self.supervise(&mut host).await;
+        let outage = outcome.as_ref().err().map_or_else(|| STARTING.to_owned(), ToString::to_string);
+        self.table.send_modify(|table| table.reset(outage));
+        self.metrics.set_request_host(None);
+        host.stop().await;
+        outcome
+    }
+
+    async fn back_off(&self, failure: &HostFailure, uptime: Duration) {
+        let failures = if uptime < STABLE_AFTER { self.table.borrow().failures } else { 0 };
+        self.table.send_modify(|table| (table.failures, table.outage) = (failures + 1, Some(failure.to_string())));
+        let delay = RESTART_BACKOFF.delay(failures);
+        warn!(error = %failure, retry_in = ?delay, "restarting the request host; checks fail until then");
+        self.metrics.restarted_request_host();
+        sleep(delay).await;
+    }
+
+    async fn supervise(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
+        self.listen(host).await?;
+        let (started, mut probe_at) = (Instant::now(), Instant::now());
+        while !self.changes.borrow_and_update().is_empty() {
+            if probe_at <= Instant::now() {
+                self.probe(host).await?;
+                probe_at = Instant::now() + PROBE_INTERVAL;
+                if started.elapsed() >= STABLE_AFTER {
+                    self.table.send_if_modified(|table| std::mem::take(&mut table.failures) > 0);
+                }
+            }
+            let (check, unused) = {
+                let table = self.table.borrow();
+                (table.next(), table.host_modules.keys().copied().find(|module| !table.uses_module(*module)))
+            };
+            if let Some(module) = unused {
+                host.remove_module(module).await?;
+                self.table.send_modify(|table| drop(table.host_modules.remove(&module)));
+            } else if let Some(path) = check {
+                self.update(host, &path).await?;
+            } else {
+                tokio::select! {
+                    failure = host.exited() => return Err(failure),
+                    _ = self.changes.changed() => {}
+                    () = sleep_until(probe_at) => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a new host listen before it compiles any module, which can take minutes. It rejects the checks of plugins
+    /// for now, and so applies their failure modes.
+    async fn listen(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
+        let files: Vec<_> = self.table.borrow().files().cloned().collect();
+        for file in files {
+            if self.set_check(host, &file).await?.is_ok() {
+                self.table.send_modify(|table| table.complete(&file.path, Some(file.digest), Ok(())));
+            }
+        }
+        host.listen().await?;
+        self.table.send_modify(|table| table.outage = None);
+        info!(pid = host.pid(), "started the request host");
+        Ok(())
+    }
+
+    async fn probe(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
+        self.metrics.set_request_host(Some(host.metrics(self.hang_timeout).await?));
+        if self.socket.try_exists().unwrap_or(true) {
+            return Ok(());
+        }
+        Err(HostFailure::Control(io::Error::other("its socket was deleted")))
+    }
+
+    /// Passes the current state of one check to the host.
+    async fn update(&mut self, host: &mut HostProcess, path: &FilePath) -> Result<(), HostFailure> {
+        let file = self.table.borrow().get(path).cloned();
+        let Some(file) = file else {
+            host.remove_check(check_id(path).unwrap_or_default()).await?;
+            self.table.send_modify(|table| table.complete(path, None, Ok(())));
+            return Ok(());
+        };
+        let compiled = match file.module {
+            Some(module) => self.add_module(host, module).await?,
+            None => Ok(()),
+        };
+        // Without its module the check is set too, so that an outdated version does not stay active.
+        let verdict = compiled.and(self.set_check(host, &file).await?);
+        if let Err(error) = &verdict {
+            let (namespace, owner) = (&file.owner.tenant, &file.owner.object);
+            warn!(check = check_id(path), namespace, owner, error, "failed to load a check");
+        }
+        self.table.send_modify(|table| table.complete(path, Some(file.digest), verdict));
+        Ok(())
+    }
+
+    async fn add_module(&mut self, host: &mut HostProcess, digest: Digest) -> Result<Verdict, HostFailure> {
+        if let Some(known) = self.table.borrow().host_modules.get(&digest) {
+            return Ok(known.clone());
+        }
+        let store = self.modules.clone();
+        let Ok(Some(module)) = spawn_blocking(move || store.read(digest)).await else {
+            return Ok(Err(format!("the pod does not have the module {}", digest.short())));
+        };
+        let verdict = self.unless_fatal(digest, host.add_module(digest, &module)).await?;
+        let verdict = verdict.map_err(|error| format!("cannot compile the module {}: {error}", digest.short()));
+        self.table.send_modify(|table| drop(table.host_modules.insert(digest, verdict.clone())));
+        Ok(verdict)
+    }
+
+    async fn set_check(&mut self, host: &mut HostProcess, file: &CheckFile) -> Result<Verdict, HostFailure> {
+        let id = check_id(&file.path).unwrap_or_default();
+        let Some(spec) = &file.spec else {
+            host.remove_check(id).await?;
+            return Ok(Err("its file is not valid for this agent; use the controller's version of haptic".to_owned()));
+        };
+        self.unless_fatal(file.digest, host.set_check(id, spec)).await
+    }
+
+    /// Runs a command, unless the content with this digest keeps making hosts fail.
+    async fn unless_fatal(
+        &mut self,
+        digest: Digest,
+        command: impl Future<Output = Result<Verdict, HostFailure>>,
+    ) -> Result<Verdict, HostFailure> {
+        if self.crashes.get(&digest).is_some_and(|crashes| *crashes >= MAX_CRASHES) {
+            return Ok(
+                Err("the request host exited or hung while loading it; raise the pod's memory limit".to_owned()),
+            );
+        }
+        let outcome = command.await;
+        match &outcome {
+            Ok(Ok(())) => drop(self.crashes.remove(&digest)),
+            Ok(Err(_)) => {}
+            Err(_) => *self.crashes.entry(digest).or_default() += 1,
+        }
+        outcome
+    }
+}

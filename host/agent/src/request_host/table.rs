@@ -1,0 +1,249 @@
+//! The checks that the request host must have, and its progress in loading them. It does no I/O.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use haptic_agent_api::FailedCheck;
+use haptic_haproxy::process::ProcessIdentity;
+use haptic_model::{Digest, FilePath};
+use haptic_util::Backoff;
+use tokio::time::Instant;
+
+use crate::request_host::{CheckFile, check_id};
+
+/// Time for which a removed check is kept at least. HAProxy waits up to 10 s for a body after it has chosen a route.
+const GRACE: Duration = Duration::from_secs(15);
+/// Maximum number of removed checks that are kept for old workers, which can run for days.
+const MAX_KEPT_FOR_OLD_WORKERS: usize = 256;
+/// A rejection can be caused by a lack of time or memory, so the check is tried again.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
+/// Number of consecutive failures of the host after which nothing waits for it.
+const MAX_AWAITED_FAILURES: u32 = 3;
+const MAX_REPORTED: usize = 1000;
+
+#[derive(Default)]
+pub(crate) struct Table {
+    files: BTreeMap<FilePath, CheckFile>,
+    /// The number of checks that use each module.
+    module_users: BTreeMap<Digest, usize>,
+    /// The checks whose file, or whose removal, the current host has not processed.
+    pending: BTreeSet<FilePath>,
+    rejected: BTreeMap<FilePath, Rejection>,
+    /// The checks that the file set no longer has. The value is `None` while the current worker may use the check.
+    retired: BTreeMap<FilePath, Option<Retirement>>,
+    /// The modules that the current host has compiled, or its reason for rejecting them.
+    pub(super) host_modules: BTreeMap<Digest, Result<(), String>>,
+    pub(super) pid: Option<u32>,
+    /// The reason why no host is listening.
+    pub(super) outage: Option<String>,
+    /// The number of hosts in a row that failed soon after their start.
+    pub(super) failures: u32,
+}
+
+struct Rejection {
+    error: String,
+    attempts: u32,
+    retry_at: Instant,
+}
+
+struct Retirement {
+    since: Instant,
+    /// The old workers that may use the check.
+    workers: Vec<ProcessIdentity>,
+}
+
+// === impl Table ===
+
+impl Table {
+    pub(crate) fn get(&self, path: &FilePath) -> Option<&CheckFile> {
+        self.files.get(path)
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = &CheckFile> {
+        self.files.values()
+    }
+
+    pub(crate) fn pid(&self) -> Option<u32> {
+        self.pid
+    }
+
+    pub(crate) fn uses_module(&self, module: Digest) -> bool {
+        self.module_users.contains_key(&module)
+    }
+
+    pub(crate) fn has_retired(&self) -> bool {
+        !self.retired.is_empty()
+    }
+
+    /// Returns whether the host has yet to compile the module of a check.
+    pub(crate) fn awaits_module(&self, path: &FilePath) -> bool {
+        let module = self.files.get(path).and_then(|file| file.module);
+        self.pending.contains(path) && module.is_some_and(|module| !self.host_modules.contains_key(&module))
+    }
+
+    /// Returns the rejected checks whose module never reached the host.
+    pub(crate) fn lacking_modules(&self) -> impl Iterator<Item = (&FilePath, Digest)> {
+        let settled = self.rejected.keys().filter(|path| !self.pending.contains(*path));
+        let modules = settled.filter_map(|path| Some((path, self.files.get(path)?.module?)));
+        modules.filter(|(_, module)| !self.host_modules.contains_key(module))
+    }
+
+    /// Lists the checks of the file set that the host does not run as their files describe them.
+    pub(crate) fn failed_checks(&self) -> Vec<FailedCheck> {
+        let waiting = self.outage.as_deref().unwrap_or("the request host is still loading it");
+        let pending = self.pending.iter().filter(|path| !self.rejected.contains_key(*path)).map(|path| (path, waiting));
+        let rejected = self.rejected.iter().map(|(path, rejection)| (path, rejection.error.as_str()));
+        let failed = rejected.chain(pending).filter(|(path, _)| !self.retired.contains_key(*path));
+        let described = failed.filter_map(|(path, error)| {
+            let owner = self.files.get(path)?.owner.clone();
+            let id = check_id(path)?.to_owned();
+            Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error: error.to_owned() })
+        });
+        described.take(MAX_REPORTED).collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
+    pub(super) fn has_processed(&self, paths: &[FilePath]) -> bool {
+        if self.outage.is_some() {
+            return paths.is_empty() || self.failures >= MAX_AWAITED_FAILURES;
+        }
+        // The host processes the checks in order, so the last one is the most likely to be pending.
+        paths.iter().rev().all(|path| !self.pending.contains(path))
+    }
+
+    /// Adds or replaces a check. Returns whether that changes anything.
+    pub(super) fn set(&mut self, file: CheckFile) -> bool {
+        if self.files.get(&file.path).is_some_and(|known| known.digest == file.digest) {
+            return false;
+        }
+        self.remove(&file.path);
+        if let Some(module) = file.module {
+            *self.module_users.entry(module).or_default() += 1;
+        }
+        self.files.insert(file.path.clone(), file);
+        true
+    }
+
+    /// Returns whether the check exists and was not retired yet.
+    pub(super) fn retire(&mut self, path: &FilePath) -> bool {
+        let is_active = self.files.contains_key(path) && !self.retired.contains_key(path);
+        if is_active {
+            self.retired.insert(path.clone(), None);
+        }
+        is_active
+    }
+
+    /// Returns whether the check was retired.
+    pub(super) fn reinstate(&mut self, path: &FilePath) -> bool {
+        self.retired.remove(path).is_some()
+    }
+
+    /// Removes and returns the retired checks that no worker uses any more.
+    pub(super) fn expire(&mut self, old_workers: &[ProcessIdentity]) -> Vec<FilePath> {
+        let (now, mut expired, mut kept) = (Instant::now(), Vec::new(), Vec::new());
+        for (path, retirement) in &mut self.retired {
+            let retirement = retirement.get_or_insert_with(|| Retirement { since: now, workers: old_workers.to_vec() });
+            if now < retirement.since + GRACE {
+                continue;
+            }
+            if retirement.workers.iter().any(|worker| old_workers.contains(worker)) {
+                kept.push((retirement.since, path.clone()));
+            } else {
+                expired.push(path.clone());
+            }
+        }
+        kept.sort();
+        expired.extend(kept.into_iter().rev().skip(MAX_KEPT_FOR_OLD_WORKERS).map(|(_, path)| path));
+        for path in &expired {
+            self.retired.remove(path);
+            self.remove(path);
+        }
+        expired
+    }
+
+    pub(super) fn retry(&mut self, path: &FilePath) {
+        self.pending.insert(path.clone());
+    }
+
+    /// Returns the check that the host must process next.
+    pub(super) fn next(&self) -> Option<FilePath> {
+        let due = || self.rejected.iter().find(|(_, it)| it.retry_at <= Instant::now()).map(|(path, _)| path);
+        self.pending.first().or_else(due).cloned()
+    }
+
+    /// Records the host's reply to the file with this digest, or for `None` to the check's removal.
+    pub(super) fn complete(&mut self, path: &FilePath, digest: Option<Digest>, reply: Result<(), String>) {
+        if self.files.get(path).map(|file| file.digest) != digest {
+            return;
+        }
+        self.pending.remove(path);
+        let attempts = self.rejected.remove(path).map_or(0, |rejection| rejection.attempts + 1);
+        if let Err(error) = reply {
+            let retry_at = Instant::now() + RETRY_BACKOFF.delay(attempts);
+            self.rejected.insert(path.clone(), Rejection { error, attempts, retry_at });
+        }
+    }
+
+    /// Records that the host has exited. The next one needs every check.
+    pub(super) fn reset(&mut self, outage: String) {
+        self.pending = self.files.keys().cloned().collect();
+        self.host_modules.clear();
+        (self.pid, self.outage) = (None, Some(outage));
+    }
+
+    /// Records that no host will ever run.
+    pub(super) fn disable(&mut self) {
+        self.outage = Some("no request host runs, because HAProxy is to outlive the agent".to_owned());
+        self.failures = MAX_AWAITED_FAILURES;
+    }
+
+    fn remove(&mut self, path: &FilePath) {
+        self.pending.insert(path.clone());
+        self.rejected.remove(path);
+        if let Some(module) = self.files.remove(path).and_then(|file| file.module)
+            && let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1)
+        {
+            self.module_users.insert(module, users - 1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(id: usize, content: &str) -> CheckFile {
+        let path = FilePath::new(&format!("general/request-checks/{id}.json")).unwrap();
+        CheckFile::parse(&path, Digest::of(content.as_bytes()), content.as_bytes())
+    }
+
+    #[test]
+    fn reply_to_a_replaced_file_leaves_the_check_pending() {
+        let (mut table, old, new) = (Table::default(), file(1, "old"), file(1, "new"));
+        table.set(old.clone());
+        table.set(new.clone());
+        table.complete(&old.path, Some(old.digest), Ok(()));
+        assert_eq!(table.next(), Some(new.path.clone()));
+        table.complete(&new.path, Some(new.digest), Ok(()));
+        assert!(!table.set(new) && table.next().is_none() && table.failed_checks().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn keeps_removed_checks_for_the_grace_period_and_a_limited_number_for_old_workers() {
+        let (mut table, worker) = (Table::default(), |pid| ProcessIdentity { pid, start_ticks: 0 });
+        for id in 0..=MAX_KEPT_FOR_OLD_WORKERS {
+            table.set(file(id, ""));
+            table.retire(&file(id, "").path);
+        }
+        assert!(table.expire(&[worker(1)]).is_empty());
+        tokio::time::advance(GRACE).await;
+        assert_eq!(table.expire(&[worker(1), worker(2)]).len(), 1);
+        assert_eq!(table.expire(&[worker(2)]).len(), MAX_KEPT_FOR_OLD_WORKERS);
+        assert!(table.is_empty());
+    }
+}

@@ -1,0 +1,70 @@
+//! Deploys file sets that have checks, which the request host of each pod runs.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use haptic_agent_api::{ApplyManifest, ConflictReason, FailedCheck};
+use haptic_model::{Digest, File, FileSet, Finding, FindingCode, ObjectRef, RequestModules};
+use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec};
+
+use crate::agent::{Agent, AgentError, ApplyResponse};
+
+/// The error for a pod whose agent lacks [`haptic_agent_api::FEATURE_REQUEST_HOST`].
+pub const AGENT_TOO_OLD: &str = "its agent is too old to run request plugins, jwt, oidc or shared rate limits, so it \
+     keeps its last configuration; update the haptic image of the HAProxy pods";
+
+/// Maximum number of times that an agent may request modules for one apply.
+const MAX_UPLOAD_ROUNDS: usize = 3;
+
+pub fn has_checks(files: &FileSet) -> bool {
+    check_files(files).next().is_some()
+}
+
+/// Returns the modules that the checks among `files` use. It parses every check.
+pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules {
+    let module = |file: &File| {
+        let CheckKind::Plugin(plugin) = serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind else {
+            return None;
+        };
+        let digest: Digest = plugin.module.parse().ok()?;
+        Some((digest, modules.get(&digest)?.clone()))
+    };
+    RequestModules::new(check_files(files).filter_map(module).collect())
+}
+
+/// Applies a set that has checks. Uploads the modules that the agent lacks, and repeats the request while its request
+/// host is loading. The agent paces and limits these repetitions.
+pub async fn apply(
+    agent: &dyn Agent,
+    mut manifest: ApplyManifest,
+    parts: Vec<Bytes>,
+    modules: &RequestModules,
+) -> Result<ApplyResponse, AgentError> {
+    manifest.modules = modules.keys().copied().collect();
+    let mut rounds = 0;
+    loop {
+        match agent.apply(manifest.clone(), parts.clone()).await? {
+            ApplyResponse::Conflict(conflict) if conflict.reason == ConflictReason::Loading => {}
+            ApplyResponse::Conflict(conflict) if !conflict.missing_modules.is_empty() && rounds < MAX_UPLOAD_ROUNDS => {
+                rounds += 1;
+                for (digest, module) in modules.iter().filter(|(digest, _)| conflict.missing_modules.contains(digest)) {
+                    agent.put_module(*digest, module.clone()).await?;
+                }
+            }
+            response => return Ok(response),
+        }
+    }
+}
+
+/// Describes a failed check to the owner of its object.
+pub(crate) fn finding(check: &FailedCheck) -> Finding {
+    let object = check.owner.split_once('/').map(|(kind, name)| ObjectRef::new(kind, &check.tenant, name));
+    Finding::error(FindingCode::PluginFailed, format!("check {} is not deployed: {}", check.id, check.error))
+        .about(object)
+        .hint("read the log of the HAProxy pods; the check is tried again automatically")
+}
+
+fn check_files(files: &FileSet) -> impl Iterator<Item = &File> {
+    let following = files.range::<_, str>((Bound::Included(CHECKS_DIRECTORY), Bound::Unbounded));
+    following.map(|(_, file)| file).take_while(|file| file.path.as_str().starts_with(CHECKS_DIRECTORY))
+}
