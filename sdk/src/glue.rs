@@ -2,6 +2,8 @@
 //! macro refers to them.
 #![allow(missing_docs, reason = "not part of the public API")]
 
+pub mod request;
+
 use std::cell::OnceCell;
 
 use serde::de::DeserializeOwned;
@@ -18,9 +20,9 @@ use crate::{
     filters::Apply,
 };
 
-/// Exports a plugin's contracts. List each of `auxiliary_file`, `rendered_output` and `template_filters` at most once,
-/// with the type that implements its trait. The macro expands to nothing on targets other than WebAssembly, so the same
-/// crate can be tested natively.
+/// Exports a plugin's contracts. List each of `auxiliary_file`, `rendered_output`, `template_filters` and `request` at
+/// most once, with the type that implements its trait. The macro expands to nothing on targets other than WebAssembly,
+/// so the same crate can be tested natively.
 ///
 /// ```text
 /// haptic_plugin_sdk::export! {
@@ -117,6 +119,30 @@ macro_rules! __export_one {
     $crate::bindings::filters::export_filters!(Exported with_types_in $crate::bindings::filters);
         };
     };
+    (request: $plugin:ty) => {
+        const _: () = {
+            use $crate::bindings::request::exports::haptic::plugin::request_handler as contract;
+            struct Exported;
+            ::std::thread_local! {
+                static PLUGIN: ::std::cell::OnceCell<::std::cell::RefCell<$plugin>> =
+                    const { ::std::cell::OnceCell::new() };
+            }
+            impl contract::Guest for Exported {
+                fn configure(
+                    config: ::std::string::String,
+                    settings: ::std::string::String,
+                ) -> ::std::result::Result<(), ::std::string::String> {
+                    PLUGIN.with(|plugin| $crate::glue::request::configure(plugin, &config, &settings))
+                }
+                fn handle(
+                    request: contract::Request,
+                ) -> ::std::result::Result<contract::Decision, contract::PluginError> {
+                    PLUGIN.with(|plugin| $crate::glue::request::handle(plugin, request))
+                }
+            }
+    $crate::bindings::request::export_request!(Exported with_types_in $crate::bindings::request);
+        };
+    };
 }
 
 /// Creates this instance's plugin from its JSON config.
@@ -125,12 +151,15 @@ pub fn configure<T, C: DeserializeOwned>(
     config: &str,
     new: impl FnOnce(C) -> Result<T, String>,
 ) -> Result<(), String> {
+    initialize(plugin, || new(serde_json::from_str(config).map_err(|error| config_error(&error))?))
+}
+
+fn initialize<T>(plugin: &OnceCell<T>, create: impl FnOnce() -> Result<T, String>) -> Result<(), String> {
     // The host calls this first in every instance.
     if cfg!(target_family = "wasm") {
         crate::panic::install_hook();
     }
-    let config = serde_json::from_str(config).map_err(|error| config_error(&error))?;
-    plugin.set(new(config)?).map_err(|_| "an instance can be configured only once".to_owned())
+    plugin.set(create()?).map_err(|_| "an instance can be configured only once".to_owned())
 }
 
 pub(crate) fn config_error(error: &serde_json::Error) -> String {

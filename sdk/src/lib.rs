@@ -1,8 +1,8 @@
-//! Write validators and template filters for haptic.
+//! Write validators, template filters and request handlers for haptic.
 //!
-//! A plugin is a struct that is created from its `config` and implements one or more of three contracts:
-//! [`AuxiliaryFileValidator`], [`RenderedOutputValidator`] and [`TemplateFilters`]. The [`export!`] macro turns it into
-//! a WebAssembly component:
+//! A plugin is a struct that is created from its `config` and implements one or more of four contracts:
+//! [`AuxiliaryFileValidator`], [`RenderedOutputValidator`], [`TemplateFilters`] and [`RequestHandler`]. The [`export!`]
+//! macro turns it into a WebAssembly component:
 //!
 //! ```
 //! use haptic_plugin_sdk::{AuxiliaryFile, AuxiliaryFileValidator, Lines, PluginError, Report};
@@ -61,14 +61,20 @@
 //! - Report problems with the input as findings. Use [`PluginError`] only when the plugin itself fails.
 //! - A panic fails the call, and haptic reports its message, file and line.
 //!
+//! A [`RequestHandler`] differs: its instances handle many requests, and the operator can grant it a clock, random
+//! numbers, [Secrets](secret) and [HTTP calls](HttpRequest).
+//!
 //! The contract is defined by the WIT files in `wit/`. This crate only wraps it.
 
 mod contracts;
+mod decision;
 mod file;
 mod filters;
+mod grants;
 mod log;
 mod panic;
 mod report;
+mod request;
 pub mod testing;
 
 #[doc(hidden)]
@@ -79,7 +85,10 @@ pub mod glue;
 pub use contracts::{
     AuxiliaryFile, AuxiliaryFileValidator, NoConfig, PluginError, RenderedOutput, RenderedOutputValidator,
 };
+pub use decision::{Decision, Edits, HeaderEdit, Response};
 pub use file::{File, Line, Lines};
 pub use filters::{Arguments, Filter, FilterError, TemplateFilters};
+pub use grants::{HttpRequest, secret};
 pub use log::{Level, log};
 pub use report::{Finding, Position, Report, Verdict};
+pub use request::{Headers, Request, RequestHandler};

@@ -3,6 +3,8 @@
 //! Reports are checked against the contract, as haptic checks them. A path that was not in the request, or a position
 //! outside its file, fails with [`TestError::Contract`].
 //!
+//! A [`Handler`] runs a request handler on requests from [`request()`], and [`check_request_cases`] runs its cases.
+//!
 //! # Cases
 //!
 //! [`check_auxiliary_file_cases`], [`check_rendered_output_cases`] and [`check_filter_cases`] run each subdirectory of
@@ -46,6 +48,8 @@
 //!
 //! Set `HAPTIC_BLESS=1` to update the expectations instead of comparing them. Review the diff as you would review code.
 
+pub(crate) mod handler;
+mod request_cases;
 mod transcript;
 
 use std::{
@@ -56,6 +60,10 @@ use std::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
+pub use self::{
+    handler::{Handler, request},
+    request_cases::check_request_cases,
+};
 use crate::{
     Arguments, AuxiliaryFile, AuxiliaryFileValidator, File, FilterError, Finding, PluginError, RenderedOutput,
     RenderedOutputValidator, Report, TemplateFilters, Verdict, glue,
