@@ -15,13 +15,14 @@ use crate::{
     deadline::Deadline,
     failure::AbortReason,
     limits::{Limiter, Limits, MAX_HANDLES},
+    request::grants::Granted,
     ticker::TICK,
     totals::Totals,
-    wasi::{self, Stderr},
+    wasi::{self, Sources, Stderr},
 };
 
-/// Maximum log messages per instance. Further messages are dropped and counted. [`Totals::may_log`] limits all
-/// instances of a plugin combined.
+/// Maximum log messages per instance, or per request of a request handler. Further messages are dropped and counted.
+/// [`Totals::may_log`] limits all instances of a plugin combined.
 const MAX_LOG_MESSAGES: u32 = 20;
 
 /// Length at which a log message is truncated.
@@ -42,6 +43,8 @@ pub(crate) struct Call {
     pub(crate) stderr: Stderr,
     /// The first panic that the guest logged in this call, truncated and without control characters.
     pub(crate) panic: Option<String>,
+    pub(crate) sources: Sources,
+    pub(crate) granted: Option<Granted>,
     totals: Arc<Totals>,
     deadline: Deadline,
     log_count: u32,
@@ -62,6 +65,8 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
         aborted: None,
         stderr: Stderr::default(),
         panic: None,
+        sources: Sources::default(),
+        granted: None,
         totals: Arc::clone(totals),
         deadline: Deadline::start(limits.timeout),
         log_count: 0,
@@ -78,7 +83,8 @@ pub(crate) fn store(engine: &Engine, totals: &Arc<Totals>, limits: Limits) -> St
         let mut store = store.as_context_mut();
         let call = store.data_mut();
         if !call.deadline.has_expired() {
-            return Ok(UpdateDeadline::Continue(ticks));
+            // A request handler's timeout differs for each call, so it is always checked once per tick.
+            return Ok(UpdateDeadline::Continue(if call.granted.is_some() { 1 } else { ticks }));
         }
         Err(call.abort(AbortReason::Timeout))
     });
@@ -109,6 +115,20 @@ impl Call {
         self.deadline = Deadline::lazy(now, timeout);
         self.input_read = 0;
         self.panic = None;
+    }
+
+    /// Clears what one request has left behind, so that it does not affect the next one's logs or errors.
+    pub(crate) fn end_request(&mut self) {
+        self.log_count = 0;
+        self.record_dropped_logs();
+        self.limiter.clear_denial();
+        self.stderr.clear();
+    }
+
+    fn record_dropped_logs(&mut self) {
+        if self.dropped_logs > 0 {
+            self.totals.record_dropped_logs(std::mem::take(&mut self.dropped_logs));
+        }
     }
 
     /// Records why the host aborts the call, and returns the error that aborts it.
@@ -143,16 +163,14 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         self.totals.held(self.limiter.held());
-        if self.dropped_logs > 0 {
-            self.totals.record_dropped_logs(self.dropped_logs);
-        }
+        self.record_dropped_logs();
     }
 }
 
 impl WasiView for Call {
     fn ctx(&mut self) -> WasiCtxView<'_> {
-        let stderr = &self.stderr;
-        WasiCtxView { ctx: self.wasi.get_or_insert_with(|| wasi::context(stderr)), table: &mut self.table }
+        let ctx = self.wasi.get_or_insert_with(|| wasi::context(&self.stderr, self.sources));
+        WasiCtxView { ctx, table: &mut self.table }
     }
 }
 

@@ -13,7 +13,7 @@ use std::{io, path::PathBuf, time::Duration};
 use thiserror::Error;
 use wasmtime::Engine;
 
-pub use self::{process::CompilerProcess, service::compile_for_parent};
+pub use self::{cgroup::memory_budget, process::CompilerProcess, service::compile_for_parent};
 
 /// The compilation strategy.
 #[derive(Debug, Default)]

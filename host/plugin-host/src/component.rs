@@ -66,17 +66,22 @@ pub(crate) fn compile(
     compiler: &Compiler,
     bytes: &[u8],
 ) -> Result<(Component, Vec<u8>), LoadErrorReason> {
-    // The preamble of a core module: magic, version 1, layer 0.
-    if bytes.starts_with(b"\0asm\x01\0\0\0") {
-        return Err(LoadErrorReason::CoreModule);
-    }
-    compile_cost::check(bytes)?;
+    check_before_compiling(bytes)?;
     let image = compiler.image(engine, bytes).map_err(|none| match none {
         CompileError::Rejected(error) => LoadErrorReason::NotAComponent(error),
         CompileError::Failed(failure) => LoadErrorReason::Compile(failure),
     })?;
     let component = TrustedImage::assume_trusted(&image).component(engine).map_err(LoadErrorReason::NotAComponent)?;
     Ok((component, image))
+}
+
+/// Rejects a core module, and a component that is too expensive to compile.
+pub(crate) fn check_before_compiling(bytes: &[u8]) -> Result<(), LoadErrorReason> {
+    // The preamble of a core module: magic, version 1, layer 0.
+    if bytes.starts_with(b"\0asm\x01\0\0\0") {
+        return Err(LoadErrorReason::CoreModule);
+    }
+    Ok(compile_cost::check(bytes)?)
 }
 
 /// Creates the copy-on-write images that initialize instance memories. Sealing them fails while the kernel is migrating

@@ -47,6 +47,15 @@ pub(crate) fn compiling_engine() -> wasmtime::Result<Engine> {
     Engine::new(&config())
 }
 
+/// Creates an engine for long-lived instances, whose number has no fixed limit. Each memory reserves 4 GiB of address
+/// space instead of checking its bounds, so 47 address bits suffice for about 30,000.
+pub(crate) fn request_engine() -> wasmtime::Result<Engine> {
+    let mut config = config();
+    // A copy-on-write image is an anonymous file, which a process with a file size limit of 0 cannot write.
+    config.memory_init_cow(false);
+    Engine::new(&config)
+}
+
 fn config() -> Config {
     let mut config = Config::new();
     config

@@ -56,7 +56,7 @@ fn is_out_of_handles(error: &wasmtime::Error, cause: &str) -> bool {
         || cause.contains("too many active lends")
 }
 
-fn timeout(call: &Call) -> PluginFailureKind {
+pub(crate) fn timeout(call: &Call) -> PluginFailureKind {
     let limit_ms = u64::try_from(call.limits.timeout.as_millis()).unwrap_or(u64::MAX);
     PluginFailureKind::Timeout { limit_ms }
 }

@@ -69,7 +69,7 @@ impl Inspection {
         Self {
             size: bytes.len() as u64,
             sha256: Digest::of(bytes),
-            generation: shape.exports.iter().find_map(|name| generation(name)).map(str::to_owned),
+            generation: shape.generation().map(str::to_owned),
             contracts: shape.contracts(),
             pure: shape.impure().is_empty(),
             refused_imports: shape.forbidden_imports(),
@@ -89,6 +89,11 @@ pub(crate) fn generation(name: &str) -> Option<&str> {
 fn is_v1_interface(name: &str, interface: &str) -> bool {
     let version_suffix = name.strip_prefix(v1::PACKAGE).and_then(|name| name.strip_prefix(interface));
     version_suffix.is_some_and(|version| version.starts_with("@1."))
+}
+
+/// Returns whether `name` is `interface` in version 1.1.0 or a later 1.x version of `haptic:plugin`.
+fn is_v1_1_interface(name: &str, interface: &str) -> bool {
+    is_v1_interface(name, interface) && !name.contains("@1.0.")
 }
 
 // === impl Shape ===
@@ -119,12 +124,18 @@ impl Shape {
         Self { imports, exports, functions }
     }
 
+    /// Returns the version of `haptic:plugin` whose contracts the component exports.
+    pub(crate) fn generation(&self) -> Option<&str> {
+        self.exports.iter().find_map(|name| generation(name))
+    }
+
     pub(crate) fn contracts(&self) -> Vec<Contract> {
         let exports = |interface| self.exports.iter().any(|name| is_v1_interface(name, interface));
         [
             (v1::AUXILIARY_FILE, Contract::AuxiliaryFile),
             (v1::RENDERED_OUTPUT, Contract::RenderedOutput),
             (v1::TEMPLATE_FILTERS, Contract::TemplateFilter),
+            (v1::REQUEST_HANDLER, Contract::Request),
         ]
         .into_iter()
         .filter(|(interface, _)| exports(interface))
@@ -150,4 +161,5 @@ fn is_offered_wasi(name: &str) -> bool {
 
 fn offered(name: &str) -> bool {
     v1::IMPORTS.iter().any(|interface| is_v1_interface(name, interface))
+        || v1::GRANTED_IMPORTS.iter().any(|interface| is_v1_1_interface(name, interface))
 }

@@ -2,7 +2,7 @@
 //!
 //! [`PluginHost`] verifies, compiles (or reads from the cache) and links a component. [`PluginSet`] implements the
 //! model's [`haptic_model::ports`] for the plugins of one accepted configuration. [`inspect()`] describes a module
-//! without running it.
+//! without running it. [`request`] runs plugins on the request path.
 //!
 //! This crate does not fetch modules, access Kubernetes or decide which plugin validates which file. Every call blocks
 //! until it returns or hits a limit, so the controller's pipeline calls it from blocking threads.
@@ -38,6 +38,7 @@ mod plugin;
 mod probe;
 mod rate_limit;
 mod report;
+pub mod request;
 mod result_cache;
 mod session;
 mod set;
@@ -53,7 +54,7 @@ pub const RUNTIME: &str = "wasmtime 48.0.8";
 
 pub use cache::CacheError;
 pub use compile_cost::TooCostly;
-pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent};
+pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent, memory_budget};
 pub use deadline::{GUARANTEED_CPU_DIVISOR, thread_cpu_time};
 pub use inspect::{Inspection, inspect};
 pub use limits::Limits;

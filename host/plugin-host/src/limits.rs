@@ -1,6 +1,6 @@
 //! Resource limits of a plugin call.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use wasmtime::ResourceLimiter;
 
@@ -30,12 +30,22 @@ pub(crate) const MAX_TABLES: usize = 64;
 /// Maximum handles that an instance may hold at once, in addition to those of its input files.
 pub(crate) const MAX_HANDLES: usize = 4096;
 
+/// A limit on the memory of several instances together.
+pub trait MemoryBudget: Send + Sync {
+    /// Reserves more memory for an instance that is within its own limit. Returns `false` to deny it.
+    fn reserve(&self, bytes: u64) -> bool;
+
+    /// Releases all that an instance has reserved, when it is dropped.
+    fn release(&self, bytes: u64);
+}
+
 /// Tracks an instance's memory. It records denied allocations, because they cause the same trap as an ordinary panic.
-#[derive(Debug)]
 pub(crate) struct Limiter {
     limit: u64,
     held: u64,
     denied: bool,
+    /// Must be set before the first allocation.
+    pub(crate) budget: Option<Arc<dyn MemoryBudget>>,
 }
 
 // === impl Limits ===
@@ -50,7 +60,7 @@ impl Default for Limits {
 
 impl Limiter {
     pub(crate) fn new(limit: u64) -> Self {
-        Self { limit, held: 0, denied: false }
+        Self { limit, held: 0, denied: false, budget: None }
     }
 
     /// Returns the allocated bytes. Memory is never freed, so this is also the peak.
@@ -62,14 +72,27 @@ impl Limiter {
         self.denied
     }
 
+    /// Forgets a denial that the guest has survived, so that it is not reported as the cause of a later trap.
+    pub(crate) fn clear_denial(&mut self) {
+        self.denied = false;
+    }
+
     fn charge(&mut self, bytes: usize) -> bool {
         let wanted = self.held.saturating_add(bytes as u64);
-        if wanted > self.limit {
+        if wanted > self.limit || self.budget.as_ref().is_some_and(|budget| !budget.reserve(bytes as u64)) {
             self.denied = true;
             return false;
         }
         self.held = wanted;
         true
+    }
+}
+
+impl Drop for Limiter {
+    fn drop(&mut self) {
+        if let Some(budget) = &self.budget {
+            budget.release(self.held);
+        }
     }
 }
 

@@ -26,6 +26,7 @@ use crate::{
     metrics::PluginMetrics,
     plugin::{Exports, LoadedPlugin},
     report::printable,
+    request::{abi::HandlerIndices, grants},
     stack,
     ticker::Ticker,
     totals::{AllTotals, Origin, Totals},
@@ -115,8 +116,8 @@ pub enum LoadErrorReason {
     #[error("the module failed to compile: {}", chain(.0))]
     Compile(#[from] CompileFailure),
     #[error(
-        "the module imports {}, but only `haptic:plugin/{{types,files,logging}}` and the WASI interfaces of a \
-         standard wasm32-wasip2 build are allowed", list(.0)
+        "the module imports {}, but only `haptic:plugin/{{types,files,logging,secrets,http}}` and the WASI \
+         interfaces of a standard wasm32-wasip2 build are allowed", list(.0)
     )]
     ForeignImports(Vec<String>),
     #[error("a pure plugin is required, but the module imports {}; build it for wasm32-unknown-unknown", list(.0))]
@@ -206,6 +207,7 @@ impl PluginHost {
         let mut plugin = LoadedPlugin {
             name: Arc::clone(name),
             digest,
+            generation: printable(shape.generation().unwrap_or_default(), MAX_NAME_BYTES),
             config,
             limits: settings.limits,
             failure_policy: settings.failure_policy,
@@ -218,6 +220,7 @@ impl PluginHost {
             load_time: compile_time,
             from_cache: origin != Origin::Compiled,
             totals: Arc::clone(totals),
+            all_totals: self.totals.clone(),
             _component: component,
         };
         for contract in plugin.contracts() {
@@ -235,14 +238,15 @@ impl PluginHost {
 }
 
 /// Builds a linker with every interface that a plugin may import.
-fn linker(engine: &Engine) -> wasmtime::Result<Linker<Call>> {
+pub(crate) fn linker(engine: &Engine) -> wasmtime::Result<Linker<Call>> {
     let mut linker = Linker::new(engine);
     v1::link(&mut linker)?;
+    grants::link(&mut linker)?;
     wasi::link(&mut linker)?;
     Ok(linker)
 }
 
-fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorReason> {
+pub(crate) fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorReason> {
     if bytes.len() > MAX_MODULE_BYTES {
         return Err(LoadErrorReason::TooLarge { bytes: bytes.len(), limit: MAX_MODULE_BYTES });
     }
@@ -254,7 +258,7 @@ fn verify(bytes: &[u8], expected: Option<Digest>) -> Result<Digest, LoadErrorRea
 }
 
 /// Rejects a component whose imports or exports are unsupported or not allowed.
-fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
+pub(crate) fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
     let rejected = shape.forbidden_imports();
     let names = shape.exports.iter().chain(&rejected);
     if let Some(found) = names.filter_map(|name| generation(name)).find(|version| !version.starts_with("1.")) {
@@ -272,14 +276,19 @@ fn check_shape(shape: &Shape, purity: Purity) -> Result<(), LoadErrorReason> {
     Ok(())
 }
 
-/// Instantiates and configures the plugin as a real call would, and returns its filter declarations.
+/// Instantiates and configures the plugin as a real call would, and returns its filter declarations. A request
+/// handler is only instantiated, because its `configure` needs a policy's settings.
 pub(crate) fn trial_run(plugin: &LoadedPlugin, contract: Contract) -> Result<Vec<FilterDeclaration>, LoadErrorReason> {
     let _in_flight = plugin.ticker.enter();
     let mut store = plugin.store();
-    let Exports { auxiliary_file, rendered_output, template_filters } = &plugin.exports;
+    let Exports { auxiliary_file, rendered_output, template_filters, request } = &plugin.exports;
     let result = stack::with_guest_stack(|| {
         let instance = plugin.pre.instantiate(&mut store)?;
         let config = plugin.config.as_str();
+        if let (Contract::Request, Some(indices)) = (contract, request) {
+            indices.check(&mut store, &instance)?;
+            return Ok((Ok(()), Vec::new()));
+        }
         match (contract, auxiliary_file, rendered_output, template_filters) {
             (Contract::AuxiliaryFile, Some(indices), _, _) => {
                 let guest = indices.load(&mut store, &instance)?;
@@ -418,6 +427,7 @@ impl Exports {
                 Contract::TemplateFilter => {
                     found.template_filters = Some(v1::template_filters::GuestIndices::new(pre)?);
                 }
+                Contract::Request => found.request = Some(HandlerIndices::new(pre)?),
             }
         }
         Ok(found)

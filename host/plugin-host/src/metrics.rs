@@ -130,7 +130,7 @@ fn of_contracts<'a>(
 }
 
 /// Contract names as in `wit/` and reports, in the order of [`CONTRACTS`].
-const CONTRACT_LABELS: [&str; CONTRACTS.len()] = ["auxiliary-file", "rendered-output", "template-filter"];
+const CONTRACT_LABELS: [&str; CONTRACTS.len()] = ["auxiliary-file", "rendered-output", "template-filter", "request"];
 
 fn encode_histogram(family: &mut MetricEncoder<'_>, labels: &Labels<'_>, contract: &ContractTotals) -> fmt::Result {
     let bounds = BOUNDS_NANOS.into_iter().map(|nanos| Duration::from_nanos(nanos).as_secs_f64()).chain([f64::INFINITY]);

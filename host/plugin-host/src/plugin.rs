@@ -14,8 +14,9 @@ use wasmtime::{
 use crate::{
     call::{self, Call},
     limits::Limits,
+    request::abi::HandlerIndices,
     ticker::Ticker,
-    totals::{HasVerdict, Totals},
+    totals::{AllTotals, HasVerdict, Totals},
     v1,
 };
 
@@ -23,6 +24,7 @@ use crate::{
 pub struct LoadedPlugin {
     pub(crate) name: Arc<str>,
     pub(crate) digest: Digest,
+    pub(crate) generation: String,
     /// The JSON text passed to the guest.
     pub(crate) config: String,
     pub(crate) limits: Limits,
@@ -36,6 +38,8 @@ pub struct LoadedPlugin {
     pub(crate) load_time: Duration,
     pub(crate) from_cache: bool,
     pub(crate) totals: Arc<Totals>,
+    /// For the instances of a request handler, which have their own names.
+    pub(crate) all_totals: AllTotals,
     /// Keeps the host's weak reference alive, so that other loads can reuse the compiled module.
     pub(crate) _component: Arc<Component>,
 }
@@ -46,6 +50,7 @@ pub(crate) struct Exports {
     pub(crate) auxiliary_file: Option<v1::auxiliary_file_validator::GuestIndices>,
     pub(crate) rendered_output: Option<v1::rendered_output_validator::GuestIndices>,
     pub(crate) template_filters: Option<v1::template_filters::GuestIndices>,
+    pub(crate) request: Option<HandlerIndices>,
 }
 
 // === impl LoadedPlugin ===
@@ -62,17 +67,23 @@ impl LoadedPlugin {
     }
 
     /// Returns the `haptic:plugin` generation that the plugin targets.
-    pub fn generation(&self) -> &'static str {
-        v1::GENERATION
+    pub fn generation(&self) -> &str {
+        &self.generation
+    }
+
+    /// Returns the JSON text that the plugin gets as its config.
+    pub fn config(&self) -> &str {
+        &self.config
     }
 
     /// Returns the exported contracts, in the order of [`Contract`]. Never empty.
     pub fn contracts(&self) -> Vec<Contract> {
-        let Exports { auxiliary_file, rendered_output, template_filters } = &self.exports;
+        let Exports { auxiliary_file, rendered_output, template_filters, request } = &self.exports;
         [
             auxiliary_file.as_ref().map(|_| Contract::AuxiliaryFile),
             rendered_output.as_ref().map(|_| Contract::RenderedOutput),
             template_filters.as_ref().map(|_| Contract::TemplateFilter),
+            request.as_ref().map(|_| Contract::Request),
         ]
         .into_iter()
         .flatten()

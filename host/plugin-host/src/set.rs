@@ -11,7 +11,10 @@ use std::{
 
 use haptic_model::{
     CONFIG_PATH, FileSet,
-    ports::{FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport, TemplateFilters},
+    ports::{
+        FilterDeclaration, FilterSession, Now, OutputValidators, PluginCounters, PluginReport, RequestChecks,
+        TemplateFilters,
+    },
 };
 use thiserror::Error;
 
@@ -52,6 +55,7 @@ pub struct ValidatorScope {
 pub struct PluginSet {
     plugins: Vec<Scoped>,
     filters: Arc<FilterIndex>,
+    request_checks: Option<Arc<dyn RequestChecks>>,
 }
 
 #[derive(Debug, Error)]
@@ -101,7 +105,13 @@ impl PluginSet {
                 .collect::<Result<_, _>>()?;
             plugins.push(Scoped { plugin, scopes });
         }
-        Ok(Self { plugins, filters: Arc::new(filters) })
+        Ok(Self { plugins, filters: Arc::new(filters), request_checks: None })
+    }
+
+    /// Lets templates declare request checks.
+    #[must_use]
+    pub fn with_request_checks(self, checks: Arc<dyn RequestChecks>) -> Self {
+        Self { request_checks: Some(checks), ..self }
     }
 
     /// Returns the plugins in their original order.
@@ -122,6 +132,10 @@ impl TemplateFilters for PluginSet {
 
     fn session(&self) -> Box<dyn FilterSession> {
         Box::new(Session::new(Arc::clone(&self.filters)))
+    }
+
+    fn request_checks(&self) -> Option<Arc<dyn RequestChecks>> {
+        self.request_checks.clone()
     }
 }
 

@@ -55,8 +55,8 @@ pub(crate) const REASONS: [&str; 11] = [
 /// names, including in rejected configurations.
 const MAX_NAMES: usize = 1000;
 
-pub(crate) const CONTRACTS: [Contract; 3] =
-    [Contract::AuxiliaryFile, Contract::RenderedOutput, Contract::TemplateFilter];
+pub(crate) const CONTRACTS: [Contract; 4] =
+    [Contract::AuxiliaryFile, Contract::RenderedOutput, Contract::TemplateFilter, Contract::Request];
 
 /// All statistics of one plugin name. They persist across module and config changes, so that rates stay correct over a
 /// reload.
@@ -344,7 +344,7 @@ mod tests {
 
     #[test]
     fn contract_list_matches_enum_order() {
-        assert_eq!(CONTRACTS.map(|contract| contract as usize), [0, 1, 2]);
+        assert_eq!(CONTRACTS.map(|contract| contract as usize), [0, 1, 2, 3]);
     }
 
     #[test]

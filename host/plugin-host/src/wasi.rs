@@ -1,4 +1,4 @@
-//! A stubbed WASI for plugins: no files or environment, frozen clocks and no blocking.
+//! A stubbed WASI for plugins: no files or environment, no blocking, and frozen clocks unless they are granted.
 //!
 //! Most of it is `wasmtime-wasi` with an empty context. Streams and polling are reimplemented, because the synchronous
 //! originals block the thread where an epoch cannot interrupt it. Here, every pollable is ready, every write succeeds
@@ -44,6 +44,13 @@ const RANDOM_BYTES: u64 = 64 << 10;
 #[derive(Clone, Default)]
 pub(crate) struct Stderr(Arc<Mutex<Vec<u8>>>);
 
+/// The sources of time and random numbers. Unless granted, they give every instance the same values.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Sources {
+    pub(crate) real_clock: bool,
+    pub(crate) real_random: bool,
+}
+
 /// The supported interfaces, in any 0.2.x version. Must match [`link`].
 pub(crate) const OFFERED: [&str; 20] = [
     "wasi:io/error",
@@ -68,22 +75,27 @@ pub(crate) const OFFERED: [&str; 20] = [
     "wasi:filesystem/types",
 ];
 
-/// Creates an empty context with constant values, so that instances are deterministic.
-pub(crate) fn context(stderr: &Stderr) -> WasiCtx {
-    WasiCtx::builder()
+/// Creates an empty context.
+pub(crate) fn context(stderr: &Stderr, sources: Sources) -> WasiCtx {
+    let mut builder = WasiCtx::builder();
+    builder
         .stdin(NullStream)
         .stdout(NullStream)
         .stderr(stderr.clone())
         .allow_tcp(false)
         .allow_udp(false)
         .allow_ip_name_lookup(false)
-        .wall_clock(FrozenClock)
-        .monotonic_clock(FrozenClock)
-        .secure_random(Deterministic::new(b"haptic".to_vec()))
-        .insecure_random(Deterministic::new(b"haptic".to_vec()))
-        .insecure_random_seed(0)
-        .max_random_size(RANDOM_BYTES)
-        .build()
+        .max_random_size(RANDOM_BYTES);
+    if !sources.real_clock {
+        builder.wall_clock(FrozenClock).monotonic_clock(FrozenClock);
+    }
+    if !sources.real_random {
+        builder
+            .secure_random(Deterministic::new(b"haptic".to_vec()))
+            .insecure_random(Deterministic::new(b"haptic".to_vec()))
+            .insecure_random_seed(0);
+    }
+    builder.build()
 }
 
 /// Adds the interfaces that a standard `wasm32-wasip2` build imports to the linker.
@@ -131,6 +143,10 @@ impl Stderr {
     /// Returns the captured output as text.
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock()).into_owned()
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
     }
 }
 

@@ -29,7 +29,7 @@ const UNLIMITED: u64 = 1 << 62;
 
 /// Returns three quarters of the available memory, leaving the rest for receiving the image. Returns `None` if there is
 /// no limit.
-pub(super) fn memory_budget() -> Option<u64> {
+pub fn memory_budget() -> Option<u64> {
     budget_in(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").ok()?)
 }
 

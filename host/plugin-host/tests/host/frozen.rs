@@ -54,6 +54,7 @@ fn released_wit_is_unchanged() {
 fn set() -> PluginSet {
     let plugin = shared_host().load(&unique("frozen"), &guest("frozen"), None, &settings(json!({}))).unwrap();
     assert_eq!(plugin.contracts(), [Contract::AuxiliaryFile, Contract::RenderedOutput, Contract::TemplateFilter]);
+    assert_eq!(plugin.generation(), "1.0.0");
     let scope = |files: &[&str], data: &[&str]| ValidatorScope {
         files: files.iter().map(|&glob| glob.to_owned()).collect(),
         data_files: data.iter().map(|&glob| glob.to_owned()).collect(),

@@ -4,6 +4,7 @@
 mod built;
 mod cache;
 mod compiling;
+mod decisions;
 mod first_party;
 mod frozen;
 mod haproxy_verdicts;
@@ -14,5 +15,6 @@ mod loading;
 mod low_level;
 mod malformed;
 mod metrics;
+mod requests;
 mod sets;
 mod wat;

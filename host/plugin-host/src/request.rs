@@ -1,0 +1,24 @@
+//! The runtime of the contract `request-handler`.
+//!
+//! Unlike a validator, an instance lives for many calls and may have grants. Everything here blocks. The caller decides
+//! how many instances a policy has and on which threads they run.
+//!
+//! ```text
+//! bytes ─ RequestEngine::compile ─▶ RequestModule ─ instantiate, configure ─▶ RequestInstance ─ handle ─▶ Decision
+//! ```
+
+pub(crate) mod abi;
+mod decision;
+pub(crate) mod grants;
+mod instance;
+mod module;
+
+pub use haptic_model::ports::PluginFailureKind;
+
+pub use self::{
+    decision::{InvalidDecision, validate_decision},
+    grants::HttpCaller,
+    instance::{InstanceOptions, RequestInstance, StartError},
+    module::{RequestEngine, RequestModule},
+};
+pub use crate::limits::MemoryBudget;

@@ -1,0 +1,85 @@
+//! The host functions of `secrets` and `http`.
+
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
+
+use haptic_request::{CheckError, Headers, Response};
+use wasmtime::{StoreContextMut, component::Linker};
+
+use crate::{
+    call::Call,
+    request::{abi, decision::validate_field},
+};
+
+/// The HTTP client of one policy.
+pub trait HttpCaller: Send + Sync {
+    /// Sends a request, and blocks until the response or the deadline. Must reject every URL that is not granted. The
+    /// plugin sees the error's text.
+    fn call(
+        &self,
+        method: &str,
+        url: &str,
+        headers: &Headers,
+        body: Vec<u8>,
+        deadline: Instant,
+    ) -> Result<Response, CheckError>;
+}
+
+/// The Secrets and the HTTP client of a configured request handler. All other instances have none.
+pub(crate) struct Granted {
+    pub(super) secrets: Arc<BTreeMap<String, String>>,
+    /// `None` if no URL is granted.
+    pub(super) http: Option<Arc<dyn HttpCaller>>,
+    /// The deadline of the current request.
+    pub(super) deadline: Instant,
+    /// Whether an HTTP call of the current request failed at the deadline.
+    pub(super) has_timed_out: bool,
+}
+
+/// The client of a plugin without granted URLs.
+pub(super) struct NoHttp;
+
+const NO_URLS: &str = "no URL is granted; list it in `spec.request.grants.urls` of the HAProxyPlugin";
+
+/// Adds the `secrets` and `http` interfaces to the linker.
+pub(crate) fn link(linker: &mut Linker<Call>) -> wasmtime::Result<()> {
+    let get = |store: StoreContextMut<'_, Call>, (name,): (String,)| {
+        let secret = store.data().granted.as_ref().and_then(|granted| granted.secrets.get(&name));
+        Ok((secret.map(|value| value.as_bytes().to_vec()),))
+    };
+    let send = |mut store: StoreContextMut<'_, Call>,
+                (method, url, headers, body): (String, String, Headers, Vec<u8>)| {
+        Ok((match &mut store.data_mut().granted {
+            Some(granted) => granted.send(&method, &url, &abi::with_lower_case_names(headers), body),
+            None => Err("HTTP calls are only possible while a request is handled".to_owned()),
+        },))
+    };
+    linker.instance("haptic:plugin/secrets@1.1.0")?.func_wrap("get", get)?;
+    linker.instance("haptic:plugin/http@1.1.0")?.func_wrap("send", send)
+}
+
+// === impl Granted ===
+
+impl Granted {
+    fn send(&mut self, method: &str, url: &str, headers: &Headers, body: Vec<u8>) -> Result<abi::Response, String> {
+        let http = self.http.as_ref().ok_or(NO_URLS)?;
+        // With its own `host`, a plugin could reach other sites behind a granted address.
+        for (name, value) in headers {
+            validate_field(name, value).map_err(|error| error.to_string())?;
+        }
+        let result = if Instant::now() < self.deadline {
+            http.call(method, url, headers, body, self.deadline).map_err(|error| error.to_string())
+        } else {
+            Err("the request's deadline has passed".to_owned())
+        };
+        self.has_timed_out |= result.is_err() && Instant::now() >= self.deadline;
+        result.map(|Response { status, headers, body }| abi::Response { status, headers, body })
+    }
+}
+
+// === impl NoHttp ===
+
+impl HttpCaller for NoHttp {
+    fn call(&self, _: &str, _: &str, _: &Headers, _: Vec<u8>, _: Instant) -> Result<Response, CheckError> {
+        Err(CheckError::Unavailable(NO_URLS.to_owned()))
+    }
+}

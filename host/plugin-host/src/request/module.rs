@@ -1,0 +1,115 @@
+//! Compiles and links request handlers.
+
+use std::{num::NonZero, thread, time::Instant};
+
+use haptic_model::{Digest, ports::Contract};
+use wasmtime::component::{Component, InstancePre, Linker};
+
+use crate::{
+    call::Call,
+    component::check_before_compiling,
+    engine::request_engine,
+    inspect::Shape,
+    load::{self, HostError, LoadErrorReason, Purity},
+    plugin::LoadedPlugin,
+    request::{
+        abi::HandlerIndices,
+        instance::{InstanceOptions, StartError},
+    },
+    ticker::Ticker,
+    totals::AllTotals,
+};
+
+/// Each thread holds its own compilation state, and competes with HAProxy for a core.
+const MAX_COMPILER_THREADS: usize = 4;
+
+/// The compiler of the request host. It opens no file and starts no process, so it works inside a sandbox.
+pub struct RequestEngine {
+    linker: Linker<Call>,
+    ticker: Ticker,
+    totals: AllTotals,
+    compiler_threads: usize,
+}
+
+/// A compiled and linked request handler. Clones share the code.
+#[derive(Clone)]
+pub struct RequestModule {
+    digest: Digest,
+    pub(super) pre: InstancePre<Call>,
+    pub(super) indices: HandlerIndices,
+    pub(super) ticker: Ticker,
+    pub(super) totals: AllTotals,
+}
+
+// === impl RequestEngine ===
+
+impl RequestEngine {
+    pub fn new() -> Result<Self, HostError> {
+        let engine = request_engine().map_err(HostError::Runtime)?;
+        Ok(Self {
+            linker: load::linker(&engine).map_err(HostError::Runtime)?,
+            ticker: Ticker::start(engine).map_err(HostError::Ticker)?,
+            totals: AllTotals::default(),
+            compiler_threads: thread::available_parallelism().map_or(1, NonZero::get).min(MAX_COMPILER_THREADS),
+        })
+    }
+
+    /// Compiles a module in this process, under the static limits on its cost. Blocks, for seconds if it is large.
+    pub fn compile(&self, bytes: &[u8]) -> Result<RequestModule, LoadErrorReason> {
+        let digest = load::verify(bytes, None)?;
+        check_before_compiling(bytes)?;
+        let engine = self.linker.engine();
+        // The threads exit afterwards, which releases their memory.
+        let threads = rayon::ThreadPoolBuilder::new()
+            .num_threads(self.compiler_threads)
+            .thread_name(|_| "plugin-compiler".to_owned())
+            .build()
+            .map_err(|error| LoadErrorReason::Runtime(wasmtime::Error::new(error)))?;
+        let component =
+            threads.install(|| Component::from_binary(engine, bytes)).map_err(LoadErrorReason::NotAComponent)?;
+        let shape = Shape::of(&component, engine);
+        load::check_shape(&shape, Purity::Wasi)?;
+        if !shape.contracts().contains(&Contract::Request) {
+            return Err(LoadErrorReason::Type(wasmtime::Error::msg("it does not export `request-handler`")));
+        }
+        let pre = self.linker.instantiate_pre(&component).map_err(LoadErrorReason::Type)?;
+        let indices = HandlerIndices::new(&pre).map_err(LoadErrorReason::Type)?;
+        Ok(RequestModule { digest, pre, indices, ticker: self.ticker.clone(), totals: self.totals.clone() })
+    }
+}
+
+// === impl RequestModule ===
+
+impl RequestModule {
+    pub fn digest(&self) -> Digest {
+        self.digest
+    }
+}
+
+// === impl LoadedPlugin ===
+
+impl LoadedPlugin {
+    /// Returns the plugin's request handler, if it has one. Its instances come from the host's pool, which holds a few
+    /// hundred at a time.
+    pub fn request_module(&self) -> Option<RequestModule> {
+        let indices = self.exports.request?;
+        let (pre, ticker, totals) = (self.pre.clone(), self.ticker.clone(), self.all_totals.clone());
+        Some(RequestModule { digest: self.digest, pre, indices, ticker, totals })
+    }
+
+    /// Configures a request handler without any grant, under the plugin's limits. The arguments are JSON text. Blocks.
+    pub fn validate_settings(&self, config: &str, settings: &str) -> Result<(), StartError> {
+        let Some(module) = self.request_module() else {
+            let message = "it does not export `request-handler`".to_owned();
+            return Err(StartError::Failed(super::PluginFailureKind::Contract { message }));
+        };
+        let options = InstanceOptions {
+            config: config.to_owned(),
+            settings: settings.to_owned(),
+            memory_bytes: self.limits.memory_bytes,
+            ..InstanceOptions::new(self.name.clone())
+        };
+        let now = Instant::now();
+        module.instantiate(options, now.checked_add(self.limits.timeout).unwrap_or(now)).map(drop)
+    }
+}
