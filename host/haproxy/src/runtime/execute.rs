@@ -24,7 +24,7 @@ use crate::{
 const MAX_DUPLICATES: usize = 64;
 /// Maximum number of deletions per request. Each deletion pauses all threads of the worker.
 const MAX_DELETIONS: usize = 50;
-/// The response to `del backend` starts with the thread's earlier messages, and may be truncated before its result.
+/// The response to `del backend` starts with the thread's earlier messages, and lacks its result if they fill 1 KiB.
 /// Repeating the command shows whether the backend is gone, which the agent must know before it reuses the name.
 const DELETION_REPEATS: usize = 3;
 

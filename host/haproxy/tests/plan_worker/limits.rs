@@ -195,25 +195,19 @@ fn smaller_buffer_causes_an_error_rather_than_truncation() {
 #[test]
 fn a_deleted_backend_is_reported_as_gone_after_any_amount_of_earlier_messages() {
     let worker = Worker::load(VERSIONS[2], &frontend("  bind unix@http.sock\n"));
-    let names: Vec<_> = (0..12).map(|number| format!("shop_pool_80:zone:{number}")).collect();
-    let run = |command: String| worker.show(&command);
-    for count in 1..names.len() {
-        for name in &names[..=count] {
-            run(format!("add backend {name} from base"));
+    // The length of the names decides whether the messages leave room for the result.
+    for length in 1..=40 {
+        let names: Vec<_> = (0..8).map(|number| format!("{}{number}", "b".repeat(length))).collect();
+        worker.show("add backend empty from base");
+        for name in &names {
+            worker.show(&format!("add backend {name} from base"));
+            worker.show(&format!("add server {name}/s 127.0.0.1:1"));
+            worker.show(&format!("enable server {name}/s"));
         }
-        for name in &names[1..=count] {
-            run(format!("add server {name}/s 127.0.0.1:1"));
-            run(format!("enable server {name}/s"));
+        for name in &names {
+            assert!(!worker.show(&format!("disable server {name}/s")).contains("No such"), "{name}");
         }
-        // Each of these leaves a message for the next `del backend`.
-        for name in &names[1..=count] {
-            run(format!("disable server {name}/s"));
-        }
-        let backend = |name: &String| Deletion::Backend { name: name.clone(), profile: None };
-        assert_eq!(worker.try_delete(&[backend(&names[0])]), [DeletionState::Gone], "{count}");
-        for name in &names[1..=count] {
-            let server = Deletion::Server { backend: name.clone(), server: "s".to_owned(), keywords: None };
-            assert_eq!(worker.try_delete(&[server, backend(name)]), [DeletionState::Gone; 2], "{count}");
-        }
+        let deletion = Deletion::Backend { name: "empty".to_owned(), profile: None };
+        assert_eq!(worker.try_delete(&[deletion]), [DeletionState::Gone], "{length}");
     }
 }
