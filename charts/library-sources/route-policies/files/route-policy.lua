@@ -94,6 +94,7 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   if policy.silent then txn:set_loglevel(-1) end
   request.levels = find_levels(request)
   hide_password(request)
+  if access.hide_keys then access.hide_keys(request) end
   forward_address(request.levels[1])
   for _, level in ipairs(request.levels) do
     if level.policy.certificate then
@@ -115,8 +116,11 @@ core.register_action("start_policy", { "http-req" }, function(txn)
 end)
 
 -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
-local function check_access(request)
-  for _, level in ipairs(request.levels) do
+-- It continues after the levels that an earlier call has checked.
+local function check_access(request, last)
+  if not request.checked then check_limits(request) end
+  for index = (request.checked or 0) + 1, last do
+    local level = request.levels[index]
     if level == request and request.pending_result then
       request.result = request.pending_result
       rules.respond(request)
@@ -124,8 +128,22 @@ local function check_access(request)
     if level.is_inner then forward_address(level) end
     access.enforce(level)
   end
-  if request.policy.guards then request.txn:set_var("txn.guards_passed", 1) end
+  request.checked = last
 end
+
+-- The request host's checks follow the other access control of the outermost level that has one.
+core.register_action("reach_checks", { "http-req" }, function(txn)
+  local ids = txn:get_var("txn.check_ids")
+  txn:unset_var("txn.check_ids")
+  local request = Request.resume(txn)
+  if not request.started then return end
+  -- After an error, `finish_policy` must not admit the request.
+  request.started = false
+  check_access(request, math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels)))
+  request.started = true
+  txn:set_var("txn.check_client", request.levels[request.checked].client)
+  txn:set_var("txn.check_ids", ids)
+end)
 
 core.register_action("redirect_to_https", { "http-req" }, function(txn)
   redirect_to_https(getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn))
@@ -228,8 +246,8 @@ core.register_action("finish_policy", { "http-req" }, function(txn)
   local request = Request.resume(txn)
   local policy = request.policy
   if request.replied or not request.started then return end
-  check_limits(request)
-  check_access(request)
+  check_access(request, rawlen(request.levels))
+  if policy.guards then txn:set_var("txn.guards_passed", 1) end
   -- Conditions see only the resolved path, but the backend may not resolve it.
   if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
     request:reply(400)

@@ -74,9 +74,11 @@ end
 local TYPES = {
   policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
     .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards",
+    .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards"
+    .. " api_key:apikey",
   guards = "*:guard",
-  guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits",
+  guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits api_key:apikey",
+  apikey = "secret header consumer",
   basic = "secret realm forward",
   auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt only",
   certificate = "ca required error_page subject",

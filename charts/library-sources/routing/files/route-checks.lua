@@ -99,6 +99,35 @@ function checks.add_header(txn, message, name, value)
   assert(count(txn.f, name) > before, "a route's headers do not fit into the buffer")
 end
 
+-- Iterates over the names of a header block, and over its values if it `has_values`. Each string has its length in HAProxy's
+-- variable-length encoding.
+function checks.read_headers(block, has_values)
+  local position = 1
+  local function read()
+    local length, shift = block:byte(position), 4
+    position = position + 1
+    local more = length >= 240
+    while more do
+      local byte = block:byte(position)
+      length, shift, position, more = length + (byte << shift), shift + 7, position + 1, byte >= 128
+    end
+    position = position + length
+    return block:sub(position - length, position - 1)
+  end
+  return function()
+    local name = read()
+    if name ~= "" then return name, has_values and read() end
+  end
+end
+
+function checks.remove_headers(txn, message, block)
+  for name in checks.read_headers(block) do txn.http[message .. "_del_header"](txn.http, name) end
+end
+
+function checks.add_headers(txn, message, block)
+  for name, value in checks.read_headers(block, true) do checks.add_header(txn, message, name, value) end
+end
+
 -- Runs `edit`, and makes the rules fail the request unless it returns. A response with status 500 is left as it is.
 function checks.editing(edit)
   return function(txn)

@@ -14,37 +14,13 @@ local function parameter(txn, name)
   return ("&" .. txn:get_var("txn.filters")):match("&" .. name .. "=([^&]*)")
 end
 
--- Iterates over the strings of a header block. Each has its length in HAProxy's variable-length encoding.
-local function block_strings(txn, name)
-  local block, position = txn.c:b64dec(parameter(txn, name)), 1
-  return function()
-    local length, shift = block:byte(position), 4
-    position = position + 1
-    local more = length >= 240
-    while more do
-      local byte = block:byte(position)
-      length, shift, position, more = length + (byte << shift), shift + 7, position + 1, byte >= 128
-    end
-    position = position + length
-    return block:sub(position - length, position - 1)
+for side, message in pairs({ request = "req", response = "res" }) do
+  for _, edit in ipairs({ "remove", "add" }) do
+    local phase = { side == "request" and "http-req" or "http-after-res" }
+    core.register_action(edit .. "_" .. side .. "_headers", phase, checks.editing(function(txn)
+      checks[edit .. "_headers"](txn, message, txn.c:b64dec(parameter(txn, side .. "_" .. edit)))
+    end))
   end
-end
-
-for side, prefix in pairs({ request = "req", response = "res" }) do
-  local phase = { side == "request" and "http-req" or "http-after-res" }
-  core.register_action("remove_" .. side .. "_headers", phase, checks.editing(function(txn)
-    for name in block_strings(txn, side .. "_remove") do
-      if name == "" then break end
-      txn.http[prefix .. "_del_header"](txn.http, name)
-    end
-  end))
-  core.register_action("add_" .. side .. "_headers", phase, checks.editing(function(txn)
-    local next_string = block_strings(txn, side .. "_add")
-    for name in next_string do
-      if name == "" then break end
-      checks.add_header(txn, prefix, name, next_string())
-    end
-  end))
 end
 
 local function allows_origin(allowed, origin, wildcard)

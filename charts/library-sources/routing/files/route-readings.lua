@@ -53,7 +53,12 @@ end
 local function guard_of(target)
   if target:find("^haptic%-closed") then return "closed" end
   if target:find("^haptic%-default|") and not target:find('"return"', 1, true) then return nil end
-  return target:find("[|&]guard=1") and (target:match("[|&]policy=([^&]*)") or target) or nil
+  if not target:find("[|&]guard=1") then return nil end
+  local guard = ""
+  for _, name in ipairs({ "policy", "checks", "firewall" }) do
+    guard = guard .. (target:match("[|&](" .. name .. "=[^&]*)") or "")
+  end
+  return guard ~= "" and guard or target
 end
 
 local function select_target(txn, target)
@@ -83,14 +88,15 @@ core.register_action("check_readings", { "http-req" }, function(txn)
 end)
 
 -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
--- control than the route, or leaves the root. Snippets and authentication services get the normalised path, so they
--- allow no dot segments.
+-- control than the route, or leaves the root. Snippets, checks and authentication services get the normalised path,
+-- so they allow no dot segments.
 core.register_action("check_sent_target", { "http-req" }, function(txn)
   local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
   if sent == normal then return end
   local path, guard = sent:match("^[^?]*"), guard_of(txn:get_var("txn.backend") .. "||" .. txn:get_var("txn.filters"))
   local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
-  local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":'))
+  local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":')
+    or guard:find("checks=") or guard:find("firewall="))
   -- Backends disagree on whether `..` removes an empty segment.
   if segments:find("//.") and segments:find("/%.%./") then return end
   if reads_path and segments:find("/%.%.?/") or not resolve_dots("/\0" .. segments):find("^/\0") then return end
