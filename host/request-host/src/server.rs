@@ -1,10 +1,11 @@
 //! Serves HAProxy's connections. Each frame gets its own task, so a slow check does not delay the frames after it.
 
-use std::{io, sync::Arc, time::Instant};
+use std::{io, os::fd::AsFd as _, sync::Arc, time::Instant};
 
+use rustix::io::Errno;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{UnixListener, UnixStream},
+    net::{UnixListener, UnixStream, unix::pipe},
     sync::mpsc,
 };
 
@@ -23,7 +24,8 @@ static CONNECTION_ERRORS: LogLimit = LogLimit::new();
 static OVERSIZED_RESULTS: LogLimit = LogLimit::new();
 
 struct Connection {
-    stream: UnixStream,
+    /// A socket that is polled only for reading. A `UnixStream` would also wake the host whenever HAProxy reads.
+    stream: pipe::Receiver,
     checks: Arc<Checks>,
     max_frame_bytes: usize,
     acks: mpsc::Sender<Vec<u8>>,
@@ -36,9 +38,8 @@ pub(crate) async fn serve(listener: UnixListener, checks: Arc<Checks>) {
             if !checks.is_ready() {
                 return;
             }
-            let (acks, pending) = mpsc::channel(PENDING_ACKS);
             // Other errors mean that HAProxy has closed the connection.
-            if let Err(error) = (Connection { stream, checks, max_frame_bytes: 0, acks }).run(pending).await
+            if let Err(error) = Connection::serve(stream, checks).await
                 && error.kind() == io::ErrorKind::InvalidData
                 && let Some(suppressed) = CONNECTION_ERRORS.admit()
             {
@@ -70,6 +71,12 @@ async fn answer(checks: &Checks, id: FrameId, call: Call, max_frame_bytes: usize
 // === impl Connection ===
 
 impl Connection {
+    async fn serve(stream: UnixStream, checks: Arc<Checks>) -> io::Result<()> {
+        let stream = pipe::Receiver::from_owned_fd_unchecked(stream.into_std()?.into())?;
+        let (acks, pending) = mpsc::channel(PENDING_ACKS);
+        Self { stream, checks, max_frame_bytes: 0, acks }.run(pending).await
+    }
+
     async fn run(mut self, mut pending: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
         let (mut input, mut acks) = (Vec::new(), Vec::new());
         loop {
@@ -77,7 +84,7 @@ impl Connection {
             tokio::select! {
                 biased;
                 _ = pending.recv_many(&mut acks, PENDING_ACKS) => {
-                    self.stream.write_all(&acks.concat()).await?;
+                    self.write(&acks.concat()).await?;
                     acks.clear();
                 }
                 count = self.stream.read_buf(&mut input) => {
@@ -91,6 +98,18 @@ impl Connection {
         }
     }
 
+    async fn write(&self, bytes: &[u8]) -> io::Result<()> {
+        let written = match rustix::io::write(&self.stream, bytes) {
+            Err(Errno::AGAIN | Errno::INTR) => 0,
+            written => written?,
+        };
+        if written < bytes.len() {
+            let mut writer = pipe::Sender::from_owned_fd_unchecked(self.stream.as_fd().try_clone_to_owned()?)?;
+            writer.write_all(&bytes[written..]).await?;
+        }
+        Ok(())
+    }
+
     /// Handles the complete frames of `input`, and returns their length. Returns `None` if HAProxy disconnects.
     async fn dispatch(&mut self, input: &[u8]) -> io::Result<Option<usize>> {
         let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -100,9 +119,9 @@ impl Connection {
             match frame {
                 Frame::Hello { max_frame_bytes } => {
                     self.max_frame_bytes = max_frame_bytes;
-                    self.stream.write_all(&spop::hello(max_frame_bytes)).await?;
+                    self.write(&spop::hello(max_frame_bytes)).await?;
                 }
-                Frame::Disconnect => return self.stream.write_all(&spop::disconnect()).await.map(|()| None),
+                Frame::Disconnect => return self.write(&spop::disconnect()).await.map(|()| None),
                 Frame::Notify { id, arguments } => {
                     // The connection also carries the requests of other tenants, so it stays open.
                     let call = message::read_call(&arguments, length);
