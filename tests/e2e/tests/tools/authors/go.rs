@@ -1,22 +1,21 @@
 //! Tests Go plugins. Each build takes seconds, so only the long run builds every template and follows the guide.
 
-use std::fs;
+use std::{fs, process::Command};
 
 use anyhow::{Context, Result, ensure};
-use haptic_e2e::is_long_run;
+use haptic_e2e::{CommandOutput, is_long_run};
 
 use super::{Author, other_contracts, run_guide};
 
 const RUNTIME: &str = include_str!("go/runtime.go");
+const NATIVE_TEST: [&str; 3] =
+    ["sh", "-ec", r#"test -z "$(gofmt -l .)"; GOOS=wasip1 GOARCH=wasm go vet; go test ./..."#];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn go_plugins_work() -> Result<()> {
     runtime_works_in_the_sandbox()?;
     if is_long_run() {
-        other_contracts(
-            "go",
-            &["sh", "-ec", r#"test -z "$(gofmt -l .)"; GOOS=wasip1 GOARCH=wasm go vet; go test ./..."#],
-        )?;
+        other_contracts("go", &NATIVE_TEST)?;
         run_guide("go.md").await?;
     }
     Ok(())
@@ -48,5 +47,36 @@ fn runtime_works_in_the_sandbox() -> Result<()> {
         let ran = author.run(&["run", ".", file, "--data", "data", "--now", "42", "--output", "json"])?;
         ensure!(ran.code == code && ran.out.contains(expected), "{file}: {}: {}{}", ran.code, ran.out, ran.err);
     }
+    Ok(())
+}
+
+#[test]
+fn go_request_handler_uses_the_whole_contract() -> Result<()> {
+    let author = Author::new()?;
+    author.run_ok(&["new", "handler", "--language", "go", "--contract", "request", "."])?;
+    fs::write(author.at("plugin.go"), include_str!("go/handler.go"))?;
+    fs::remove_dir_all(author.at("cases"))?;
+    fs::create_dir_all(author.at("cases/all"))?;
+    fs::write(author.at("cases/all/case.json"), include_str!("go/handler.json"))?;
+    let manifest = fs::read_to_string(author.at("plugin.yaml"))?.replace("timeout: 1s", "timeout: 60s");
+    fs::write(author.at("plugin.yaml"), manifest.replace("timeout: 100ms", "timeout: 5s\n  bodyBytes: 64"))?;
+    author.run_ok(&["build"])?;
+    author.run_ok(&["test", "--quick"])?;
+    if is_long_run() {
+        let native = CommandOutput::of(author.configure(Command::new(NATIVE_TEST[0]).args(&NATIVE_TEST[1..])))?;
+        ensure!(native.code == 0, "{}{}", native.out, native.err);
+    }
+
+    let run = |path: &str, arguments: &[&str]| -> Result<String> {
+        let url = format!("https://shop.example/{path}");
+        Ok(author.run_ok(&[&["run", ".", "--request", &url], arguments].concat())?.out)
+    };
+    let sources = |grants: &[&str]| Ok::<_, anyhow::Error>([run("sources", grants)?, run("sources", grants)?]);
+    let (fixed, real) = (sources(&[])?, sources(&["--grant", "clock", "--grant", "random"])?);
+    ensure!(fixed[0] == fixed[1] && fixed[0].contains("after 2025: false, hours: 1,"), "{fixed:?}");
+    ensure!(real[0] != real[1] && real[0].contains("after 2025: true, hours: 1,"), "{real:?}");
+    fs::write(author.at("large"), "x".repeat(500_000))?;
+    let collected = run("collect", &["--grant", "clock", "--secret", "keys/large=@large"])?;
+    ensure!(collected.contains("collected: true"), "{collected}");
     Ok(())
 }
