@@ -54,7 +54,7 @@ impl RequestChecks {
                 *sum = sum.saturating_add(*count);
             }
         }
-        let mut shown: Vec<_> = entries.into_values().collect();
+        let mut shown: Vec<_> = entries.into_values().filter(|entry| entry.requests > 0).collect();
         let total = shown.len();
         shown.sort_by_key(|entry| Reverse(entry.requests));
         shown.truncate(MAX_CHECKS);

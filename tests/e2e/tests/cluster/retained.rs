@@ -1,15 +1,19 @@
 //! New HAProxy pods get the last acknowledged configuration while no controller can render.
 
+use std::{fs, time::Duration};
+
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_e2e::{
     Scrape,
     cluster::{
-        INGRESS, SECRET,
-        stack::{HAPROXY, HAPTIC, HOSTS, HTTP, HTTPS, LEASE_NAME, Stack},
+        INGRESS, SECRET, TEMPLATE_CONFIG,
+        stack::{HAPROXY, HAPTIC, HOSTS, HTTP, HTTPS, LEASE_NAME, Stack, one_controller},
     },
-    eventually, get, ingress,
+    eventually, get, ingress, is_long_run,
+    request_plugin::RequestPlugin,
     tls::{self, Sni},
+    within,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -78,6 +82,51 @@ async fn a_new_pod_gets_the_last_acknowledged_configuration_when_no_leader_can_r
     env.scale("haproxy", 3).await?;
     all_pods_run(&stack, 3, &plan).await?;
     stack.wait_for_condition("Deployed", &["Unknown Pending"]).await?;
+    stack.env.close().await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_pod_gets_the_modules_of_the_retained_checks() -> Result<()> {
+    if !is_long_run() {
+        return Ok(());
+    }
+    let stack = Stack::start("modules", &one_controller).await?;
+    let (env, mut plugin) = (&stack.env, RequestPlugin::new("gate")?);
+    let module = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the module is not a file")?)?;
+    plugin.spec["module"] = json!({ "configMap": { "name": "gate", "key": "wasm" } });
+    let metadata = json!({ "name": "gate", "namespace": env.system() });
+    let data = json!({ "wasm": STANDARD.encode(module) });
+    env.apply(&[json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data })]).await?;
+    let object = [
+        json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyPlugin", "metadata": metadata, "spec": plugin.spec }),
+    ];
+    stack.permit(&object).await?;
+    env.apply(&object).await?;
+    let mut spec = env.objects.get(TEMPLATE_CONFIG, env.system(), "shop").await?["spec"].take();
+    for (list, entry) in
+        [("libraryRefs", json!({ "name": "annotations", "bundled": true })), ("plugins", json!({ "name": "gate" }))]
+    {
+        spec[list].as_array_mut().context("not a list")?.push(entry);
+    }
+    stack.configure(&json!({ "spec": spec })).await?;
+    let plugins = plugin.select(&json!({ "respond": { "status": 418 } })).to_string();
+    env.apply_text(&ingress("checked", "checked.localhost", "/", &[("haptic.rs/plugins", &plugins)], "web")).await?;
+    for (_, tunnel) in stack.tunnels(HTTP).await? {
+        let responds =
+            async || get(tunnel.address(), "checked.localhost", "/").await.ok().filter(|it| it.status == 418);
+        within(Duration::from_mins(3), "the plugin to respond", responds).await;
+    }
+    retained_plan(&stack).await;
+
+    for (deployment, labels) in [("haptic", HAPTIC), ("haproxy", HAPROXY)] {
+        env.scale(deployment, 0).await?;
+        env.ready_pods(labels, 0).await?;
+    }
+    stack.configure(&json!({ "spec": { "haproxyConfig": { "template": "{{ broken" } } })).await?;
+    env.scale("haptic", 1).await?;
+    env.scale("haproxy", 1).await?;
+    let tunnel = env.tunnel(&env.ready_pods(HAPROXY, 1).await?[0], HTTP).await?;
+    assert_eq!(get(tunnel.address(), "checked.localhost", "/").await?.status, 418);
     stack.env.close().await
 }
 
