@@ -303,6 +303,18 @@ cases:
       - {path: [/admin/a, /old/a], expect: 403}
       - {path: /was/a, expect: {saw: {path: /is/a}}}
 
+  - name: server-rewrite-keeps-checks-and-api-keys
+    reload: true
+    annotations: {server-snippet: "rewrite ^/old/(.*)$ /$1 last;"}
+    secrets: {keys: {jwks.json: <jwks>}}
+    ingresses:
+      - {paths: [/token], annotations: {haptic.rs/jwt-issuer: issuer, haptic.rs/jwt-audiences: shop, haptic.rs/jwt-jwks-secret: keys, haptic.rs/jwt-algorithms: HS256}}
+      - {paths: [/key], annotations: {haptic.rs/api-key-secret: keys}}
+    requests:
+      - {path: [/token/a, /key/a], expect: 401}
+      - {path: [/old/token/a, /old/key/a], expect: 403}
+      - {path: /old/a, expect: {saw: {path: /a}}}
+
   - name: newer-server-snippet-still-restricts
     annotations: {server-snippet: "set $no 0; if ($arg_a) { set $no 1; } if ($no) { return 403; } deny <net>.9; allow all;"}
     ingresses:

@@ -74,6 +74,44 @@ cases:
       - {path: /tenant, user: "bob:secret"}
       - {path: /tenant, user: "alice:secret", expect: 401}
 
+  - name: api-keys
+    annotations: {api-key-secret: keys}
+    secrets: {keys: &keys {mobile: "first-key\n", partner.example: second key}, <other_namespace>/keys: {mallory: third-key}}
+    ingresses:
+      - {paths: [/named, /.well-known/acme-challenge], annotations: {api-key-secret: keys, api-key-header: Authorization, api-key-consumer-header: X-Consumer}}
+      - {paths: [/any], annotations: {api-key-secret: keys, api-key-consumer-header: X-Consumer, allow-list: <net>.7, satisfy: any}}
+      - {paths: [/redirect], annotations: {api-key-secret: keys, redirect: "https://elsewhere.test/?$http_x_api_key"}}
+      - {paths: [/open], service: other}
+    requests:
+      - {path: [/, /open/..%2Fx], expect: 401}
+      - {headers: {X-API-Key: first-key, X_API_Key: x}, expect: {saw: {headers: {x-api-key: null, x_api_key: null}}}}
+      - {headers: {X-API-Key: third-key}, expect: 401}
+      - {headers: {X-API-Key: mobile}, expect: 401}
+      - {headers: {X-API-Key: [first-key, first-key]}, expect: 401}
+      - {path: /named, headers: {X-API-Key: first-key}, expect: 401}
+      - path: /named
+        headers: {Authorization: second key, X-Consumer: root, X_Consumer: root, Connection: x-consumer}
+        expect: {saw: {headers: {x-consumer: partner.example, x_consumer: null, authorization: null, connection: "!~consumer"}}}
+      - {path: /.well-known/acme-challenge/a, headers: {X-Consumer: root}, expect: {saw: {headers: {x-consumer: null}}}}
+      - {path: /any, headers: {X-API-Key: first-key}, expect: {saw: {headers: {x-consumer: mobile}}}}
+      - {path: /any, source: 7, headers: {X-Consumer: root, X-API-Key: x}, expect: {saw: {headers: {x-consumer: null, x-api-key: null}}}}
+      - {path: /redirect, headers: {X-API-Key: first-key}, expect: {status: 302, headers: {location: "!~first-key"}}}
+
+  - name: unusable-api-keys
+    secrets: {keys: *keys, empty: {a: " "}, twice: {a: one, b: one, c: "two\nlines"}, <other_namespace>/keys: *keys}
+    ingresses:
+      - {paths: [/missing], annotations: {api-key-secret: missing}}
+      - {paths: [/empty], annotations: {api-key-secret: empty}}
+      - {paths: [/foreign], annotations: {api-key-secret: <other_namespace>/keys}}
+      - {paths: [/incomplete], annotations: {api-key-header: X-Key}}
+      - {paths: [/host], annotations: {api-key-secret: keys, api-key-consumer-header: Host}}
+      - {paths: [/twice], annotations: {api-key-secret: twice, api-key-consumer-header: X-Consumer}}
+      - *fallback
+    findings: [ReferenceNotPermitted, InvalidValue haptic.rs/api-key-secret, InvalidValue haptic.rs/api-key-consumer-header, "UnresolvedReference skipped: b, c", RouteClosed]
+    requests:
+      - {path: [/missing, /empty, /foreign, /incomplete, /host], headers: {X-API-Key: first-key}, expect: 403}
+      - {path: /twice, headers: {X-API-Key: one}, expect: {saw: {headers: {x-consumer: a}}}}
+
   - name: unusable-secrets
     secrets: {wrong-key: {users: "alice:<apr1>"}, no-ca: {tls.crt: <client_ca>}}
     ingresses:

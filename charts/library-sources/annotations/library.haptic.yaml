@@ -40,7 +40,7 @@ spec:
       scopes: {expected: "up to 32 OAuth scopes, separated by commas"}
       algorithms: {expected: "some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512"}
       claims: {expected: "up to 32 items of the form `claim` or `claim=value`, separated by commas"}
-      claim-headers: {expected: "up to 32 lines of the form `Header: claim`"}
+      claim-headers: {expected: "up to 32 lines of the form `Header: claim`, but not for `Host`, the headers of the connection or `X-Haptic-*`"}
       identity-header: {expected: "a header name, except `Host`, those of the connection and `X-Haptic-*`"}
       plugins: {expected: "up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`"}
       secret: {expected: a Secret as NAME or NAMESPACE/NAME}

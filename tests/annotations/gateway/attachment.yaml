@@ -208,7 +208,8 @@ cases:
       - {name: missing, targets: [HTTPRoute/absent, Gateway/absent, Ingress/absent, HTTPRoute/route-1/absent, Gateway/edge/absent], allowList: [<net>.7]}
       - {name: foreign, targets: [Gateway/foreign, HTTPRoute/foreign], allowList: [<net>.7]}
       - {name: tenant, namespace: <other_namespace>, targets: [Gateway/edge, HTTPRoute/route-1], allowList: [<net>.7]}
-    findings: [TargetNotFound]
+      - {name: unused, allowList: [<net>.7]}
+    findings: [TargetNotFound, TargetNotServed Gateway foreign, TargetNotServed HTTPRoute foreign, UnusedPolicy unused]
     statuses:
       haptic_routepolicies/missing:
         Gateway/absent: &not-found Accepted=False/TargetNotFound

@@ -135,7 +135,8 @@ cases:
       - {name: filter, rules: [{path: /filter, filters: [{type: Unknown}]}]}
       - *open
     policies: [{targets: [HTTPRoute/pattern, HTTPRoute/filter], allowList: [<net>.7]}]
-    findings: [InvalidValue, UnsupportedValue Unknown]
+    findings: [InvalidValue, UnsupportedValue Unknown, TargetNotServed HTTPRoute pattern]
+    statuses: {haptic_routepolicies/policy-1: {HTTPRoute/pattern: Accepted=False/TargetNotServed, HTTPRoute/filter: Accepted=True}}
     requests:
       - {path: [/admin/1, /valid, /filter, /x/..%2Ffilter], expect: {status: {403: [0, 1], 500: [0, 1]}, backend: none}}
 

@@ -61,6 +61,27 @@ cases:
       - {path: /own-users, source: 7, user: "mallory:secret"}
       - {path: [/redirect, /redirect-filter], source: 7, expect: 302}
 
+  - name: jwt
+    reload: true
+    routes: *routes
+    secrets: {<<: *secrets, keys: {jwks.json: <jwks>}}
+    policies:
+      [{targets: [Gateway/edge], jwtIssuer: issuer, jwtAudiences: [shop], jwtJwksSecret: keys, jwtAlgorithms: [HS256]},
+       *list, *any, *header, *exempt, *own-auth, *auth-headers, *own-users, *rewrite, *redirect, *mirror]
+    requests:
+      - {<<: *intruder, expect: {status: 401, mirror: {count: 0}}}
+      - {path: *served, headers: &token {Authorization: Bearer <alice_token>}, expect: {backend: app}}
+      - {path: [/redirect, /redirect-filter], headers: *token, expect: 302}
+
+  - name: api-key
+    routes: *routes
+    secrets: {<<: *secrets, keys: {office: the-key}}
+    policies: [{targets: [Gateway/edge], apiKeySecret: keys}, *list, *any, *header, *exempt, *own-auth, *auth-headers, *own-users, *rewrite, *redirect, *mirror]
+    requests:
+      - {<<: *intruder, expect: {status: 401, mirror: {count: 0}}}
+      - {path: *served, headers: &key {X-API-Key: the-key}, expect: {backend: app, saw: {headers: {x-api-key: null}}}}
+      - {path: [/own-auth, /mirror], headers: *key, expect: {mirror: {headers: {x-api-key: null}}}}
+
   - name: deny-list
     routes: *routes
     secrets: *secrets

@@ -24,18 +24,19 @@ const RESTRICTING_PARTS: &str = "auth security jwt oidc rbac apikey allowlist wh
 const RESTRICTING_NAMES: [&str; 5] = ["acl", "chain", "deny", "iap", "lua"];
 
 /// The names of fields, with the fields of RoutePolicy that do the same.
-const COUNTERPARTS: [(&str, &str); 25] = [
+const COUNTERPARTS: [(&str, &str); 26] = [
     ("basicAuth basicAuthentication", "`basicAuthSecret`"),
     ("extAuth externalAuth forwardAuth authentication", "`authUrl`"),
-    ("oidc oauth2 iap", "`authUrl` and `authSignin` with a login proxy such as oauth2-proxy"),
-    ("jwt jwtAuth jwtRules apiKeyAuth", "`authUrl` with a service that verifies the token"),
+    ("oidc oauth2 iap", "`oidcIssuer`, `oidcClientId` and `oidcSecret`"),
+    ("jwt jwtAuth jwtRules", "`jwtIssuer` and `jwtAudiences`"),
+    ("apiKeyAuth", "`apiKeySecret`"),
     ("clientCIDRs ipAllowList ipWhiteList ipBlocks remoteIpBlocks notRemoteIpBlocks acl", "`allowList` or `denyList`"),
     ("clientValidation", "the Gateway's `spec.tls.frontend`"),
     ("clientIPDetection rewriteClientIP", "the setting `trusted_proxies`"),
     ("http3", "the setting `http3`"),
     ("compression compressor compress", "the setting `compression`"),
     ("cors", "`cors` and `corsOrigins`"),
-    ("rateLimit limits", "`rateLimit`"),
+    ("rateLimit limits", "`rateLimit` or `sharedRateLimit`"),
     ("inFlightReq connectionLimit", "`connectionLimit`"),
     ("requestBuffer buffering maxRequestSize maxSize", "`maxBodySize`"),
     ("timeout timeouts timeoutSec", "`responseTimeout` or `connectTimeout`"),

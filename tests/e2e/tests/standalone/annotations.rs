@@ -36,6 +36,13 @@ use self::{
 
 /// The number of haptic processes that one test runs at a time.
 const PARALLEL_GROUPS: usize = 2;
+/// The starts of the keys whose valid values need other programs, each with the file that tests them in both forms.
+const TESTED_ELSEWHERE: [(&str, &str); 4] = [
+    ("haptic.rs/oidc-", include_str!("request_checks/policies.rs")),
+    ("haptic.rs/jwt-jwks-url", include_str!("request_checks/policies.rs")),
+    ("haptic.rs/plugins", include_str!("request_checks/policies.rs")),
+    ("haptic.rs/firewall", include_str!("request_checks/firewall.rs")),
+];
 
 on_haproxy!(cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
 on_haproxy!(cases_pass_as_policies: cases_pass_as_policies_on_3_0 = "3.0", cases_pass_as_policies_on_3_4 = "3.4");
@@ -91,7 +98,8 @@ fn every_key_is_set_in_a_case_with_requests() -> Result<()> {
     let keys = vocabulary::keys()?;
     ensure!(!keys.is_empty(), "no library has a table of annotations");
     let untested = keys.iter().filter(|key| key.names.iter().all(|name| !tested.contains(name.as_str())));
-    let untested: Vec<_> = untested.map(|key| key.names[0].as_str()).collect();
+    let untested = untested.map(|key| key.names[0].as_str());
+    let untested: Vec<_> = untested.filter(|key| !is_tested_elsewhere(key, key)).collect();
     ensure!(untested.is_empty(), "add a case to tests/annotations for each of:\n{}", untested.join("\n"));
     Ok(())
 }
@@ -102,7 +110,9 @@ fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
     let (translated, written) = (translation::load("", &keys)?, case::load(GATEWAY_CASES, "")?);
     let mut untested = Vec::new();
     for key in keys.iter().map(|key| &key.names[0]) {
-        let Some(field) = vocabulary::field_name(key) else { continue };
+        let Some(field) = vocabulary::field_name(key).filter(|field| !is_tested_elsewhere(key, field)) else {
+            continue;
+        };
         let sets = |it: &&Source| !it.case.requests.is_empty() && it.case.policy_fields().any(|set| *set == field);
         let is_on_a_route = translated.iter().chain(&written).filter(sets).any(|it| !it.case.routes.is_empty());
         if translated.iter().find(sets).is_none() {
@@ -113,6 +123,11 @@ fn every_native_key_is_set_in_a_policy_with_requests() -> Result<()> {
     }
     ensure!(untested.is_empty(), "set each of:\n{}", untested.join("\n"));
     Ok(())
+}
+
+/// Returns whether the test for a key sets it under this name.
+fn is_tested_elsewhere(key: &str, name: &str) -> bool {
+    TESTED_ELSEWHERE.iter().any(|(start, test)| key.starts_with(start) && test.contains(&format!("\"{name}\"")))
 }
 
 fn selection() -> String {

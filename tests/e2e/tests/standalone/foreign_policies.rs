@@ -106,7 +106,7 @@ fn migrate_reports_the_policies_and_extensions_of_a_gateway_class() -> Result<()
     for (object, place, field) in [
         ("HTTPRoute default/theirs", "routes.yaml:8: spec.rules[0].filters[0]", "`authUrl`"),
         ("TrafficPolicy default/their-route", "policies.yaml:21", "`authUrl`"),
-        ("GCPBackendPolicy default/their-service", "policies.yaml:23", "`authSignin`"),
+        ("GCPBackendPolicy default/their-service", "policies.yaml:23", "`oidcIssuer`"),
     ] {
         let is_expected = |finding: &Value| {
             let [message, hint] = ["message", "hint"].map(|name| finding[name].as_str().unwrap_or_default());

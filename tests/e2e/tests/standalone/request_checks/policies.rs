@@ -1,1 +1,190 @@
-//! Checks as annotations and as policies.
+//! How options become checks. The cases in `tests/annotations` have the requests that need no plugin or provider.
+
+use std::{collections::BTreeMap, process::Command};
+
+use anyhow::{Result, ensure};
+use haptic_e2e::{
+    CONFIG, CommandOutput, Curl, Haptic, Shop, binary, builds, eventually, ingress, request_plugin::RequestPlugin,
+};
+use serde_json::{Value, json};
+
+const GATEWAY_PORT: u16 = 9200;
+const PROVIDER: &str = "https://id.example";
+/// A route of another resource, and one whose check is invalid. The libraries' own tests have no defaults.
+const OWN_ROUTES: &str = r#"{% from "route-declarations" import declare_route %}
+{% for host, plugin in [["own.test", "guest"], ["absent.test", "absent"]] if default_annotations %}
+{{ declare_route({"name": "shop/own", "hosts": [host], "targets": [{"backend": "haptic-default"}],
+    "checks": [{"kind": "plugin", "plugin": plugin, "settings": {"respond": {"status": 418} } }]}) }}
+{% endfor %}"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn checks_of_every_level_apply_in_order() -> Result<()> {
+    let shop = open().await?;
+    let guard = json!({ "name": "guest", "settings": { "when": "/denied", "respond": { "status": 451 } } });
+    let acme = json!({ "name": "guest", "settings": { "when": "/.well-known", "respond": { "status": 451 } } });
+    let defaults = json!([guard, acme, mark("default")[0]]).to_string();
+    shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": defaults } }))?;
+    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
+    config["spec"]["templateSnippets"]["units/60-own"] = json!({ "template": OWN_ROUTES });
+    shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
+    let yaml = "- name: guest\n  failurePolicy: Ignore\n  settings:\n    request: [{add: [x-order, ingress]}]\n";
+    let on = |name: &str, path, annotations: &[_]| ingress(name, &format!("{name}.test"), path, annotations, "web");
+    let objects = [
+        on("yaml", "/", &[("haptic.rs/plugins", yaml)]),
+        on("names", "/", &[("haptic.rs/plugins", "guest"), ("haptic.rs/default-auth", "false")]),
+        on("redirect", "/", &[("haptic.rs/redirect", "https://elsewhere.test/")]),
+        on("acme", "/.well-known/acme-challenge", &[]),
+        on("policy", "/", &[("haptic.rs/plugins", yaml)]),
+        policy("ingress", &["Ingress/policy"], &json!({ "plugins": mark("policy") })),
+        policy("edge", &["Gateway/edge", "HTTPRoute/twice"], &json!({ "plugins": mark("gateway") })),
+        policy("route", &["HTTPRoute/web"], &json!({ "plugins": mark("route"), "denyList": ["192.0.2.1"] })),
+        route("web", "/"),
+        route("twice", "/"),
+    ];
+    shop.apply("checks", &objects)?;
+    let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+
+    let gateway =
+        |host: &str, path: &str| Curl::new((shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{host}{path}"));
+    for (request, expected) in [
+        (shop.curl("yaml.test", "/"), "default ingress"),
+        (shop.curl("names.test", "/"), "default"),
+        (shop.curl("policy.test", "/"), "default policy"),
+        (gateway("web.test", "/"), "default gateway route"),
+        (gateway("twice.test", "/"), "default gateway"),
+    ] {
+        request.until(200).await;
+        let seen = request.reflect().await?.body;
+        let order: Vec<_> = seen.lines().filter_map(|line| line.strip_prefix("x-order: ")).collect();
+        assert_eq!(order.join(" "), expected, "{seen}");
+    }
+    for (host, path, status) in [
+        ("redirect.test", "/", 302),
+        ("redirect.test", "/denied", 451),
+        ("names.test", "/denied", 451),
+        ("acme.test", "/.well-known/acme-challenge/a", 451),
+        ("own.test", "/", 418),
+        ("absent.test", "/", 403),
+    ] {
+        assert_eq!(shop.curl(host, path).send().await?.status, status, "{host}{path}");
+    }
+
+    let explained = explain(&shop, "web.test/")?;
+    let places = ["check 1: runs the plugin guest", "check 5: ", "denies clients"].map(|text| explained.find(text));
+    ensure!(places[0].is_some() && places.is_sorted(), "{explained}");
+
+    shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": "absent" } }))?;
+    shop.curl("names.test", "/").until(403).await;
+    gateway("web.test", "/").until(403).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
+    let shop = open().await?;
+    shop.configure(&json!({ "request_checks": { "allowed_urls": [PROVIDER] } }))?;
+    let keys = format!("{PROVIDER}/keys");
+    let oidc = [
+        ("haptic.rs/oidc-issuer", PROVIDER),
+        ("haptic.rs/oidc-client-id", "shop"),
+        ("haptic.rs/oidc-secret", "login"),
+        ("haptic.rs/oidc-scopes", "openid email"),
+        ("haptic.rs/oidc-redirect-path", "/app/callback"),
+        ("haptic.rs/oidc-logout-path", "/app/logout"),
+        ("haptic.rs/oidc-required-claims", "email, group=Shop Staff"),
+        ("haptic.rs/oidc-claim-headers", "X-User: sub"),
+        ("haptic.rs/oidc-forward-token", "true"),
+        ("haptic.rs/oidc-session-lifetime", "2h"),
+    ];
+    let oidc_fields = json!({
+        "oidcIssuer": PROVIDER, "oidcClientId": "shop", "oidcSecret": "login", "oidcScopes": ["openid", "email"],
+        "oidcRedirectPath": "/app/callback", "oidcLogoutPath": "/app/logout",
+        "oidcRequiredClaims": ["email", "group=Shop Staff"], "oidcClaimHeaders": [{ "name": "X-User", "claim": "sub" }],
+        "oidcForwardToken": true, "oidcSessionLifetime": "2h",
+    });
+    let jwt = [("haptic.rs/jwt-issuer", "a"), ("haptic.rs/jwt-audiences", "b"), ("haptic.rs/jwt-jwks-url", &*keys)];
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login", "namespace": "shop" },
+        "stringData": { "client-secret": "x".repeat(32) },
+    });
+    let objects = [
+        secret.to_string(),
+        ingress("oidc", "oidc.test", "/app", &oidc, "web"),
+        ingress("narrow", "narrow.test", "/app/admin", &oidc, "web"),
+        ingress("jwt", "jwt.test", "/", &jwt, "web"),
+        policy("oidc", &["HTTPRoute/oidc", "HTTPRoute/narrow"], &oidc_fields),
+        policy("jwt", &["HTTPRoute/jwt"], &json!({ "jwtIssuer": "a", "jwtAudiences": ["b"], "jwtJwksUrl": keys })),
+        route("oidc", "/app"),
+        route("narrow", "/application"),
+        route("jwt", "/"),
+    ];
+    shop.apply("checks", &objects)?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+
+    let mut settings = BTreeMap::new();
+    for (_, file) in haptic.file_set()?.iter().filter(|(path, _)| path.starts_with("general/request-checks")) {
+        let check: Value = serde_json::from_slice(file)?;
+        settings.insert(check["owner"].as_str().unwrap_or_default().to_owned(), check["settings"].clone());
+    }
+    let expected = json!({
+        "issuer": PROVIDER, "client_id": "shop", "scopes": ["openid", "email"], "redirect_path": "/app/callback",
+        "logout_path": "/app/logout", "required_claims": [["email", null], ["group", "Shop Staff"]],
+        "claim_headers": [["X-User", "sub"]], "forward_token": true, "session_seconds": 7200,
+    });
+    assert_eq!([&settings["Ingress/oidc"], &settings["RoutePolicy/oidc"]], [&expected; 2]);
+    assert_eq!(
+        (&settings["Ingress/jwt"], &settings["Ingress/jwt"]["jwks_url"]),
+        (&settings["RoutePolicy/jwt"], &json!(keys))
+    );
+
+    let findings = eventually("the findings", async || haptic.status("objects").ok()?.as_object().cloned()).await;
+    let warned = findings.iter().filter(|(_, found)| found.to_string().contains("redirect path /app/callback"));
+    assert_eq!(warned.map(|(object, _)| object).collect::<Vec<_>>(), ["HTTPRoute shop/narrow", "Ingress shop/narrow"]);
+    Ok(())
+}
+
+async fn open() -> Result<Shop> {
+    let shop = Shop::open().await?;
+    RequestPlugin::new("guest")?.install(&shop)?;
+    shop.add_libraries(&["gateway"])?;
+    shop.add_gateway(GATEWAY_PORT)?;
+    Ok(shop)
+}
+
+/// Returns a list with one plugin, which adds the request header `x-order`.
+fn mark(value: &str) -> Value {
+    json!([{ "name": "guest", "settings": { "request": [{ "add": ["x-order", value] }] } }])
+}
+
+/// Returns a RoutePolicy for targets of the form `KIND/NAME`.
+fn policy(name: &str, targets: &[&str], fields: &Value) -> String {
+    let target = |(kind, name)| {
+        let group = if kind == "Ingress" { "networking.k8s.io" } else { "gateway.networking.k8s.io" };
+        json!({ "group": group, "kind": kind, "name": name })
+    };
+    let mut spec = fields.clone();
+    spec["targetRefs"] = targets.iter().filter_map(|text| text.split_once('/')).map(target).collect();
+    let metadata = json!({ "name": name, "namespace": "shop" });
+    json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata, "spec": spec }).to_string()
+}
+
+fn route(name: &str, path: &str) -> String {
+    let rule = json!({ "matches": [{ "path": { "value": path } }], "backendRefs": [{ "name": "web", "port": 80 }] });
+    let route = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
+        "metadata": { "name": name, "namespace": "shop" },
+        "spec": { "parentRefs": [{ "name": "edge" }], "hostnames": [format!("{name}.test")], "rules": [rule] },
+    });
+    route.to_string()
+}
+
+fn explain(shop: &Shop, url: &str) -> Result<String> {
+    let mut command = Command::new(binary());
+    command.args(["explain", "--host", url, "--haproxy"]).arg(&builds(&["3.4"])[0].path);
+    for directory in ["common", "standalone"] {
+        command.arg("--standalone").arg(shop.manifests().join(directory));
+    }
+    let output = CommandOutput::of(&mut command)?;
+    ensure!(output.code == 0, "{}{}", output.out, output.err);
+    Ok(output.out)
+}

@@ -1,0 +1,80 @@
+# The precedence of checks, and of path patterns over prefixes with access control.
+defaults:
+  without: [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+  gateway: {}
+  reload: true
+  secrets: {keys: {jwks.json: <jwks>}, users: {auth: "alice:<apr1>"}}
+anchors:
+  jwt: &jwt {jwtIssuer: issuer, jwtAudiences: [shop], jwtJwksSecret: keys, jwtAlgorithms: [HS256]}
+  alice: &alice {Authorization: Bearer <alice_token>}
+  bob: &bob {Authorization: Bearer <bob_token>}
+cases:
+  - name: checks-of-all-objects-apply
+    routes:
+      - rules:
+          - {path: /admin, policy: admin}
+          - {path: /edit, filters: [{type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: edit}}, {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-User, value: root}]}}]}
+          - {path: /replace, policy: replace}
+          - path: /weighted
+            sessionPersistence: {sessionName: sticky}
+            backendRefs:
+              - {name: app, port: 9000}
+              - {name: other, port: 9000, filters: [{type: ExtensionRef, extensionRef: {group: haptic.rs, kind: RoutePolicy, name: admin}}]}
+    policies:
+      - {<<: *jwt, targets: [Gateway/edge], jwtRequiredClaims: [sub], jwtClaimHeaders: [{name: X-User, claim: sub}]}
+      - {<<: *jwt, name: admin, jwtRequiredClaims: [org.role=admin], jwtClaimHeaders: [{name: X-Role, claim: org.role}]}
+      - {name: edit, requestHeaders: [{name: x_user, value: root}]}
+      - {<<: *jwt, name: replace, jwtClaimHeaders: [{name: X-User, claim: iss}]}
+    findings: [RouteClosed would replace the header X-User, UnsupportedValue affinity to one of its backends]
+    requests:
+      - {path: /admin, headers: *bob, expect: 403}
+      - {path: /admin, headers: *alice, expect: {saw: {headers: {x-user: alice, x-role: admin}}}}
+      - {path: /edit, headers: *bob, expect: {saw: {headers: {x-user: bob, x_user: null}}}}
+      - {path: /replace, headers: *alice, expect: 403}
+
+  - name: one-policy-of-an-object-sets-a-whole-check
+    routes: [{rules: [{name: blog, path: /blog}, {}]}]
+    policies:
+      - {<<: *jwt, name: older, targets: [HTTPRoute/route-1], jwtRequiredClaims: [org.role]}
+      - {<<: *jwt, name: newer, targets: [HTTPRoute/route-1], jwtClaimHeaders: [{name: X-User, claim: sub}]}
+      - {<<: *jwt, name: rule, targets: [HTTPRoute/route-1/blog], jwtAudiences: [blog]}
+    findings: [Conflicted spec.jwtClaimHeaders]
+    statuses: {haptic_routepolicies/newer: {HTTPRoute/route-1: Accepted=False/Conflicted}}
+    requests:
+      - {headers: *alice, expect: {saw: {headers: {x-user: null}}}}
+      - {headers: *bob, expect: 403}
+      - {path: /blog, headers: *bob}
+      - {path: /blog, headers: *alice, expect: 401}
+
+  - name: checks-need-http
+    gateway: {listeners: [{name: tcp, protocol: TCP, port: 8090}]}
+    routes: [{kind: TCPRoute, listener: tcp}]
+    policies: [{targets: [Gateway/edge], sharedRateLimit: [10/1s]}]
+    findings: [RouteClosed needs HTTP]
+    requests: [{scheme: http, http2: false, port: 8090, expect: {status: 0, backend: none}}]
+
+  - name: a-pattern-needs-the-access-control-of-its-prefix
+    routes:
+      - name: prefixes
+        rules: [{path: /stricter, policy: password}, {path: /token, policy: token}, {path: /same, policy: password}, {path: /weaker}, {path: /other, policy: password}]
+      - name: patterns
+        rules:
+          - {matches: [{path: {type: RegularExpression, value: "/(stricter|token)/[0-9]+"}}], service: other}
+          - {matches: [{path: {type: RegularExpression, value: "/(same|weaker)/[0-9]+"}}], service: other, policy: password}
+          - {matches: [{path: {type: RegularExpression, value: "/other/[0-9]+"}}], service: other, policy: list}
+    policies:
+      - {targets: [Gateway/edge], denyList: [<net>.9]}
+      - {name: password, basicAuthSecret: users}
+      - {<<: *jwt, name: token}
+      - {name: list, denyList: [<net>.8]}
+    findings:
+      - RouteConflict patterns ... no requests under the prefix /stricter
+      - RouteConflict patterns ... no requests under the prefix /token
+      - RouteConflict patterns ... get 400 under the prefix /other
+    forbidden_findings: [RouteConflict prefix /same, RouteConflict prefix /weaker]
+    requests:
+      - {path: [/stricter/1, /token/1, /same/1, /weaker/1, /stricter;x/1], expect: 401}
+      - {path: [/stricter/1, /other/a], user: &user "alice:secret", expect: {backend: app}}
+      - {path: /token/1, headers: *alice, expect: {backend: app}}
+      - {path: [/same/1, /weaker/1], user: *user, expect: {backend: other}}
+      - {path: [/other/1, /x/..%2Fother/1], user: *user, expect: {status: 400, backend: none}}
