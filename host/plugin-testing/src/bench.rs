@@ -10,16 +10,19 @@ use std::{
 };
 
 use haptic_model::ports::{Contract, FilterSession, TemplateFilters as _};
-use haptic_plugin_host::{HostError, InvalidPluginSet, Limits, LoadError, PluginHost, PluginSet, PluginUse, RUNTIME};
+use haptic_plugin_host::{
+    HostError, InvalidPluginSet, Limits, LoadError, PluginHost, PluginSet, PluginUse, RUNTIME, request::StartError,
+};
 use serde::Serialize;
 use thiserror::Error;
 
 use crate::{
     Project,
     case::JsonCall,
-    probe::{Base, Probe},
+    probe::{self, Base, Probe},
     report::micros,
-    sample::{self, FilterSample, Sample},
+    request::Handler,
+    sample::{self, FilterSample, RequestSample, Sample},
 };
 
 /// Sizes of the inputs generated from the cases.
@@ -99,6 +102,8 @@ pub enum BenchError {
     NotCached(PathBuf),
     #[error("--input requires a validator, but the plugin exports none")]
     NoValidator,
+    #[error("{0}; add a case with a valid `config` and `settings`")]
+    Handler(StartError),
 }
 
 /// Benchmarks a plugin. Blocks for seconds to minutes. Results from a debug build of the host are not meaningful.
@@ -116,6 +121,8 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
             Contract::AuxiliaryFile => "start, auxiliary file",
             Contract::RenderedOutput => "start, rendered output",
             Contract::TemplateFilter => "start, filters",
+            // Its start depends on the settings of a case.
+            Contract::Request => continue,
         };
         rows.push(repeated(name, || base.plugin.try_start(contract).unwrap_or_default()));
     }
@@ -139,12 +146,16 @@ pub fn bench(project: &Project, options: &BenchOptions) -> Result<Costs, BenchEr
     for sample in &sample::filter_samples(&probe, &base) {
         rows.extend(filter(sample)?);
     }
+    for sample in sample::request_samples(&probe, &base).map_err(BenchError::Handler)? {
+        rows.extend(requests(&base, &sample).map_err(BenchError::Handler)?);
+    }
+    let is_handler = base.plugin.contracts() == [Contract::Request];
     Ok(Costs {
         plugin: project.name.clone(),
         haptic: env!("CARGO_PKG_VERSION"),
         runtime: RUNTIME,
         module_bytes,
-        timeout: project.limits.timeout,
+        timeout: if is_handler { project.request.timeout() } else { project.limits.timeout },
         rows,
     })
 }
@@ -234,6 +245,29 @@ fn filter(sample: &FilterSample) -> Result<[Cost; 2], BenchError> {
     let set = PluginSet::new(vec![used])?;
     let cached = measured_filter(&format!("filter {name}, cached"), &mut *set.session(), &call);
     Ok([new, cached])
+}
+
+/// Measures the start of an instance, and each request of a case in an instance that has already handled it.
+fn requests(base: &Base<'_>, sample: &RequestSample) -> Result<Vec<Cost>, StartError> {
+    let RequestSample { name, environment, requests } = sample;
+    let start = || Handler::start(&base.plugin, environment);
+    let mut rows = vec![repeated(&format!("start, request handler ({name})"), || probe::time(start).1)];
+    for (request, number) in requests.iter().zip(1..) {
+        let mut handler = start()?;
+        let mut result = handler.handle(request, BENCH_TIMEOUT).result;
+        let mut cost = repeated(&format!("request {number} ({name})"), || {
+            let handled = handler.handle(request, BENCH_TIMEOUT);
+            // Keep the first failure, because the instance is unusable afterwards.
+            if result.is_ok() {
+                result = handled.result;
+            }
+            handled.elapsed
+        });
+        cost.memory_bytes = Some(handler.memory_bytes());
+        cost.ended = Some(result.map_or_else(|kind| kind.to_string(), |decision| decision.summary()));
+        rows.push(cost);
+    }
+    Ok(rows)
 }
 
 fn measured_filter(description: &str, session: &mut dyn FilterSession, call: &JsonCall) -> Cost {

@@ -4,6 +4,7 @@
 //! `transcript.json`, or both. Defaults match the native tests: the config is `{}` and `now` is 0.
 
 mod expected;
+mod requests;
 mod run;
 mod transcript;
 
@@ -25,6 +26,7 @@ use thiserror::Error;
 
 use crate::case::expected::Expected;
 
+pub(crate) use requests::RequestDocument;
 pub(crate) use run::{Expectations, JsonCall};
 pub(crate) use transcript::Transcript;
 
@@ -41,6 +43,7 @@ pub struct Case {
 pub(crate) enum CaseKind {
     Document { document: Box<Document>, files: BTreeMap<FilePath, Bytes> },
     Transcript(Transcript),
+    Requests(Box<RequestDocument>),
 }
 
 /// A `case.json`.
@@ -109,7 +112,12 @@ pub(crate) fn read_all(dir: &Path) -> Result<Vec<Case>, CaseError> {
         let before = cases.len();
         let document = path.join("case.json");
         if document.is_file() {
-            let kind = CaseKind::Document { document: Box::new(read_document(&document)?), files: read_files(&path)? };
+            let text = read_text(&document)?;
+            let kind = if RequestDocument::is_format_of(&text) {
+                CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
+            } else {
+                CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: read_files(&path)? }
+            };
             cases.push(Case { name: name.clone(), path: document, kind });
         }
         let transcript = path.join("transcript.json");
@@ -133,6 +141,7 @@ impl Case {
         match &self.kind {
             CaseKind::Document { document, .. } => &document.description,
             CaseKind::Transcript(_) => "a protocol v1 transcript",
+            CaseKind::Requests(document) => &document.description,
         }
     }
 
@@ -140,6 +149,7 @@ impl Case {
     pub(crate) fn config(&self) -> Option<&Value> {
         match &self.kind {
             CaseKind::Document { document, .. } => Some(&document.config),
+            CaseKind::Requests(document) => Some(&document.config),
             CaseKind::Transcript(_) => None,
         }
     }
@@ -159,15 +169,15 @@ impl Case {
             },
             CaseKind::Transcript(transcript) if transcript.has_config() => Contract::RenderedOutput,
             CaseKind::Transcript(_) => Contract::AuxiliaryFile,
+            CaseKind::Requests(_) => Contract::Request,
         };
         if exported.contains(&wanted) {
             return Ok(wanted);
         }
         // The file name only matters if the plugin exports both validators. A single validator receives any file.
-        let validators: Vec<Contract> =
-            exported.iter().copied().filter(|contract| *contract != Contract::TemplateFilter).collect();
+        let validators: Vec<Contract> = exported.iter().copied().filter(|contract| contract.is_validator()).collect();
         match (wanted, validators.as_slice()) {
-            (Contract::TemplateFilter, _) | (_, []) => Err(format!(
+            (Contract::TemplateFilter | Contract::Request, _) | (_, []) => Err(format!(
                 "the case needs a {wanted}, which the plugin does not export; move the case to a plugin that does"
             )),
             (_, [only, ..]) => Ok(*only),
@@ -213,10 +223,16 @@ pub(crate) fn file(path: &FilePath, content: &Bytes) -> File {
     File::new(path.clone(), kind, content.clone())
 }
 
-fn read_document(path: &Path) -> Result<Document, CaseError> {
-    let text = read_text(path)?;
+fn parse_requests(path: &Path, text: &str) -> Result<RequestDocument, CaseError> {
+    let document: RequestDocument =
+        serde_json::from_str(text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
+    document.check().map_err(|what| CaseError::Invalid { path: path.to_owned(), what })?;
+    Ok(document)
+}
+
+fn parse_document(path: &Path, text: &str) -> Result<Document, CaseError> {
     let document: Document =
-        serde_json::from_str(&text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
+        serde_json::from_str(text).map_err(|source| CaseError::Decode { path: path.to_owned(), source })?;
     let invalid = |description: String| CaseError::Invalid { path: path.to_owned(), what: description };
     if let Some(expect) = &document.expect {
         expect.check(expected::Place::Case).map_err(invalid)?;

@@ -10,11 +10,12 @@ mod inputs;
 mod limits;
 mod module;
 mod mutate;
+mod requests;
 
 use std::sync::Arc;
 
 use haptic_model::ports::{Contract, PluginFailureKind};
-use haptic_plugin_host::{LoadedPlugin, ProbeResult};
+use haptic_plugin_host::{LoadedPlugin, ProbeResult, request::StartError};
 use haptic_protocol_v1::Subject;
 
 pub(crate) use mutate::filled;
@@ -23,7 +24,7 @@ use crate::{
     Thoroughness,
     probe::{self, Base, Probe},
     report::{CaseCost, CheckOutcome},
-    sample::{self, FilterSample, Sample},
+    sample::{self, FilterSample, RequestSample, Sample},
 };
 
 /// A named check.
@@ -41,8 +42,13 @@ enum Applies {
     /// Every module, even one that fails to load.
     Module,
     Plugin,
+    /// A validator or filters, whose `configure` gets only a config.
+    RenderTime,
     Validator,
     Filters,
+    Handler,
+    /// A request handler that accepts the settings of at least one sample.
+    ConfiguredHandler,
 }
 
 /// The input of every check.
@@ -64,6 +70,7 @@ struct Ready {
     /// Small mutations of the samples, with their results.
     mutations: Vec<(String, Subject, ProbeResult)>,
     filters: Vec<FilterSample>,
+    requests: Result<Vec<RequestSample>, StartError>,
 }
 
 /// All checks, in the order in which they run.
@@ -82,11 +89,16 @@ pub const CHECKS: &[Check] = &[
         module::generation,
     ),
     Check::new("cases", "Every exported contract has a test case.", Applies::Plugin, module::cases),
-    Check::new("config-unknown-field", "An unknown config field is rejected.", Applies::Plugin, config::unknown_field),
+    Check::new(
+        "config-unknown-field",
+        "An unknown config field is rejected.",
+        Applies::RenderTime,
+        config::unknown_field,
+    ),
     Check::new(
         "config-wrong-types",
         "Config values of the wrong type are rejected without a trap.",
-        Applies::Plugin,
+        Applies::RenderTime,
         config::wrong_types,
     ),
     Check::new(
@@ -190,6 +202,61 @@ pub const CHECKS: &[Check] = &[
         Applies::Filters,
         filters::deep_json,
     ),
+    Check::new(
+        "request-configure",
+        "The handler accepts the settings of a case, also without its grants.",
+        Applies::Handler,
+        requests::configure,
+    ),
+    Check::new(
+        "request-unknown-field",
+        "An unknown field in the config or the settings is rejected.",
+        Applies::ConfiguredHandler,
+        requests::unknown_field,
+    ),
+    Check::new(
+        "request-wrong-types",
+        "Config and settings of the wrong type are rejected without a trap.",
+        Applies::ConfiguredHandler,
+        requests::wrong_types,
+    ),
+    Check::new(
+        "request-targets",
+        "Unusual methods, targets, hosts and clients are handled.",
+        Applies::ConfiguredHandler,
+        requests::targets,
+    ),
+    Check::new(
+        "request-headers",
+        "Missing, repeated and malformed headers are handled.",
+        Applies::ConfiguredHandler,
+        requests::headers,
+    ),
+    Check::new(
+        "request-bodies",
+        "Malformed and incomplete bodies are handled.",
+        Applies::ConfiguredHandler,
+        requests::bodies,
+    ),
+    Check::new(
+        "request-claims",
+        "Missing claims and claims of any type are handled.",
+        Applies::ConfiguredHandler,
+        requests::claims,
+    ),
+    Check::new(
+        "request-grants",
+        "A missing Secret and a failing HTTP call are handled.",
+        Applies::ConfiguredHandler,
+        requests::grants,
+    ),
+    Check::new(
+        "request-state",
+        "Earlier requests do not affect a decision.",
+        Applies::ConfiguredHandler,
+        requests::state,
+    ),
+    Check::new("request-leak", "An instance stops growing.", Applies::ConfiguredHandler, requests::leak),
     Check::new("time", "Every case finishes well within the timeout.", Applies::Plugin, limits::time),
     Check::new("memory", "Every case stays well within the memory limit.", Applies::Plugin, limits::memory),
 ];
@@ -206,15 +273,35 @@ impl Check {
         Self { name, claim, applies, run }
     }
 
+    /// Returns whether a report lists the check. It omits those for the other kind of plugin, because request
+    /// handlers share few checks with validators and filters.
+    pub(crate) fn is_listed_for(&self, contracts: &[Contract]) -> bool {
+        match self.applies {
+            Applies::Module | Applies::Plugin => true,
+            Applies::RenderTime | Applies::Validator | Applies::Filters => contracts != [Contract::Request],
+            Applies::Handler | Applies::ConfiguredHandler => contracts.contains(&Contract::Request),
+        }
+    }
+
     pub(crate) fn run(&self, ctx: &Context<'_>) -> CheckOutcome {
         let contracts = ctx.probe.contracts();
         let filters = contracts.contains(&Contract::TemplateFilter);
-        let validator = contracts.iter().any(|contract| *contract != Contract::TemplateFilter);
+        let validator = contracts.iter().any(|contract| contract.is_validator());
+        let handler = contracts.contains(&Contract::Request);
         match (self.applies, &ctx.loaded) {
             (Applies::Module, _) => (self.run)(ctx),
             (_, Err(_)) => CheckOutcome::skip("the plugin failed to load"),
             (Applies::Validator, _) if !validator => CheckOutcome::skip("the plugin exports no validator"),
             (Applies::Filters, _) if !filters => CheckOutcome::skip("the plugin exports no filters"),
+            (Applies::RenderTime, _) if !validator && !filters => {
+                CheckOutcome::skip("the plugin exports no validator and no filters")
+            }
+            (Applies::Handler | Applies::ConfiguredHandler, _) if !handler => {
+                CheckOutcome::skip("the plugin exports no request handler")
+            }
+            (Applies::ConfiguredHandler, Ok(Ready { requests: Err(_), .. })) => {
+                CheckOutcome::skip("the plugin accepts the settings of no case")
+            }
             _ => (self.run)(ctx),
         }
     }
@@ -257,7 +344,8 @@ impl Ready {
                 })
             })
             .collect();
-        Self { base: Arc::clone(&base.plugin), samples, answers, mutations, filters }
+        let requests = sample::request_samples(probe, base);
+        Self { base: Arc::clone(&base.plugin), samples, answers, mutations, filters, requests }
     }
 }
 

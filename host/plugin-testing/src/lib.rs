@@ -12,6 +12,7 @@
 //! See `docs/plugins/testing.md` for the author's guide.
 
 pub mod manifest;
+pub mod request;
 
 mod bench;
 mod case;

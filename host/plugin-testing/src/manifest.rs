@@ -3,16 +3,21 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
-use haptic_api::PluginLimits;
+use haptic_api::{PartialBody, PluginGrants, PluginLimits, PluginRequest};
 use haptic_plugin_host::{Limits, Purity};
+use haptic_request::Grants;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
 /// The manifest's file name.
 pub const MANIFEST: &str = "plugin.yaml";
+
+/// The maximum of `request.bodyBytes`, as in an HAProxyPlugin.
+pub const MAX_BODY_BYTES: u32 = 32 << 10;
 
 /// The contents of a project's `plugin.yaml`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -35,6 +40,9 @@ pub struct Manifest {
     /// Restricts the component's imports to haptic's own interfaces. Defaults to false.
     #[serde(default)]
     pub pure: bool,
+    /// The limits and grants of a request handler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<ManifestRequest>,
 }
 
 /// A plugin's source language.
@@ -59,6 +67,31 @@ pub struct ManifestLimits {
     pub output_bytes: Option<haptic_api::Bytes>,
 }
 
+/// The `request` of an HAProxyPlugin, with the same defaults. Unlike the CRD's type, it rejects unknown fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase", default)]
+pub struct ManifestRequest {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<haptic_api::Duration>,
+    pub body_bytes: u32,
+    pub partial_body: PartialBody,
+    pub grants: ManifestGrants,
+}
+
+/// What a request handler may use besides the request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ManifestGrants {
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub clock: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub random: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub urls: Vec<String>,
+}
+
 /// An unreadable or invalid `plugin.yaml`.
 #[derive(Debug, Error)]
 pub enum ManifestError {
@@ -70,6 +103,8 @@ pub enum ManifestError {
     Name { path: PathBuf, name: String, source: InvalidName },
     #[error("{path}: `module: {module}` must be a relative path inside the project")]
     Module { path: PathBuf, module: PathBuf },
+    #[error("{path}: `request.bodyBytes` must be at most {MAX_BODY_BYTES}")]
+    BodyBytes { path: PathBuf },
 }
 
 /// An invalid plugin name.
@@ -99,6 +134,9 @@ impl Manifest {
         let is_inside = module.components().all(|part| matches!(part, std::path::Component::Normal(_)));
         if !is_inside || module.as_os_str().is_empty() {
             return Err(ManifestError::Module { path, module });
+        }
+        if manifest.request.as_ref().is_some_and(|request| request.body_bytes > MAX_BODY_BYTES) {
+            return Err(ManifestError::BodyBytes { path });
         }
         Ok(Some(manifest))
     }
@@ -135,11 +173,45 @@ impl ManifestLimits {
     }
 }
 
+// === impl ManifestRequest ===
+
+impl ManifestRequest {
+    /// Returns the settings of a component without a project: no grants, and a body of any allowed size.
+    pub fn without_project() -> Self {
+        Self { body_bytes: MAX_BODY_BYTES, ..Self::default() }
+    }
+
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or_else(|| PluginRequest::default().timeout).get()
+    }
+
+    pub fn to_spec(&self) -> PluginRequest {
+        let ManifestGrants { clock, random, secrets, urls } = self.grants.clone();
+        PluginRequest {
+            timeout: self.timeout.unwrap_or_else(|| PluginRequest::default().timeout),
+            body_bytes: self.body_bytes,
+            partial_body: self.partial_body,
+            grants: PluginGrants { clock, random, secrets, urls },
+        }
+    }
+}
+
+// === impl ManifestGrants ===
+
+impl ManifestGrants {
+    pub fn to_grants(&self) -> Grants {
+        Grants { clock: self.clock, random: self.random, urls: self.urls.clone() }
+    }
+
+    /// Returns whether `name` is `NAME/KEY` of a granted Secret.
+    pub fn has_secret(&self, name: &str) -> bool {
+        name.rsplit_once('/').is_some_and(|(secret, _)| self.secrets.iter().any(|granted| granted == secret))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "tests")]
-
-    use std::time::Duration;
 
     use super::*;
 

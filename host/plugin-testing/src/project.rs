@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::{
     case::{self, Case, CaseError},
-    manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits},
+    manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits, ManifestRequest},
 };
 
 /// A plugin project read from disk.
@@ -23,6 +23,7 @@ pub struct Project {
     pub config: Value,
     pub limits: Limits,
     pub purity: Purity,
+    pub request: ManifestRequest,
     /// Sorted by name.
     pub cases: Vec<Case>,
 }
@@ -66,6 +67,7 @@ impl Project {
             config: Value::Null,
             limits: ManifestLimits::default().limits(),
             purity: Purity::Wasi,
+            request: ManifestRequest::without_project(),
             cases: Vec::new(),
         }
     }
@@ -80,6 +82,7 @@ impl Project {
                 limits: manifest.limits.limits(),
                 purity: manifest.purity(),
                 name: manifest.name,
+                request: manifest.request.unwrap_or_default(),
                 language: Some(manifest.language),
                 config: if manifest.config.is_empty() { Value::Null } else { Value::Object(manifest.config) },
                 cases: Vec::new(),

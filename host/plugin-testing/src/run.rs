@@ -51,7 +51,7 @@ pub enum RunError {
 pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     let chosen = |name: &str| options.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
     let cases: Vec<_> = project.cases.iter().filter(|case| chosen(&case.name)).collect();
-    let checks: Vec<_> = CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
+    let mut checks: Vec<_> = CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
     if let Some(filter) = &options.filter
         && cases.is_empty()
         && checks.is_empty()
@@ -75,6 +75,11 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     }
     if !checks.is_empty() {
         let ctx = Context::new(&probe, options.thoroughness, &costs);
+        let contracts = probe.contracts();
+        // If the filter matches only checks for another kind of plugin, report them as skipped.
+        if checks.iter().any(|check| check.is_listed_for(&contracts)) {
+            checks.retain(|check| check.is_listed_for(&contracts));
+        }
         for check in checks {
             let (outcome, elapsed) = probe::time(|| check.run(&ctx));
             let (status, says) = (outcome.status, outcome.says);

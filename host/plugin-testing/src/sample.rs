@@ -7,13 +7,14 @@ use haptic_model::{
     CONFIG_PATH, FilePath, FileSet,
     ports::{Contract, Now},
 };
-use haptic_plugin_host::{LoadedPlugin, ValidatorRequest};
+use haptic_plugin_host::{LoadedPlugin, ValidatorRequest, request::StartError};
 use haptic_protocol_v1::{Request, Subject};
 use serde_json::Value;
 
 use crate::{
     case::{Call, CaseKind, file},
     probe::{Base, Probe},
+    request::{Environment, Handler, RequestText},
 };
 
 /// A validator request, and the plugin loaded with the matching config.
@@ -34,13 +35,21 @@ pub(crate) struct FilterSample {
     pub(crate) call: Call,
 }
 
+/// The inputs of a request handler that accepts its config and settings.
+pub(crate) struct RequestSample {
+    pub(crate) name: String,
+    pub(crate) environment: Environment,
+    /// Never empty.
+    pub(crate) requests: Vec<haptic_request::Request>,
+}
+
 /// Collects the validator requests of all cases whose config the plugin accepts.
 pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
     let exported = probe.contracts();
     let mut samples = Vec::new();
     for case in &probe.project.cases {
         let Ok(contract) = case.contract(&exported) else { continue };
-        if contract == Contract::TemplateFilter {
+        if !contract.is_validator() {
             continue;
         }
         let mut add = |config: &Value, now, subject| {
@@ -63,9 +72,10 @@ pub(crate) fn samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<Sample> {
                     }
                 }
             }
+            CaseKind::Requests(_) => {}
         }
     }
-    for contract in exported.into_iter().filter(|contract| *contract != Contract::TemplateFilter) {
+    for contract in exported.into_iter().filter(|contract| contract.is_validator()) {
         if !samples.iter().any(|sample| sample.contract() == contract) {
             samples.push(plain(base, contract));
         }
@@ -97,6 +107,30 @@ pub(crate) fn filter_samples(probe: &Probe<'_>, base: &Base<'_>) -> Vec<FilterSa
         }
     }
     samples
+}
+
+/// Collects the cases that a request handler accepts, or else a generic one. Returns none for other plugins.
+pub(crate) fn request_samples(probe: &Probe<'_>, base: &Base<'_>) -> Result<Vec<RequestSample>, StartError> {
+    let mut samples = Vec::new();
+    if base.plugin.request_module().is_none() {
+        return Ok(samples);
+    }
+    for case in &probe.project.cases {
+        let CaseKind::Requests(document) = case.kind() else { continue };
+        let Ok((environment, requests)) = document.inputs(&probe.project.request) else { continue };
+        if !requests.is_empty() && Handler::start(&base.plugin, &environment).is_ok() {
+            samples.push(RequestSample { name: case.name.clone(), environment, requests });
+        }
+    }
+    if samples.is_empty() {
+        let grants = probe.project.request.grants.to_grants();
+        let environment = Environment { config: base.config.clone(), grants, ..Environment::default() };
+        Handler::start(&base.plugin, &environment)?;
+        let request = RequestText { url: "https://shop.example/".to_owned(), ..RequestText::default() };
+        let requests = vec![request.to_request().expect("the URL is valid")];
+        samples.push(RequestSample { name: "a generic request".to_owned(), environment, requests });
+    }
+    Ok(samples)
 }
 
 /// Selects the largest sample of each contract, because an empty one cannot be scaled up.

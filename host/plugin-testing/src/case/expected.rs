@@ -6,6 +6,27 @@ use haptic_protocol_v1::{Response, ResponseVerdict};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use crate::{case::requests::Rejection, request::DecisionText};
+
+/// A result that a case can expect.
+pub(super) trait Expectation: PartialEq {
+    fn lines(&self) -> Vec<String>;
+
+    /// Returns a line diff: `-` marks missing expected lines, `+` marks unexpected ones.
+    fn difference(&self, actual: &Self) -> Vec<String> {
+        let (expected, actual) = (self.lines(), actual.lines());
+        let missing = expected.iter().filter(|line| !actual.contains(line)).map(|line| format!("- {line}"));
+        let surplus = actual.iter().filter(|line| !expected.contains(line)).map(|line| format!("+ {line}"));
+        let mut lines: Vec<String> = missing.chain(surplus).collect();
+        if lines.is_empty() {
+            lines.push("the lines match, but their order or number differs:".to_owned());
+            lines.extend(expected.iter().map(|line| format!("- {line}")));
+            lines.extend(actual.iter().map(|line| format!("+ {line}")));
+        }
+        lines
+    }
+}
+
 /// Exactly one of: a report, a rejected config, a filter result, a rejected filter call, or a plugin error.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -101,21 +122,9 @@ impl Expected {
             }
         }
     }
+}
 
-    /// Returns a line diff: `-` marks missing expected lines, `+` marks unexpected ones.
-    pub(super) fn difference(&self, actual: &Self) -> Vec<String> {
-        let (expected, actual) = (self.lines(), actual.lines());
-        let missing = expected.iter().filter(|line| !actual.contains(line)).map(|line| format!("- {line}"));
-        let surplus = actual.iter().filter(|line| !expected.contains(line)).map(|line| format!("+ {line}"));
-        let mut lines: Vec<String> = missing.chain(surplus).collect();
-        if lines.is_empty() {
-            lines.push("the findings match, but their order or number differs:".to_owned());
-            lines.extend(expected.iter().map(|line| format!("- {line}")));
-            lines.extend(actual.iter().map(|line| format!("+ {line}")));
-        }
-        lines
-    }
-
+impl Expectation for Expected {
     fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if let Some(result) = self.result {
@@ -131,6 +140,18 @@ impl Expected {
         lines.extend(self.refused.iter().map(|message| format!("refused: {message}")));
         lines.extend(self.failed.iter().map(|message| format!("failed: {message}")));
         lines
+    }
+}
+
+impl Expectation for DecisionText {
+    fn lines(&self) -> Vec<String> {
+        DecisionText::lines(self)
+    }
+}
+
+impl Expectation for Rejection {
+    fn lines(&self) -> Vec<String> {
+        vec![format!("config rejected: {}", self.config_refused)]
     }
 }
 

@@ -1,14 +1,20 @@
 //! Runs a case in the Wasm host.
 
 use haptic_model::ports::{Contract, FilterCall, Now, PluginFailureKind};
-use haptic_plugin_host::{LoadErrorReason, LoadedPlugin};
+use haptic_plugin_host::{LoadErrorReason, LoadedPlugin, request::StartError};
 use haptic_protocol_v1::{Request, Response, Subject};
 use serde_json::Value;
 
 use crate::{
-    case::{Call, Case, CaseError, CaseKind, Document, Transcript, expected::Expected, write_text},
+    case::{
+        Call, Case, CaseError, CaseKind, Document, RequestDocument, Transcript,
+        expected::{Expectation, Expected},
+        requests::Rejection,
+        write_text,
+    },
     probe::{self, Probe},
     report::{CaseCost, CheckOutcome},
+    request::{Handled, Handler},
 };
 
 /// The result of running a case.
@@ -57,6 +63,13 @@ impl Case {
                 let mut transcript = transcript.clone();
                 exchanges(probe, &mut transcript, contract, &mut comparison, &mut cost);
                 transcript.to_text()
+            }
+            CaseKind::Requests(document) => {
+                let mut document = document.clone();
+                if let Err(reason) = requests(probe, &mut document, &mut comparison, &mut cost) {
+                    comparison.mismatches.push(reason);
+                }
+                serde_json::to_string_pretty(&document).expect("a parsed case serializes to JSON") + "\n"
             }
         };
         if expectations == Expectations::Write && comparison.mismatches.is_empty() {
@@ -122,6 +135,40 @@ fn calls(probe: &Probe<'_>, document: &mut Document, comparison: &mut Comparison
         };
         comparison.record(place, &mut call.expect, outcome);
     }
+}
+
+fn requests(
+    probe: &Probe<'_>,
+    document: &mut RequestDocument,
+    comparison: &mut Comparison,
+    cost: &mut Cost<'_>,
+) -> Result<(), String> {
+    let (environment, requests) = document.inputs(&probe.project.request)?;
+    let plugin = probe.base().map_err(|error| format!("the plugin failed to load: {}", error.reason))?.plugin;
+    let mut handler = match Handler::start(&plugin, &environment) {
+        Ok(handler) => handler,
+        Err(StartError::Settings(config_refused))
+            if document.expect.is_some() || comparison.expectations == Expectations::Write =>
+        {
+            comparison.record(String::new(), &mut document.expect, Ok(Rejection { config_refused }));
+            return Ok(());
+        }
+        Err(error) => return Err(error.to_string()),
+    };
+    if document.expect.take().is_some() && comparison.expectations == Expectations::Compare {
+        return Err("the case expects `config_refused`, but the plugin accepted its config and settings".to_owned());
+    }
+    for ((text, request), number) in document.requests.iter_mut().zip(&requests).zip(1..) {
+        let place = format!("request {number}: ");
+        let Handled { result, elapsed, unlisted_call } = handler.handle(request, probe.project.request.timeout());
+        cost.add(elapsed, handler.memory_bytes(), request.body.len() as u64);
+        if let Some(call) = unlisted_call {
+            return Err(format!("{place}the plugin sent `{call}`; add its response to `http` in the case"));
+        }
+        let decision = result.map_err(|kind| format!("{place}the plugin {kind}"))?;
+        comparison.record(place, &mut text.expect, Ok(decision));
+    }
+    Ok(())
 }
 
 fn exchanges(
@@ -194,7 +241,7 @@ impl JsonCall {
 // === impl Comparison ===
 
 impl Comparison {
-    fn record(&mut self, place: String, expect: &mut Option<Expected>, outcome: RequestOutcome) {
+    fn record<E: Expectation>(&mut self, place: String, expect: &mut Option<E>, outcome: Result<E, String>) {
         let actual = match outcome {
             Ok(actual) => actual,
             Err(reason) => return self.mismatches.push(format!("{place}{reason}")),

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::{checks::Context, report::CheckOutcome};
 
 /// A field name that no plugin uses.
-const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
+pub(super) const UNKNOWN: &str = "noSuchFieldInAnyPlugin";
 
 /// Maximum number of fields to test. Each is tested with every invalid value.
 const MAX_FIELDS: usize = 100;
@@ -68,13 +68,13 @@ pub(super) fn wrong_types(ctx: &Context<'_>) -> CheckOutcome {
 }
 
 /// Configs that a plugin should reject.
-struct InvalidConfigs {
-    variants: Vec<Value>,
+pub(super) struct InvalidConfigs {
+    pub(super) variants: Vec<Value>,
     skipped_fields: usize,
 }
 
 /// Generates non-object configs, then sets each field to a value of every type in the first config that contains it.
-fn invalid_configs(configs: &[Map<String, Value>]) -> InvalidConfigs {
+pub(super) fn invalid_configs(configs: &[Map<String, Value>]) -> InvalidConfigs {
     let mut variants = vec![json!([]), json!("text"), json!(1)];
     let mut fields = BTreeSet::new();
     for (config, field) in configs.iter().flat_map(|config| config.keys().map(move |field| (config, field))) {

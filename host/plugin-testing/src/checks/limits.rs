@@ -6,6 +6,7 @@ use haptic_model::ports::PluginFailureKind;
 use haptic_plugin_host::{Limits, ProbeResult};
 
 use crate::{
+    case::CaseKind,
     checks::{Context, fingerprint, first_of, mutate},
     probe,
     report::{CaseCost, CheckOutcome},
@@ -111,13 +112,18 @@ pub(super) fn cancellation(ctx: &Context<'_>) -> CheckOutcome {
 }
 
 pub(super) fn time(ctx: &Context<'_>) -> CheckOutcome {
-    let limit = ctx.probe.limits().timeout;
+    let project = ctx.probe.project;
+    let limit = |cost: &CaseCost| match project.cases.iter().find(|case| case.name == cost.case).map(crate::Case::kind)
+    {
+        Some(CaseKind::Requests(_)) => project.request.timeout(),
+        _ => project.limits.timeout,
+    };
     headroom(
         ctx,
         TIME_WARN_PERCENT,
         |cost| nanos(cost.elapsed),
-        nanos(limit),
-        |cost| format!("{} of {limit:?}", millis(cost.elapsed)),
+        |cost| nanos(limit(cost)),
+        |cost| format!("{} of {:?}", millis(cost.elapsed), limit(cost)),
     )
 }
 
@@ -127,7 +133,7 @@ pub(super) fn memory(ctx: &Context<'_>) -> CheckOutcome {
         ctx,
         MEMORY_WARN_PERCENT,
         |cost| cost.memory_bytes,
-        limit,
+        |_| limit,
         |cost| format!("{} of {} KiB", cost.memory_bytes >> 10, limit >> 10),
     )
 }
@@ -136,14 +142,15 @@ fn headroom(
     ctx: &Context<'_>,
     warn_percent: u64,
     of: impl Fn(&CaseCost) -> u64,
-    limit: u64,
+    limit: impl Fn(&CaseCost) -> u64,
     text: impl Fn(&CaseCost) -> String,
 ) -> CheckOutcome {
     let costs = costs(ctx);
-    let Some(peak) = costs.iter().max_by_key(|cost| of(cost)) else {
+    let percent = |cost: &CaseCost| of(cost).saturating_mul(100).checked_div(limit(cost)).unwrap_or(100);
+    let Some(peak) = costs.iter().max_by_key(|cost| (percent(cost), of(cost))) else {
         return CheckOutcome::skip("no case produced a result");
     };
-    let percent = of(peak).saturating_mul(100).checked_div(limit).unwrap_or(100);
+    let percent = percent(peak);
     let summary = format!("peak of {} ({percent} %) in case `{}`", text(peak), peak.case);
     if percent > 100 {
         return CheckOutcome::fail(format!("{summary}; raise the limit in plugin.yaml, or optimize the plugin"));

@@ -31,8 +31,8 @@ pub(super) fn imports(ctx: &Context<'_>) -> CheckOutcome {
     if !inspection.refused_imports.is_empty() {
         let names = inspection.refused_imports.join("`, `");
         return CheckOutcome::fail(format!(
-            "the plugin imports `{names}`, which is not allowed; use only `haptic:plugin/{{types,files,logging}}` \
-             and plain WASI"
+            "the plugin imports `{names}`, which is not allowed; use only `haptic:plugin/{{types,files,logging,secrets,\
+             http}}` and plain WASI"
         ));
     }
     match (inspection.pure, ctx.probe.project.purity) {
@@ -40,7 +40,8 @@ pub(super) fn imports(ctx: &Context<'_>) -> CheckOutcome {
             "the plugin imports only haptic:plugin/*, so it can be used where pure plugins are required",
         ),
         (false, Purity::Wasi) => CheckOutcome::pass(
-            "the plugin imports WASI, which the host only stubs; a config that requires pure plugins will reject it",
+            "the plugin imports WASI, which the host stubs unless it is granted; a config that requires pure plugins \
+             will reject it",
         ),
         (false, Purity::Pure) => {
             let wasi: Vec<_> = inspection.imports.iter().filter(|name| name.starts_with("wasi:")).collect();
@@ -59,10 +60,10 @@ pub(super) fn generation(ctx: &Context<'_>) -> CheckOutcome {
     match &inspection.generation {
         Some(generation) if generation.starts_with("1.") => CheckOutcome::pass(generation.clone()),
         Some(generation) => CheckOutcome::fail(format!(
-            "the plugin targets the unsupported generation {generation}; build it against wit/haptic-plugin-1.0.0"
+            "the plugin targets the unsupported generation {generation}; build it against wit/haptic-plugin-1.1.0"
         )),
         None => CheckOutcome::fail(
-            "the component exports no haptic:plugin contract; export a world from wit/haptic-plugin-1.0.0",
+            "the component exports no haptic:plugin contract; export a world from wit/haptic-plugin-1.1.0",
         ),
     }
 }

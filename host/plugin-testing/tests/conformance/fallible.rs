@@ -4,7 +4,10 @@ use std::fs;
 
 use haptic_plugin_testing::{CHECKS, Project, Report, Status, run, text};
 
-use crate::built::{TestProject, guest, only, quick, result_of};
+use crate::{
+    built::{TestProject, guest, only, quick, result_of},
+    requests,
+};
 
 /// Checks that no guest can fail, because the host prevents the fault. The host's tests or the checks' unit tests cover
 /// them.
@@ -76,6 +79,7 @@ fn each_bug_is_detected_by_its_check() {
 #[test]
 fn every_check_has_a_failing_guest_or_is_exempt() {
     let shown = BUGS.iter().map(|(_, check, ..)| *check).chain(["filter-arguments", "loads", "imports", "cases"]);
+    let shown = shown.chain(requests::BUGS.iter().map(|(_, check, ..)| *check));
     let mut covered: Vec<&str> = shown.chain(NOT_FAILABLE_BY_A_GUEST).collect();
     covered.sort_unstable();
     covered.dedup();

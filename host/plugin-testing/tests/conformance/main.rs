@@ -6,3 +6,4 @@ mod cases;
 mod fallible;
 mod first_party;
 mod outputs;
+mod requests;

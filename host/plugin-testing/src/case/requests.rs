@@ -1,0 +1,97 @@
+//! The case of a request handler: the settings and grants of one instance, and the requests that it gets in order.
+
+use std::collections::BTreeMap;
+
+use haptic_request::Request;
+use haptic_request_checks::http::is_allowed;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    manifest::{MANIFEST, ManifestGrants, ManifestRequest},
+    request::{CannedCall, Environment, RequestText},
+};
+
+/// A `case.json` with `requests` or `settings`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RequestDocument {
+    pub(super) description: String,
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub(super) config: Value,
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    settings: Value,
+    /// Replaces the project's grants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    grants: Option<ManifestGrants>,
+    /// The values by `NAME/KEY`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    secrets: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    http: Vec<CannedCall>,
+    #[serde(default)]
+    pub(super) requests: Vec<RequestText>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) expect: Option<Rejection>,
+}
+
+/// The expected error of `configure`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Rejection {
+    pub(super) config_refused: String,
+}
+
+// === impl RequestDocument ===
+
+impl RequestDocument {
+    pub(super) fn is_format_of(text: &str) -> bool {
+        let document: Value = serde_json::from_str(text).unwrap_or_default();
+        document.get("requests").or(document.get("settings")).is_some()
+    }
+
+    /// Validates what does not depend on the project.
+    pub(super) fn check(&self) -> Result<(), String> {
+        if let Some(call) = self.http.iter().find(|call| call.response.is_some() == call.error.is_some()) {
+            return Err(format!("the entry of `http` for {} must have either `response` or `error`", call.url));
+        }
+        self.plugin_requests().map(drop)
+    }
+
+    /// Returns what the plugin gets. Fails if the project's `request` would not let it have that in production.
+    pub(crate) fn inputs(&self, project: &ManifestRequest) -> Result<(Environment, Vec<Request>), String> {
+        let grants = self.grants.as_ref().unwrap_or(&project.grants);
+        let place =
+            if self.grants.is_some() { "of the case".to_owned() } else { format!("under `request` in {MANIFEST}") };
+        if let Some(name) = self.secrets.keys().find(|name| !grants.has_secret(name)) {
+            return Err(format!("`{name}` is not NAME/KEY of a granted Secret; add NAME to `grants.secrets` {place}"));
+        }
+        if let Some(CannedCall { url, .. }) = self.http.iter().find(|call| !is_allowed(&grants.urls, &call.url)) {
+            return Err(format!("{url} is not granted; add a prefix of it to `grants.urls` {place}"));
+        }
+        let mut requests = self.plugin_requests()?;
+        for request in &mut requests {
+            request.is_body_complete &= project.body_bytes > 0;
+        }
+        if let Some(Request { body, .. }) = requests.iter().find(|it| it.body.len() > project.body_bytes as usize) {
+            return Err(format!(
+                "a body has {} bytes, but the plugin reads {}; raise `request.bodyBytes` in {MANIFEST}",
+                body.len(),
+                project.body_bytes
+            ));
+        }
+        let environment = Environment {
+            config: self.config.clone(),
+            settings: self.settings.clone(),
+            grants: grants.to_grants(),
+            secrets: self.secrets.clone(),
+            http: self.http.clone(),
+        };
+        Ok((environment, requests))
+    }
+
+    fn plugin_requests(&self) -> Result<Vec<Request>, String> {
+        let requests = self.requests.iter().zip(1..);
+        requests.map(|(text, number)| text.to_request().map_err(|error| format!("request {number}: {error}"))).collect()
+    }
+}

@@ -1,0 +1,152 @@
+//! Unusual requests that HAProxy can pass to a plugin, and failures of what the plugin depends on.
+
+use std::{net::Ipv6Addr, sync::Arc};
+
+use haptic_request::Request;
+use serde_json::{Map, json};
+
+use crate::{
+    checks::filled,
+    request::{Environment, ResponseText},
+};
+
+/// About half of what fits into HAProxy's default buffer.
+const LONG_BYTES: usize = 8000;
+
+/// HAProxy's default limit.
+const MAX_HEADERS: usize = 101;
+
+/// A list of changed copies of a value, each with a description that continues a sentence.
+struct Variants<'a, T> {
+    original: &'a T,
+    list: Vec<(String, T)>,
+}
+
+pub(super) fn targets(request: &Request) -> Vec<(String, Request)> {
+    let mut variants = Variants::of(request);
+    for method in ["HEAD", "OPTIONS", "PROPFIND"] {
+        variants.add(format!("with the method {method}"), |it| method.clone_into(&mut it.method));
+    }
+    for target in ["/", "*", "//", "/?", "/a/../..", "/ü"] {
+        variants.add(format!("with the target {target}"), |it| target.clone_into(&mut it.target));
+    }
+    for suffix in ["%", "%zz", "%00", "%ff%fe", "%0d%0a", "?&=&&a", "?a=1&a=2", ";a"] {
+        variants.add(format!("with {suffix} after its target"), |it| it.target.push_str(suffix));
+    }
+    variants.add("with a long target", |it| it.target.push_str(&"/a".repeat(LONG_BYTES / 2)));
+    for authority in ["", "[::1]:8080", "SHOP.EXAMPLE."] {
+        variants.add(format!("with the host {authority:?}"), |it| {
+            authority.clone_into(&mut it.authority);
+            it.headers[0].1 = authority.into();
+        });
+    }
+    variants.add("from an IPv6 client", |it| it.client = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1).into());
+    variants.add("on a route without a name", |it| it.route.clear());
+    variants.list
+}
+
+pub(super) fn headers(request: &Request) -> Vec<(String, Request)> {
+    let values: [(&str, &[u8]); 7] = [
+        ("empty", b""),
+        ("not UTF-8", b"\xff\xfe"),
+        ("not ASCII", "ü²".as_bytes()),
+        ("with control characters", b"a\x01\t\x7fb"),
+        ("of separators", b"\",;= ,;=\\"),
+        ("a negative number", b"-1"),
+        ("very long", &[b'9'; LONG_BYTES]),
+    ];
+    let mut variants = Variants::of(request);
+    // The first header is `host`.
+    for (index, (name, value)) in request.headers.iter().enumerate().skip(1) {
+        variants.add(format!("without `{name}`"), |it| drop(it.headers.remove(index)));
+        variants.add(format!("with `{name}` twice"), |it| it.headers.push((name.clone(), value.clone())));
+        variants.add(format!("with `{name}` cut in half"), |it| it.headers[index].1.truncate(value.len() / 2));
+        for (description, value) in values {
+            variants.add(format!("with `{name}` {description}"), |it| it.headers[index].1 = value.to_vec());
+        }
+    }
+    for (description, value) in values {
+        variants.add(format!("with another header {description}"), |it| {
+            it.headers.push(("x-other".to_owned(), value.to_vec()));
+        });
+    }
+    variants.add("with many headers", |it| {
+        it.headers.extend((it.headers.len()..MAX_HEADERS).map(|number| (format!("x-{number}"), b"a".to_vec())));
+    });
+    variants.list
+}
+
+pub(super) fn bodies(request: &Request, limit: usize) -> Vec<(String, Request)> {
+    let mut variants = Variants::of(request);
+    let bodies = [
+        ("an empty body", Vec::new()),
+        ("its body cut in half", request.body[..request.body.len() / 2].to_vec()),
+        ("a body of all byte values", (0..=u8::MAX).take(limit).collect()),
+        ("a body of opening brackets", vec![b'['; limit]),
+        ("its body repeated to the limit", filled(&request.body, limit)),
+    ];
+    for (description, body) in bodies {
+        for (is_complete, suffix) in [(true, ""), (false, " that is incomplete")] {
+            variants.add(format!("with {description}{suffix}"), |it| {
+                (it.body, it.is_body_complete) = (body.clone(), is_complete);
+            });
+        }
+    }
+    variants.list
+}
+
+pub(super) fn claims(request: &Request) -> Vec<(String, Request)> {
+    let mut variants = Variants::of(request);
+    variants.add("without claims", |it| it.claims = None);
+    variants.add("with empty claims", |it| it.claims = Some(Arc::default()));
+    let claims = request.claims.as_deref().cloned().unwrap_or_else(|| Map::from_iter([("sub".to_owned(), json!("a"))]));
+    for name in claims.keys() {
+        for value in [json!(null), json!(-1), json!(""), json!("a\r\nü"), json!([1]), json!({})] {
+            variants.add(format!("with the claim `{name}` set to {value}"), |it| {
+                let mut claims = claims.clone();
+                claims.insert(name.clone(), value.clone());
+                it.claims = Some(Arc::new(claims));
+            });
+        }
+    }
+    variants.list
+}
+
+pub(super) fn environments(environment: &Environment) -> Vec<(String, Environment)> {
+    let mut variants = Variants::of(environment);
+    for name in environment.secrets.keys() {
+        variants.add(format!("without the Secret `{name}`"), |it| drop(it.secrets.remove(name)));
+        variants.add(format!("with the Secret `{name}` empty"), |it| {
+            it.secrets.insert(name.clone(), String::new());
+        });
+    }
+    for (index, call) in environment.http.iter().enumerate() {
+        variants.add(format!("with {} unreachable", call.url), |it| {
+            (it.http[index].response, it.http[index].error) = (None, Some("connection refused".to_owned()));
+        });
+        variants.add(format!("with an error page from {}", call.url), |it| {
+            let page = ResponseText { status: 502, headers: Vec::new(), body: "<h1>Bad Gateway</h1>".to_owned() };
+            it.http[index].response = Some(page);
+        });
+        if let Some(response) = call.response.as_ref().filter(|response| !response.body.is_empty()) {
+            variants.add(format!("with an empty body from {}", call.url), |it| {
+                it.http[index].response = Some(ResponseText { body: String::new(), ..response.clone() });
+            });
+        }
+    }
+    variants.list
+}
+
+// === impl Variants ===
+
+impl<'a, T: Clone> Variants<'a, T> {
+    fn of(original: &'a T) -> Self {
+        Self { original, list: Vec::new() }
+    }
+
+    fn add(&mut self, description: impl Into<String>, change: impl FnOnce(&mut T)) {
+        let mut variant = self.original.clone();
+        change(&mut variant);
+        self.list.push((description.into(), variant));
+    }
+}

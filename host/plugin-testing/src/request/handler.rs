@@ -1,0 +1,95 @@
+//! Calls the request handler under test.
+
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use haptic_model::ports::PluginFailureKind;
+use haptic_plugin_host::{
+    GUARANTEED_CPU_DIVISOR, LoadedPlugin,
+    request::{InstanceOptions, RequestInstance, StartError},
+    thread_cpu_time,
+};
+use haptic_request::{Grants, Request};
+use serde_json::Value;
+
+use crate::request::{CannedCall, DecisionText, canned::CannedHttp};
+
+/// Everything that an instance gets besides its requests.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Environment {
+    pub(crate) config: Value,
+    pub(crate) settings: Value,
+    pub(crate) grants: Grants,
+    pub(crate) secrets: BTreeMap<String, String>,
+    pub(crate) http: Vec<CannedCall>,
+}
+
+/// One configured instance.
+pub(crate) struct Handler {
+    instance: RequestInstance,
+    http: Arc<CannedHttp>,
+}
+
+/// The result of one request.
+pub(crate) struct Handled {
+    /// The error is a failure that a case cannot expect, such as a trap.
+    pub(crate) result: Result<DecisionText, PluginFailureKind>,
+    /// Excludes the wait for a CPU.
+    pub(crate) elapsed: Duration,
+    /// An HTTP call that has no canned result, as `METHOD URL`.
+    pub(crate) unlisted_call: Option<String>,
+}
+
+// === impl Handler ===
+
+impl Handler {
+    /// Creates and configures an instance under the plugin's limits. The plugin must export a request handler.
+    pub(crate) fn start(plugin: &LoadedPlugin, environment: &Environment) -> Result<Self, StartError> {
+        let module = plugin.request_module().expect("the plugin exports a request handler");
+        let http = Arc::new(CannedHttp::new(environment.http.clone()));
+        let mut options = InstanceOptions::new(Arc::clone(plugin.name()));
+        options.config = environment.config.to_string();
+        options.settings = environment.settings.to_string();
+        options.secrets = Arc::new(environment.secrets.clone());
+        options.grants = environment.grants.clone();
+        options.memory_bytes = plugin.limits().memory_bytes;
+        options.http = http.clone();
+        let timeout = plugin.limits().timeout;
+        let (started, cpu_time) = with_cpu_time(timeout, |deadline| module.instantiate(options, deadline));
+        if cpu_time > timeout {
+            return Err(StartError::Failed(timed_out(timeout)));
+        }
+        Ok(Self { instance: started?, http })
+    }
+
+    /// Handles a request. Only CPU time counts against `timeout`, so a busy machine does not change the result.
+    pub(crate) fn handle(&mut self, request: &Request, timeout: Duration) -> Handled {
+        let ((result, wall_time), cpu_time) =
+            with_cpu_time(timeout, |deadline| crate::probe::time(|| self.instance.handle(request, deadline)));
+        let result = match result {
+            _ if cpu_time > timeout => Err(timed_out(timeout)),
+            Ok(decision) => Ok(DecisionText::from(&decision)),
+            Err(PluginFailureKind::Reported { message }) => Ok(DecisionText::Failed(message)),
+            Err(kind) => Err(kind),
+        };
+        Handled { result, elapsed: wall_time.min(cpu_time), unlisted_call: self.http.unlisted.lock().take() }
+    }
+
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.instance.memory_bytes()
+    }
+}
+
+/// Runs `call` with a deadline that guarantees it more than `timeout` of CPU time, and returns the time it used.
+fn with_cpu_time<T>(timeout: Duration, call: impl FnOnce(Instant) -> T) -> (T, Duration) {
+    let before = thread_cpu_time();
+    let result = call(Instant::now() + timeout.saturating_mul(GUARANTEED_CPU_DIVISOR + 1));
+    (result, thread_cpu_time().saturating_sub(before))
+}
+
+fn timed_out(timeout: Duration) -> PluginFailureKind {
+    PluginFailureKind::Timeout { limit_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX) }
+}
