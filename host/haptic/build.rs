@@ -12,8 +12,14 @@ use std::{
 };
 
 /// The sources of `haptic plugin new`, relative to the repository root.
-const AUTHORING: [&str; 5] =
-    ["sdk/Cargo.toml", "sdk/Cargo.lock", "sdk/src", "sdk/templates", "wit/haptic-plugin-1.0.0"];
+const AUTHORING: [&str; 6] = [
+    "sdk/Cargo.toml",
+    "sdk/Cargo.lock",
+    "sdk/src",
+    "sdk/templates",
+    "wit/haptic-plugin-1.0.0",
+    "wit/haptic-plugin-1.1.0",
+];
 
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));

@@ -29,7 +29,7 @@ pub(crate) enum PluginCommand {
     Build(build::BuildOptions),
     /// Show a component's contracts, imports, generation and digest
     Inspect(inspect::InspectOptions),
-    /// Try a plugin on files, or call one of its filters, without writing a test case
+    /// Try a plugin on files or on a request, or call one of its filters, without writing a test case
     Run(Box<run::RunOptions>),
     /// Run a plugin's test cases and the conformance checks
     Test(test::TestOptions),

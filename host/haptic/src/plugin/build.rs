@@ -12,7 +12,7 @@ use std::{
     process::ExitCode,
 };
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use haptic_api::PluginModule;
 use haptic_plugin_testing::manifest::{Language, MANIFEST, Manifest};
@@ -61,11 +61,19 @@ impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let Project { dir, manifest } = Project::open(&self.dir)?;
         let pure = self.pure || manifest.pure;
+        let grants = manifest.request.clone().unwrap_or_default().grants;
+        if grants.clock || grants.random {
+            ensure!(
+                manifest.language != Language::Python,
+                "Python plugins have no clock and no random numbers; remove these grants from {MANIFEST}"
+            );
+            ensure!(!pure, "the grants `clock` and `random` need WASI; set `pure: false` in {MANIFEST}");
+        }
         let outcome = match manifest.language {
             Language::Rust => rust::build(&dir, pure)?,
             Language::Python => python::build(&dir, &tools()?)?,
             Language::Go => go::build(&dir)?,
-            Language::JavaScript => javascript::build(&dir, &tools()?)?,
+            Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
         };
         let BuildOutcome::Built(bytes) = outcome else {
             output::print_error(&format!("error: failed to build {}; see the errors above", manifest.name));

@@ -48,6 +48,8 @@ pub(crate) enum NewContract {
     RenderedOutput,
     /// Provide template filters
     Filters,
+    /// Decide on the HTTP requests of the routes that select the plugin
+    Request,
 }
 
 /// Package names that cargo rejects, or that would shadow a dependency of the plugin.

@@ -1,6 +1,7 @@
-//! `haptic plugin run`, which tries a plugin on files or on one filter call.
+//! `haptic plugin run`, which tries a plugin on files, on one request or on one filter call.
 
 mod filter;
+mod request;
 mod validator;
 
 use std::{path::PathBuf, process::ExitCode};
@@ -11,7 +12,10 @@ use haptic_model::{
     ports::{FailurePolicy, Now, PluginFailure, PluginFailureKind},
 };
 use haptic_plugin_host::{PluginSettings, Purity};
-use haptic_plugin_testing::manifest::ManifestLimits;
+use haptic_plugin_testing::{
+    manifest::{ManifestLimits, ManifestRequest},
+    request::DecisionText,
+};
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -31,7 +35,8 @@ const LOG_FILTER: &str = "warn,haptic_plugin_host::call=debug,haptic_plugin_host
 const EXAMPLES: &str = "Examples:
   haptic plugin run error-file general/503.http
   haptic plugin run . haproxy.cfg --data maps/host.map
-  haptic plugin run dist/my-filters.wasm --filter shorten --value 'Some text' --arg 4";
+  haptic plugin run dist/my-filters.wasm --filter shorten --value 'Some text' --arg 4
+  haptic plugin run . --request https://shop.example/cart --header 'x-client-version: 3'";
 
 #[derive(Args, Debug)]
 #[command(after_help = format!("{EXAMPLES}\n\n{}", login::HELP))]
@@ -39,7 +44,7 @@ pub(crate) struct RunOptions {
     /// Project directory, component file (.wasm), name of a built-in plugin, or OCI reference
     plugin: String,
     /// Files to validate, each in its own call; `-` reads standard input
-    #[arg(value_name = "FILE", required_unless_present = "filter", conflicts_with = "filter")]
+    #[arg(value_name = "FILE", required_unless_present_any = ["filter", "request"], conflicts_with = "filter")]
     files: Vec<PathBuf>,
     /// Another rendered file that the validator may read; can be repeated
     #[arg(long, value_name = "FILE", conflicts_with = "filter")]
@@ -56,6 +61,8 @@ pub(crate) struct RunOptions {
     now: Option<u64>,
     #[command(flatten)]
     call: filter::CallOptions,
+    #[command(flatten)]
+    http: request::RequestOptions,
     /// Plugin config as JSON, or @FILE to read it from a file [default: the project's, or {}]
     #[arg(long, value_name = "JSON|@FILE", value_parser = serve::config)]
     config: Option<Map<String, Value>>,
@@ -74,7 +81,9 @@ struct CallOutcome {
     findings: Vec<Finding>,
     /// The filter's result.
     value: Option<Value>,
-    /// One line per validated file.
+    /// The request handler's result.
+    decision: Option<DecisionText>,
+    /// One line per validated file, or the decision as text.
     summary: String,
 }
 
@@ -84,13 +93,21 @@ impl RunOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
         logging::start_with_default(LogFormat::Text, LOG_FILTER);
         let Module { name, bytes, origin } = Module::open(&self.plugin, &self.verification).await?;
+        let request = match &origin {
+            Origin::Project(manifest) => manifest.request.clone().unwrap_or_default(),
+            _ => ManifestRequest::without_project(),
+        };
         let settings = self.settings(origin);
         let plugin = match plugin::host()?.load(&name, &bytes, None, &settings) {
             Ok(plugin) => plugin,
             Err(error) => return Ok(fail_with(&error.to_string())),
         };
-        let CallOutcome { findings, value, summary } = if let Some(filter) = &self.call.filter {
+        let CallOutcome { findings, value, decision, summary } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
+        } else if let Some(url) = &self.http.request {
+            let timeout = self.limits.and_then(|limits| limits.timeout).or(request.timeout);
+            // The handler's HTTP calls block on this runtime.
+            tokio::task::block_in_place(|| self.http.run(&plugin, url, &ManifestRequest { timeout, ..request }))?
         } else {
             let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };
             inputs.validate(&plugin, self.contract, self.now.map_or_else(serve::wall_clock, Now))?
@@ -105,6 +122,9 @@ impl RunOptions {
                 let mut report = json!({ "passed": passed, "findings": findings });
                 if let Some(value) = value {
                     report["value"] = value;
+                }
+                if let Some(decision) = decision {
+                    report["decision"] = json!(decision);
                 }
                 output::print(&format!("{report:#}\n"));
             }

@@ -128,13 +128,16 @@ impl ServeOptions {
 fn served(plugin: &LoadedPlugin, requested: Option<ValidatorContract>) -> anyhow::Result<Contract> {
     let name = plugin.name();
     let mut validators = plugin.contracts();
-    validators.retain(|contract| *contract != Contract::TemplateFilter);
+    validators.retain(|contract| contract.is_validator());
     if let Some(requested) = requested.map(Contract::from) {
         ensure!(validators.contains(&requested), "plugin `{name}` exports no {requested}; see `haptic plugin inspect`");
         return Ok(requested);
     }
     match validators[..] {
         [one] => Ok(one),
+        [] if plugin.request_module().is_some() => {
+            bail!("plugin `{name}` is a request handler, but protocol v1 requires a validator")
+        }
         [] => bail!("plugin `{name}` exports only template filters, but protocol v1 requires a validator"),
         _ => bail!("plugin `{name}` exports both validator contracts; select one with --contract"),
     }

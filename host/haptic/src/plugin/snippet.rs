@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule};
 use haptic_model::ports::Contract;
 use haptic_plugin_host::Inspection;
-use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits};
+use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits, ManifestRequest};
 
 /// A component and the source from which the controller loads it.
 pub(crate) struct Snippet<'a> {
@@ -25,6 +25,7 @@ pub(crate) fn default_manifest(name: String) -> Manifest {
         config: serde_json::Map::new(),
         limits: ManifestLimits::default(),
         pure: false,
+        request: None,
     }
 }
 
@@ -51,6 +52,7 @@ impl Snippet<'_> {
                 }
                 Contract::RenderedOutput => writeln!(text, "#   validators: [{{plugin: {quoted}}}]"),
                 Contract::TemplateFilter => writeln!(text, "#   and in a template: {{{{ value | filter_name }}}}"),
+                Contract::Request => writeln!(text, "#   and in a RoutePolicy: plugins: [{{name: {quoted}}}]"),
             };
         }
         let default = PluginLimits::default();
@@ -59,6 +61,8 @@ impl Snippet<'_> {
             memory: manifest.limits.memory.unwrap_or(default.memory),
             output_bytes: manifest.limits.output_bytes.unwrap_or(default.output_bytes),
         };
+        let is_handler = inspection.contracts.contains(&Contract::Request);
+        let request = is_handler.then(|| manifest.request.as_ref().map(ManifestRequest::to_spec).unwrap_or_default());
         let spec = HAProxyPluginSpec {
             module,
             sha256: Some(inspection.sha256.to_string()),
@@ -66,6 +70,7 @@ impl Snippet<'_> {
             config: manifest.config.clone(),
             limits,
             pure: manifest.pure,
+            request,
             ..HAProxyPluginSpec::default()
         };
         let object = haptic_api::yaml::write(&HAProxyPlugin::new(name, spec)).context("writing the manifest")?;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
+use haptic_plugin_testing::manifest::ManifestGrants;
 
 use crate::{
     output,
@@ -31,7 +32,7 @@ const NO_PACKAGE: &str = "see the npm output above, check access to the package 
 const BROKEN: &str = "see the node output above and try again, with another Node.js version if it keeps failing";
 
 /// Builds `src/component.js` and its imports for the world in the project's `wit/`.
-pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome> {
+pub(super) fn build(project: &Path, tools: &Path, grants: &ManifestGrants) -> anyhow::Result<BuildOutcome> {
     for part in ["src/component.js", "wit/world.wit"] {
         if !project.join(part).is_file() {
             bail!("{} has no {part}; run `haptic plugin new` to see the expected layout", project.display());
@@ -46,6 +47,7 @@ pub(super) fn build(project: &Path, tools: &Path) -> anyhow::Result<BuildOutcome
     let mut node = Command::new("node");
     node.arg(installed.join("componentize.js")).arg(scratch.path().join("src/component.js"));
     node.arg(scratch.path().join("wit")).arg(&module).current_dir(scratch.path());
+    node.args(grants.clock.then_some("clocks")).args(grants.random.then_some("random"));
     // componentize-js also writes diagnostics to stdout, so print them on failure.
     let built = tool::run(&mut node, NO_NODE)?;
     if !built.status.success() {

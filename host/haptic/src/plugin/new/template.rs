@@ -26,7 +26,6 @@ pub(crate) struct ProjectFile {
 const SDK_IN_REPOSITORY: &str = r#"path = "../../..""#;
 const SDK_IN_PROJECT: &str = r#"path = "vendor/haptic-plugin-sdk""#;
 const OUR_LICENCE: &str = "license = \"Apache-2.0\"\n";
-const WIT: &str = "wit/haptic-plugin-1.0.0/";
 
 // === impl Template ===
 
@@ -38,19 +37,17 @@ impl Template<'_> {
 
     /// Maps an embedded file to a project file. Returns `None` if this project does not need it.
     fn part(self, source: &str, content: &[u8]) -> Option<ProjectFile> {
-        if let Some(relative) = source.strip_prefix(WIT) {
+        if let Some(relative) = source.strip_prefix("wit/") {
             let dir = if self.language == NewLanguage::Rust { "vendor/wit" } else { "wit/deps" };
-            return Some(ProjectFile {
-                path: format!("{dir}/haptic-plugin-1.0.0/{relative}"),
-                content: content.to_owned(),
-            });
+            let is_used = relative.starts_with(self.generation());
+            return is_used.then(|| ProjectFile { path: format!("{dir}/{relative}"), content: content.to_owned() });
         }
         if let Some(relative) = source.strip_prefix("sdk/templates/") {
             let relative = relative.strip_prefix(self.language.dir())?;
-            let relative = ["/common/", "/"].iter().find_map(|dir| match *dir {
-                "/" => relative.strip_prefix('/')?.strip_prefix(self.contract.dir())?.strip_prefix('/'),
-                common => relative.strip_prefix(common),
-            })?;
+            let (dir, relative) = relative.strip_prefix('/')?.split_once('/')?;
+            if dir != self.contract.dir() && (dir != "common" || self.replaces_common(relative)) {
+                return None;
+            }
             return Some(ProjectFile {
                 path: relative.replace("gitignore", ".gitignore"),
                 content: self.substitute(relative, content),
@@ -68,6 +65,20 @@ impl Template<'_> {
                 content: vendored(relative, content),
             },
         })
+    }
+
+    /// Returns the directory of the WIT version that the template or its SDK is written against.
+    fn generation(self) -> &'static str {
+        match (self.language, self.contract) {
+            (NewLanguage::Rust, _) | (_, NewContract::Request) => "haptic-plugin-1.1.0",
+            _ => "haptic-plugin-1.0.0",
+        }
+    }
+
+    /// Returns whether the contract's template has its own version of a file in `common/`.
+    fn replaces_common(self, path: &str) -> bool {
+        let own = format!("sdk/templates/{}/{}/{path}", self.language.dir(), self.contract.dir());
+        AUTHORING.iter().any(|(source, _)| *source == own)
     }
 
     /// Substitutes the project's name into a template file.
@@ -120,6 +131,7 @@ impl NewContract {
             Self::AuxiliaryFile => "auxiliary-file",
             Self::RenderedOutput => "rendered-output",
             Self::Filters => "filters",
+            Self::Request => "request",
         }
     }
 }
@@ -135,7 +147,7 @@ mod tests {
     fn every() -> impl Iterator<Item = Template<'static>> {
         [NewLanguage::Rust, NewLanguage::Python, NewLanguage::JavaScript, NewLanguage::Go].into_iter().flat_map(
             |language| {
-                [NewContract::AuxiliaryFile, NewContract::RenderedOutput, NewContract::Filters]
+                [NewContract::AuxiliaryFile, NewContract::RenderedOutput, NewContract::Filters, NewContract::Request]
                     .map(|contract| Template { name: "my-check", language, contract })
             },
         )
@@ -170,7 +182,7 @@ mod tests {
         for template in every() {
             let parts = template.parts();
             let count = |ends: &str| parts.iter().filter(|part| part.path.ends_with(ends)).count();
-            assert_eq!(count("haptic-plugin-1.0.0/types.wit"), 1, "{template:?}");
+            assert_eq!(count("/types.wit"), 1, "{template:?}");
             let rust = usize::from(template.language == NewLanguage::Rust);
             assert_eq!(count("vendor/haptic-plugin-sdk/src/lib.rs"), rust, "{template:?}");
             assert_eq!(count("Cargo.lock"), rust, "{template:?}");

@@ -139,8 +139,11 @@ fn by_path<'a>(input: &'a Input, data: &'a [Input]) -> anyhow::Result<BTreeMap<&
 fn contract(plugin: &LoadedPlugin, requested: Option<ValidatorContract>, file: &Path) -> anyhow::Result<Contract> {
     let name = plugin.name();
     let mut validators = plugin.contracts();
-    validators.retain(|contract| *contract != Contract::TemplateFilter);
+    validators.retain(|contract| contract.is_validator());
     match (requested.map(Contract::from), &validators[..]) {
+        (_, []) if plugin.request_module().is_some() => {
+            bail!("plugin `{name}` exports no validator; send it a request with --request URL")
+        }
         (_, []) => bail!("plugin `{name}` exports only template filters; call one with --filter NAME --value JSON"),
         (Some(requested), _) if validators.contains(&requested) => Ok(requested),
         (Some(requested), _) => bail!("plugin `{name}` exports no {requested}; remove --contract"),

@@ -139,7 +139,7 @@ export function options(config, defaults) {
   for (const [name, value] of Object.entries(config)) {
     if (!Object.hasOwn(defaults, name)) {
       const known = Object.keys(defaults).map((known) => `\`${known}\``);
-      const expected = known.length === 1 ? known[0] : `one of ${known.join(', ')}`;
+      const expected = known.length > 1 ? `one of ${known.join(', ')}` : (known[0] ?? 'no fields');
       throw new ConfigError(`unknown field \`${name}\`, expected ${expected}`);
     }
     if (kind(value) !== kind(defaults[name])) {

@@ -175,7 +175,7 @@ def options(config: Any, **defaults: Any) -> SimpleNamespace:
     for name, value in config.items():
         if name not in defaults:
             known = [f"`{known}`" for known in defaults]
-            expected = known[0] if len(known) == 1 else f"one of {', '.join(known)}"
+            expected = f"one of {', '.join(known)}" if len(known) > 1 else known[0] if known else "no fields"
             raise ConfigError(f"unknown field `{name}`, expected {expected}")
         if type(value) is not type(defaults[name]):
             raise ConfigError(f"`{name}` must have the same type as {json.dumps(defaults[name])}, got {json.dumps(value)}")

@@ -1,18 +1,18 @@
 // Builds a Wasm component from a JavaScript project.
-// usage: node componentize.js SOURCE WIT OUTPUT
+// usage: node componentize.js SOURCE WIT OUTPUT [FEATURE...]
 
 import { writeFile } from 'node:fs/promises';
 
 import { componentize } from '@bytecodealliance/componentize-js';
 
-const [sourcePath, witPath, output] = process.argv.slice(2);
+const [sourcePath, witPath, output, ...features] = process.argv.slice(2);
 try {
   const { component } = await componentize({
     sourcePath,
     witPath,
     worldName: 'component',
-    // Disable all of the engine's WASI features, so that the component imports only haptic's interfaces.
-    disableFeatures: ['stdio', 'random', 'clocks', 'http', 'fetch-event'],
+    // Without any of the engine's WASI features, the component imports only haptic's interfaces.
+    disableFeatures: ['stdio', 'random', 'clocks', 'http', 'fetch-event'].filter((it) => !features.includes(it)),
   });
   await writeFile(output, component);
 } catch (error) {

@@ -1,0 +1,75 @@
+// Requests, decisions, Secrets and HTTP calls of a request handler.
+//
+// This module does not depend on WebAssembly, so a plugin can be tested natively. See tests/.
+// Header values and bodies arrive as Uint8Arrays. You can pass them as strings or as Uint8Arrays.
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** The source of Secrets and HTTP responses. component.js or a test sets its functions `secret` and `send`. */
+export const host = {};
+
+/**
+ * A request as the client sent it, with the header edits of the route's earlier checks.
+ *
+ * It has `method`, `scheme`, `authority`, `target` (the path and the query, still percent-encoded), `headers` (pairs of
+ * a lower-case name and a value), `client`, `route`, `body`, `bodyComplete` and, after `jwt` or `oidc`, `claims`.
+ */
+export class Request {
+  constructor(fields) {
+    Object.assign(this, fields);
+  }
+
+  /** Returns a header's value as a string, or undefined if it is missing, repeated or not UTF-8. */
+  header(name) {
+    const fields = this.headers.filter(([other]) => other === name.toLowerCase());
+    try {
+      return fields.length === 1 ? decoder.decode(fields[0][1]) : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/** Returns the decision that the request continues, with these edits of its headers and of the response's. */
+export function proceed({ request = [], response = [] } = {}) {
+  return { tag: 'continue', val: { request, response } };
+}
+
+/** Returns the decision that the client gets this response. `headers` are pairs of a name and a value. */
+export function respond(status, { headers = [], body = '' } = {}) {
+  return { tag: 'respond', val: { status, headers: headers.map(field), body: bytes(body) } };
+}
+
+/** Returns the edit that replaces all header fields of the name. */
+export function set(name, value) {
+  return { tag: 'set', val: field([name, value]) };
+}
+
+/** Returns the edit that adds a header field, and keeps the others of the name. */
+export function add(name, value) {
+  return { tag: 'add', val: field([name, value]) };
+}
+
+/** Returns the edit that removes all header fields of the name. */
+export function remove(name) {
+  return { tag: 'remove', val: name.toLowerCase() };
+}
+
+/** Returns the value `NAME/KEY` of a granted Secret as a Uint8Array, or undefined. It works only in `handle`. */
+export function secret(name) {
+  return host.secret(name);
+}
+
+/** Requests a granted URL, and returns `{status, headers, body}` or throws a `PluginError`. It works only in `handle`. */
+export function send(method, url, { headers = [], body = '' } = {}) {
+  return host.send(method, url, headers.map(field), bytes(body));
+}
+
+function field([name, value]) {
+  return [name.toLowerCase(), bytes(value)];
+}
+
+function bytes(value) {
+  return value instanceof Uint8Array ? value : encoder.encode(String(value));
+}

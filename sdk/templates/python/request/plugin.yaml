@@ -1,0 +1,18 @@
+# Project settings for `haptic plugin build`, `run`, `test`, `bench` and `push`.
+name: example-plugin
+language: python
+# The component that `build` writes.
+module: dist/example-plugin.wasm
+# The operator's config. A policy's settings are separate.
+config: {}
+# The time to start an instance, and its memory, as in an HAProxyPlugin.
+limits:
+  timeout: 5s
+  memory: 128Mi
+# The component imports only haptic's own interfaces.
+pure: true
+# The time per request and what the plugin may use, as in an HAProxyPlugin.
+request:
+  timeout: 100ms
+  bodyBytes: 0
+  grants: {}
