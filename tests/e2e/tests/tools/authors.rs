@@ -2,7 +2,6 @@
 //! every template in every language, and the commands' errors.
 
 mod go;
-mod guide;
 mod panics;
 mod pull;
 
@@ -14,9 +13,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use guide::Guide;
 use haptic_e2e::{
-    CommandOutput, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
+    CommandOutput, Guide, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
     stop_processes_of,
 };
 use sha2::{Digest, Sha256};

@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 /// The code blocks of a guide.
-pub(crate) struct Guide {
+pub struct Guide {
     path: PathBuf,
     steps: Vec<Step>,
 }
@@ -27,9 +27,16 @@ struct Step {
 const MARK: &str = "==> step";
 
 impl Guide {
-    /// Parses a guide. A `text` block is the expected output of the preceding `sh` block.
-    pub(crate) fn read(path: &Path) -> Result<Self> {
+    /// Reads a whole guide.
+    pub fn read(path: &Path) -> Result<Self> {
         let text = fs::read_to_string(path).with_context(|| format!("read {}", path.display()))?;
+        let guide = Self::parse(path, &text)?;
+        ensure!(guide.steps.len() > 5, "{} has only {} command blocks", path.display(), guide.steps.len());
+        Ok(guide)
+    }
+
+    /// Parses a guide or a part of one. A `text` block is the expected output of the preceding `sh` block.
+    pub fn parse(path: &Path, text: &str) -> Result<Self> {
         let mut steps: Vec<Step> = Vec::new();
         let mut lines = text.lines().enumerate();
         while let Some((number, line)) = lines.next() {
@@ -46,13 +53,12 @@ impl Guide {
                 other => anyhow::bail!("{}:{}: unsupported block language `{other}`", path.display(), number + 1),
             }
         }
-        ensure!(steps.len() > 5, "{} has only {} command blocks", path.display(), steps.len());
         Ok(Self { path: path.to_owned(), steps })
     }
 
-    /// Runs all commands in one shell, which exits at the first failure.
-    pub(crate) fn run(&self, configure: impl FnOnce(&mut Command)) -> Result<()> {
-        let mut script = String::from("set -eu\nexec 2>&1\n");
+    /// Runs all commands in one shell, which exits at the first failure and then stops its background jobs.
+    pub fn run(&self, configure: impl FnOnce(&mut Command)) -> Result<()> {
+        let mut script = String::from("set -eu\nexec 2>&1\ntrap 'kill $(jobs -p) 2>/dev/null && wait || true' EXIT\n");
         for (index, Step { commands, .. }) in self.steps.iter().enumerate() {
             script.push_str(&format!("echo '{MARK} {index}'\n{commands}\n"));
         }
