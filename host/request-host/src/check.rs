@@ -8,11 +8,12 @@ use std::{
 
 use futures_util::FutureExt as _;
 use haptic_plugin_host::request::validate_decision;
-use haptic_request::{Check, CheckSpec, Decision, Request};
+use haptic_request::{Check, CheckKind, CheckSpec, Decision, Request};
 use tokio::{sync::Semaphore, time::timeout_at};
 
 use crate::{
     failure::Failure,
+    metered,
     plugin::PluginCheck,
     report::CheckReport,
     tenant::{CHECK_QUEUE_BYTES, MIN_REQUEST_BYTES, Tenant},
@@ -29,7 +30,7 @@ pub(crate) struct LoadedCheck {
 }
 
 pub(crate) enum Runner {
-    Native(Box<dyn Check>),
+    Native(Arc<dyn Check>),
     Plugin(Arc<PluginCheck>),
 }
 
@@ -48,8 +49,8 @@ impl LoadedCheck {
     pub(crate) async fn decide(&self, request: &Arc<Request>, bytes: usize, now: Instant) -> Result<Decision, Failure> {
         let runner = self.runner.as_ref().map_err(Failure::clone)?;
         let tenant_queue = match runner {
-            Runner::Native(_) => &self.tenant.native_queue,
-            Runner::Plugin(_) => &self.tenant.plugin_queue,
+            Runner::Native(_) => &self.tenant.native.queue,
+            Runner::Plugin(_) => &self.tenant.plugins.queue,
         };
         let bytes = u32::try_from(bytes.max(MIN_REQUEST_BYTES)).unwrap_or(u32::MAX);
         let _in_check = self.queue.try_acquire_many(bytes).map_err(|_| Failure::Overloaded)?;
@@ -58,12 +59,22 @@ impl LoadedCheck {
         match runner {
             Runner::Plugin(plugin) => plugin.decide(request, deadline).await,
             Runner::Native(check) => {
-                let checking = AssertUnwindSafe(check.check(request)).catch_unwind();
+                let checking = AssertUnwindSafe(self.run_native(check, request)).catch_unwind();
                 let result = timeout_at(deadline.into(), checking).await.map_err(|_| Failure::Timeout)?;
-                let decision = result.map_err(|_| Failure::Panic)?.map_err(Failure::of)?;
+                let decision = result.map_err(|_| Failure::Panic)??;
                 validate_decision(&decision).map_err(|error| Failure::Error(error.to_string()))?;
                 Ok(decision)
             }
         }
+    }
+
+    async fn run_native(&self, check: &Arc<dyn Check>, request: &Arc<Request>) -> Result<Decision, Failure> {
+        // A limit is always cheap, and must not wait behind the flood that it stops.
+        if self.spec.kind == CheckKind::RateLimit {
+            return check.check(request).await.map_err(Failure::of);
+        }
+        let (check, request) = (Arc::clone(check), Arc::clone(request));
+        let checking = Box::pin(async move { check.check(&request).await });
+        metered::run(&self.tenant.native, checking).await?.map_err(Failure::of)
     }
 }

@@ -51,7 +51,7 @@ fn open_store(registry: &mut Registry) -> Store {
 }
 
 fn native(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Failure> {
-    Ok(Runner::Native(Box::new(check.map_err(Failure::of)?)))
+    Ok(Runner::Native(Arc::new(check.map_err(Failure::of)?)))
 }
 
 // === impl Control ===
@@ -129,8 +129,7 @@ impl Control {
         if self.checks.get(&id).is_some_and(|check| check.spec == spec && check.runner.is_ok()) {
             return Ok(());
         }
-        // With one thread more than a check can use, a looping plugin leaves one for the tenant's other checks.
-        let threads = self.plugins.instances_per_check + 1;
+        let threads = self.plugins.instances_per_check;
         let tenant = self.tenants.entry(spec.tenant.clone());
         let tenant = Arc::clone(tenant.or_insert_with(|| Arc::new(Tenant::new(threads))));
         let runner = self.runner(&spec, &tenant);

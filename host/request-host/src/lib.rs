@@ -16,6 +16,7 @@ mod event_loop;
 mod failure;
 mod limits;
 mod message;
+mod metered;
 mod plugin;
 mod report;
 mod sandbox;

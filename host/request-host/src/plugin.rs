@@ -104,7 +104,8 @@ impl PluginCheck {
             InlineAttempt::Finished(result) => return result,
             InlineAttempt::Declined(lease) => lease.expect("a declined attempt returns the lease"),
         };
-        let thread = timeout_at(latest_start.into(), self.pool.tenant.thread()).await.map_err(|_| Failure::Timeout)?;
+        let thread =
+            timeout_at(latest_start.into(), self.pool.tenant.plugins.thread()).await.map_err(|_| Failure::Timeout)?;
         let this = Arc::clone(self);
         let call = spawn_blocking(move || {
             lease.hold(thread);
@@ -129,7 +130,7 @@ impl PluginCheck {
     }
 
     fn is_quick(&self) -> bool {
-        !self.may_block && *self.last_call.lock() <= QUICK_CALL && self.pool.tenant.has_inline_time()
+        !self.may_block && *self.last_call.lock() <= QUICK_CALL && self.pool.tenant.plugins.has_inline_time()
     }
 
     /// Without a lease, the job takes an instance only when it runs, so that a batch of requests needs just one.
@@ -144,7 +145,7 @@ impl PluginCheck {
             }
             let Some(lease) = lease.or_else(|| this.pool.try_lease()) else { return InlineAttempt::Declined(None) };
             let (result, time) = this.call(lease, &request);
-            this.pool.tenant.charge_inline_time(time.min(MAX_STALL));
+            this.pool.tenant.plugins.charge_inline_time(time.min(MAX_STALL));
             InlineAttempt::Finished(result)
         };
         self.event_loop.run_inline(job).await

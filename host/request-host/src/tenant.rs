@@ -1,4 +1,4 @@
-//! The budget that all checks of one namespace share, however many there are.
+//! The budgets that all checks of one namespace share, however many there are.
 
 use std::{
     sync::{Arc, atomic::AtomicU64},
@@ -12,36 +12,52 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(crate) const CHECK_QUEUE_BYTES: usize = 8 << 20;
 /// The size that a smaller request counts as.
 pub(crate) const MIN_REQUEST_BYTES: usize = 4 << 10;
-const TENANT_QUEUE_BYTES: usize = 2 * CHECK_QUEUE_BYTES;
+const BUDGET_QUEUE_BYTES: usize = 2 * CHECK_QUEUE_BYTES;
 const MAX_HTTP_REQUESTS: usize = 64;
 
-/// A tenant's plugins get the event loop's time divided by this number. Further calls run on other threads.
+/// A budget has the event loop's time divided by this number. Further work runs on other threads.
 const INLINE_DIVISOR: u32 = 4;
-/// The time that they may take from the event loop at once.
+/// The time that it may take from the event loop at once.
 const INLINE_BURST: Duration = Duration::from_millis(2);
 
 pub(crate) struct Tenant {
-    pub(crate) native_queue: Semaphore,
-    pub(crate) plugin_queue: Semaphore,
-    /// One permit for each thread on which a plugin computes.
-    threads: Arc<Semaphore>,
+    pub(crate) native: Budget,
+    pub(crate) plugins: Budget,
     /// One permit for each thread on which a plugin waits for an HTTP response.
     pub(crate) http_requests: Semaphore,
     pub(crate) memory_bytes: AtomicU64,
-    /// The time at which the inline calls so far are within the tenant's share.
+}
+
+pub(crate) struct Budget {
+    /// One permit for each byte of the requests that wait or run.
+    pub(crate) queue: Semaphore,
+    /// One permit for each thread that computes.
+    threads: Arc<Semaphore>,
+    /// The time at which the inline work so far is within the share.
     inline_paid_at: Mutex<Instant>,
 }
 
 // === impl Tenant ===
 
 impl Tenant {
-    pub(crate) fn new(threads: usize) -> Self {
+    pub(crate) fn new(threads_per_check: usize) -> Self {
         Self {
-            native_queue: Semaphore::new(TENANT_QUEUE_BYTES),
-            plugin_queue: Semaphore::new(TENANT_QUEUE_BYTES),
-            threads: Arc::new(Semaphore::new(threads)),
+            native: Budget::new(threads_per_check),
+            // A looping plugin leaves one thread for the tenant's other plugins.
+            plugins: Budget::new(threads_per_check + 1),
             http_requests: Semaphore::new(MAX_HTTP_REQUESTS),
             memory_bytes: AtomicU64::new(0),
+        }
+    }
+}
+
+// === impl Budget ===
+
+impl Budget {
+    fn new(threads: usize) -> Self {
+        Self {
+            queue: Semaphore::new(BUDGET_QUEUE_BYTES),
+            threads: Arc::new(Semaphore::new(threads)),
             inline_paid_at: Mutex::new(Instant::now()),
         }
     }
@@ -54,6 +70,7 @@ impl Tenant {
         *self.inline_paid_at.lock() <= Instant::now() + INLINE_BURST * INLINE_DIVISOR
     }
 
+    /// Charges work that has just finished.
     pub(crate) fn charge_inline_time(&self, time: Duration) {
         let mut paid_at = self.inline_paid_at.lock();
         *paid_at = Instant::now().max(*paid_at) + time * INLINE_DIVISOR;

@@ -41,7 +41,7 @@ impl HttpCaller for Caller {
         *self.thread.lock() = None;
         let exchange = async {
             let response = self.client.send(method, url, headers, body).await;
-            let thread = self.tenant.thread().await;
+            let thread = self.tenant.plugins.thread().await;
             *self.thread.lock() = Some(thread);
             response
         };

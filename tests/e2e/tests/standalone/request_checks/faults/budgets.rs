@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::Result;
+use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use haptic_e2e::eventually;
 use serde_json::json;
 
@@ -45,6 +46,34 @@ async fn looping_tenant_starves_nobody_and_host_exits_with_its_agent() -> Result
     host.control.get_ref().shutdown(Shutdown::Both)?;
     let exit = eventually("the host's exit", async || host.process.try_wait().ok().flatten()).await;
     assert!(exit.success(), "{exit}");
+    Ok(())
+}
+
+#[test]
+fn expensive_tokens_do_not_delay_another_tenant() -> Result<()> {
+    const TOKENS: usize = 50;
+    let encode = |bytes: &[u8]| BASE64_URL_SAFE_NO_PAD.encode(bytes);
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384)?;
+    let (x, y) = pair.public_key_raw()[1..].split_at(48);
+    let key = json!({ "kty": "EC", "crv": "P-384", "x": encode(x), "y": encode(y) });
+    let spec = json!({
+        "tenant": "noisy", "owner": "Ingress/test", "kind": { "jwt": { "urls": [] } },
+        "settings": { "issuer": "https://issuer.example", "audiences": ["api"], "algorithms": ["ES384"] },
+        "secrets": { "jwks.json": json!({ "keys": vec![key; 8] }).to_string() },
+        "timeout_ms": NEVER_MS, "on_failure": "deny",
+    });
+    let mut host = Host::start(1 << 30)?;
+    assert_eq!(host.command(&json!({ "SetCheck": { "id": "jwt", "spec": spec } }), &[])?, "Done");
+    host.set("quiet", "quiet", NEVER_MS, &json!({}))?;
+    let mut spop = host.connect()?;
+
+    let token = format!("Bearer {}.{}.{}", encode(br#"{"alg":"ES384"}"#), encode(b"{}"), encode(&[1; 96]));
+    (0..TOKENS).try_for_each(|_| spop.send(2, "jwt", "/", &[("authorization", &token)]))?;
+    spop.send(1, "quiet", "/", &[])?;
+    let results = (0..=TOKENS).map(|_| spop.receive()).collect::<Result<Vec<_>>>()?;
+    let logs: Vec<_> = results.iter().map(|(_, variables)| variables["log"].as_str()).collect();
+    assert_eq!(logs.iter().filter(|log| **log == "jwt=respond").count(), TOKENS, "{logs:?}");
+    assert!(logs[..TOKENS].contains(&CONTINUE), "{logs:?}");
     Ok(())
 }
 
