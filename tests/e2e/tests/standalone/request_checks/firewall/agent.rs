@@ -91,10 +91,10 @@ fn hello(payload: &[u8]) -> Result<Vec<u8>> {
     let size = arguments(payload)?.into_iter().find(|(name, _)| name == "max-frame-size").unwrap_or_default().1;
     let mut size = u32::from(size.parse::<u16>()?);
     let mut response = b"\x07version\x08\x032.0\x0ccapabilities\x08\x00\x0emax-frame-size\x03".to_vec();
-    response.push(size.to_le_bytes()[0] | 240);
+    response.push(size.to_le_bytes()[0] | 0xf0);
     size = (size - 240) >> 4;
     while size >= 128 {
-        response.push(size.to_le_bytes()[0] | 128);
+        response.push(size.to_le_bytes()[0] | 0x80);
         size = (size - 128) >> 7;
     }
     response.push(size.to_le_bytes()[0]);
