@@ -71,5 +71,6 @@ function field([name, value]) {
 }
 
 function bytes(value) {
-  return value instanceof Uint8Array ? value : encoder.encode(String(value));
+  // The bindings create their arrays in another realm, so `instanceof` would not recognize them.
+  return ArrayBuffer.isView(value) ? value : encoder.encode(String(value));
 }
