@@ -38,22 +38,14 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
     config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool()));
     Engine::new(&config).or_else(|error| {
         tracing::warn!(%error, "failed to reserve address space for plugin instances; plugin calls will be slower");
-        Engine::new(&self::config())
+        on_demand_engine()
     })
 }
 
-/// Creates a compile-only engine whose images are compatible with [`engine`].
-pub(crate) fn compiling_engine() -> wasmtime::Result<Engine> {
+/// Creates an engine without a pool, for compiling and for long-lived instances. Its images are compatible with
+/// [`engine`]. Each memory reserves 4 GiB of address space, so 47 address bits suffice for about 30,000.
+pub(crate) fn on_demand_engine() -> wasmtime::Result<Engine> {
     Engine::new(&config())
-}
-
-/// Creates an engine for long-lived instances, whose number has no fixed limit. Each memory reserves 4 GiB of address
-/// space instead of checking its bounds, so 47 address bits suffice for about 30,000.
-pub(crate) fn request_engine() -> wasmtime::Result<Engine> {
-    let mut config = config();
-    // A copy-on-write image is an anonymous file, which a process with a file size limit of 0 cannot write.
-    config.memory_init_cow(false);
-    Engine::new(&config)
 }
 
 fn config() -> Config {

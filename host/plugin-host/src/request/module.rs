@@ -8,7 +8,7 @@ use wasmtime::component::{Component, InstancePre, Linker};
 use crate::{
     call::Call,
     component::check_before_compiling,
-    engine::request_engine,
+    engine::on_demand_engine,
     inspect::Shape,
     load::{self, HostError, LoadErrorReason, Purity},
     plugin::LoadedPlugin,
@@ -45,7 +45,7 @@ pub struct RequestModule {
 
 impl RequestEngine {
     pub fn new() -> Result<Self, HostError> {
-        let engine = request_engine().map_err(HostError::Runtime)?;
+        let engine = on_demand_engine().map_err(HostError::Runtime)?;
         Ok(Self {
             linker: load::linker(&engine).map_err(HostError::Runtime)?,
             ticker: Ticker::start(engine).map_err(HostError::Ticker)?,
