@@ -20,6 +20,7 @@ core.register_action("respond_for_check", { "http-req" }, function(txn)
   end
   txn:unset_var("txn.checks.response_add")
   txn:unset_var("txn.checks.response_remove")
+  if headers["cache-control"] then txn:set_var("txn.check_caching", table.concat(headers["cache-control"], ", ")) end
   local body = txn:get_var("txn.checks.body")
   request:reply(txn:get_var("txn.checks.status"), headers, body ~= "" and body or nil)
 end)

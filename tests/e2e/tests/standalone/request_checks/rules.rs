@@ -23,6 +23,7 @@ async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {
     }
     let response = shop.curl("edit.test", "/").send().await?;
     assert_eq!((response.header("x-checked"), response.served_by()), (Some("yes"), None));
+    assert_eq!(response.header("cache-control"), Some("no-store"));
     haptic.wait_for_message(0, &["edit.test", r#""checks":"guest=continue""#, r#""checks_us":"#]).await;
 
     let served = shop.served();
@@ -32,6 +33,7 @@ async fn applies_decisions(haproxy: HaproxyBuild) -> Result<()> {
     let values: [Vec<_>; 4] =
         ["content-type", "set-cookie", "access-control-allow-origin", "x-frame-options"].map(values);
     assert_eq!(values, [&["text/x-tea"][..], &["a=1", "b=2"], &["https://app.test"], &["DENY"]]);
+    assert_eq!(response.header("cache-control"), Some("no-store"));
     let upload = shop.curl("respond.test", "/").header("Expect:").arguments(&["--data", &"x".repeat(100_000)]);
     assert_eq!(upload.send().await?.status, 418);
     // The address list comes first.
@@ -68,20 +70,21 @@ async fn open() -> Result<Shop> {
         let plugins = plugins.to_string();
         ingress(name, &format!("{name}.test"), "/", &[&[("haptic.rs/plugins", &*plugins)], more].concat(), "web")
     };
+    let no_store = ["cache-control", "no-store"];
     let edits = json!({
         "request": [{ "set": ["x-user", "%[src] ann"] }, { "remove": "x-secret" }],
-        "response": [{ "add": ["x-checked", "yes"] }, { "remove": "x-served-by" }],
+        "response": [{ "add": ["x-checked", "yes"] }, { "remove": "x-served-by" }, { "set": no_store }],
     });
-    let headers = [["content-type", "text/x-tea"], ["set-cookie", "a=1"], ["set-cookie", "b=2"]];
+    let headers = [["content-type", "text/x-tea"], ["set-cookie", "a=1"], ["set-cookie", "b=2"], no_store];
     let response = json!({ "respond": { "status": 418, "headers": headers, "body": "one\n\0two %[src]" } });
     let decorations = [
         ("haptic.rs/cors", "true"),
         ("haptic.rs/cors-origins", "https://app.test"),
-        ("haptic.rs/response-headers", "X-Frame-Options: DENY"),
+        ("haptic.rs/response-headers", "X-Frame-Options: DENY\nCache-Control: public, $scheme"),
     ];
     let (echo, allowed) = (json!({ "echo": true }), shop.address(99));
     let routes = [
-        route("edit", plugin.select(&edits), &[]),
+        route("edit", plugin.select(&edits), &[("haptic.rs/response-headers", "Cache-Control: public")]),
         route("respond", plugin.select(&response), &decorations),
         route("listed", plugin.select(&echo), &[("haptic.rs/allow-list", &allowed)]),
         route("body", reader.select(&echo), &[]),
