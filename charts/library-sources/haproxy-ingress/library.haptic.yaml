@@ -113,7 +113,7 @@ spec:
           auth-tls-strict: {class: no-effect, text: A missing CA always closes the routes.}
           ssl-fingerprint-lower: {class: no-effect, service: true, text: "`X-SSL-Client-SHA1` is always in lower case."}
           ssl-fingerprint-sha2-bits: {class: unsupported, harmless: ["0"], service: true, text: The backend gets no `X-SSL-Client-SHA2`.}
-          waf: {class: unsupported, access: true, service: true, text: haptic has no web application firewall. Connect one through SPOE.}
+          waf: {class: unsupported, access: true, service: true, text: "Select a firewall with `haptic.rs/firewall`, and remove this key."}
           waf-mode: {class: no-effect, service: true, text: It belongs to `waf`.}
           # TLS
           cert-signer: &acme {class: unsupported, text: haptic issues no certificates. Use cert-manager.}

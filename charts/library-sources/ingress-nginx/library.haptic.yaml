@@ -124,9 +124,9 @@ spec:
           auth-tls-error-page: {option: client-error-page, form: location, class: approximated, text: Redirects clients without a valid certificate., difference: Only clients without any certificate are redirected.}
           auth-tls-pass-certificate-to-upstream: {option: client-pass-certificate, form: boolean, text: Sends the certificate to the backend in `ssl-client-cert`.}
           auth-tls-match-cn: {option: client-subject-pattern, form: regex, access: true, text: Rejects clients with 403 unless their certificate's subject matches this expression.}
-          enable-modsecurity: &firewall {class: unsupported, access: true, harmless: ["false"], text: haptic has no web application firewall. Connect one through SPOE.}
+          enable-modsecurity: &firewall {class: unsupported, access: true, harmless: ["false"], text: "Select a firewall with `haptic.rs/firewall`, and remove this key."}
           enable-owasp-core-rules: *firewall
-          modsecurity-snippet: {class: unsupported, access: true, harmless: ["secruleengine off", "secruleengine detectiononly"], text: haptic has no web application firewall. Connect one through SPOE.}
+          modsecurity-snippet: {class: unsupported, access: true, harmless: ["secruleengine off", "secruleengine detectiononly"], text: "Select a firewall with `haptic.rs/firewall`, and remove this key."}
           modsecurity-transaction-id: {class: no-effect, text: It only labels the log of the firewall.}
           ssl-ciphers: {class: unsupported, text: Ciphers apply to all hosts. Use the setting `tls_ciphers`.}
           ssl-prefer-server-ciphers: {class: no-effect, text: HAProxy always prefers its own order.}
