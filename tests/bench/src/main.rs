@@ -12,10 +12,12 @@
 //! - `admission [ROUTES...]`: the admission webhook in a real cluster, with 1,000 and 10,000 routes by default.
 //! - `baseline [ROUTES]`: a cold render and a start against HAPTIC_BASELINE_BIN, with 20,000 routes by default.
 //! - `requests [ROUNDS [REQUESTS]]`: HAProxy's CPU time per request. Requires wrk. A debug build is enough.
+//! - `checks`: the CPU time of a request with a plugin or authentication. Requires wrk and HAPTIC_GUESTS_DIR.
 #![allow(clippy::print_stdout, reason = "the benchmark prints its results")]
 
 mod admission;
 mod baseline;
+mod checks;
 mod cluster;
 mod kubernetes;
 mod live;
@@ -53,14 +55,14 @@ fn main() -> Result<()> {
         ["idle", modules, cache, haptic] => {
             return plugins::idle::child(Path::new(modules), Path::new(cache), Path::new(haptic));
         }
-        [] | ["plugins" | "admission" | "kubernetes", ..] | ["gateway"] => ROUTES,
+        [] | ["plugins" | "admission" | "kubernetes", ..] | ["gateway" | "checks"] => ROUTES,
         ["requests", ..] => requests::ROUTES,
         ["baseline"] => baseline::ROUTES,
         [name @ ("gateway" | "baseline"), number, ..] => {
             number.parse().with_context(|| format!("the argument after `{name}` must be a number of routes"))?
         }
         [number, ..] => number.parse().context(
-            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission`, `baseline` or `requests`",
+            "the first argument must be a number of routes, `plugins`, `gateway`, `kubernetes`, `admission`, `baseline`, `checks` or `requests`",
         )?,
     };
     let env_path = |name: &str| env::var_os(name).map(PathBuf::from).with_context(|| format!("{name} is not set"));
@@ -74,11 +76,14 @@ fn main() -> Result<()> {
         haproxy,
         routes,
     };
-    let has_own_sizes = matches!(arguments[..], ["admission" | "kubernetes", ..]);
+    let has_own_sizes = matches!(arguments[..], ["admission" | "kubernetes" | "checks", ..]);
     let routes = if has_own_sizes { String::new() } else { format!(", {routes} routes") };
     print_heading(&subject, &routes);
     if let Some((&"requests", numbers)) = arguments.split_first() {
         return requests::measure(&subject, numbers);
+    }
+    if arguments == ["checks"] {
+        return checks::measure(&subject);
     }
     println!("{:<62} {:>10} {:>10} {:>10} {:>6}", "", "median", "p99", "target", "n");
     if let Some((&"plugins", section)) = arguments.split_first() {

@@ -51,7 +51,7 @@ const HEADERS: [&str; 9] = [
 
 /// By itself, wrk runs for at least a second and accepts 3xx. This script interrupts it after a number of responses and
 /// prints the number of responses, of those with another status than 200, and of socket errors.
-const WRK_SCRIPT: &str = r#"
+pub(crate) const WRK_SCRIPT: &str = r#"
 local ffi = require("ffi")
 ffi.cdef("int getpid(void); int kill(int, int);")
 local SIGINT, worker, remaining = 2, nil, nil
@@ -143,7 +143,8 @@ pub(crate) fn measure(subject: &Subject, arguments: &[&str]) -> Result<()> {
             let index = (round + step) % VARIANTS.len();
             let (variant, process) = (&VARIANTS[index], &processes[index]);
             let before = process.cpu_micros()?;
-            let served = load(&script, process.address, variant.host, requests).context(variant.label)?;
+            let served = load(&script, process.address, &[&format!("Host: {}", variant.host)], requests)
+                .context(variant.label)?;
             if round > 0 {
                 micros[index].push((process.cpu_micros()? - before) / f64::from(served));
             }
@@ -172,7 +173,7 @@ fn print_results(micros: &[Vec<f64>]) {
 }
 
 /// Returns the nearest-rank quartiles of at least one sample.
-fn quartiles(mut samples: Vec<f64>) -> [f64; 3] {
+pub(crate) fn quartiles(mut samples: Vec<f64>) -> [f64; 3] {
     samples.sort_by(f64::total_cmp);
     [1, 2, 3].map(|quarters| samples[(samples.len() * quarters).div_ceil(4) - 1])
 }
@@ -237,11 +238,10 @@ fn drain_log(address: Ipv4Addr) -> Result<(SocketAddr, Arc<AtomicU32>)> {
 }
 
 /// Sends at least `requests` requests over 32 connections and returns their number. Fails unless all get 200.
-fn load(script: &Path, address: SocketAddr, host: &str, requests: u32) -> Result<u32> {
+pub(crate) fn load(script: &Path, address: SocketAddr, headers: &[&str], requests: u32) -> Result<u32> {
     let mut wrk = Command::new("wrk");
     wrk.args(["--threads", "1", "--connections", "32", "--duration", "60s", "--timeout", "10s", "--script"]);
-    wrk.arg(script).args(["--header", &format!("Host: {host}")]);
-    wrk.args(HEADERS.iter().flat_map(|header| ["--header", header]));
+    wrk.arg(script).args(headers.iter().chain(&HEADERS).flat_map(|header| ["--header", header]));
     wrk.arg(format!("http://{address}{PATH}")).arg(requests.to_string());
     let output = wrk.output().context("could not run wrk: install the package `wrk`")?;
     let text = String::from_utf8_lossy(&output.stdout);
