@@ -41,6 +41,19 @@ cases:
       - {path: /claim, headers: *alice, repeat: 2, concurrency: 1, expect: {status: [200, 429]}}
       - {path: /claim, headers: *bob}
 
+  - name: the-auth-service-gets-no-forged-claim
+    annotations: {<<: *jwt, jwt-claim-headers: "X-Role: org.role", auth-url: "http://<auth>/"}
+    requests:
+      - {headers: {<<: *alice, Cookie: session=alice, X-Role: root}, expect: {auth: {headers: {x-role: null}}, saw: {headers: {x-role: admin}}}}
+
+  - name: settings-without-effect-on-a-shared-limit
+    annotations_only: A route reports these in its condition `PartiallyInvalid`.
+    secrets: {consumers: {acme: the-key}}
+    ingresses:
+      - {paths: [/key], annotations: {shared-rate-limit: 9/1s, shared-rate-limit-key: "header:X-API-Key", api-key-secret: consumers}}
+      - {paths: [/token], annotations: {shared-rate-limit: 9/1s, shared-rate-limit-key: "header:Authorization", limit-exempt: <client>}}
+    findings: [IgnoredAnnotation count by the consumer header, "IgnoredAnnotation count by claim:sub", IgnoredAnnotation exemption from its limit]
+
   - name: canaries-have-the-checks-of-the-main-ingress
     paths: [/main]
     annotations: *jwt

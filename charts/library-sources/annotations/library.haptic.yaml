@@ -105,7 +105,7 @@ spec:
           rate-limit: {form: rates, text: "Limits the requests of each client address, per Ingress and HAProxy pod. By default, a period's requests may all come at once."}
           connection-limit: {form: integer, max: 1000000, text: "Limits the requests in progress of each client address, per Ingress and HAProxy pod."}
           limit-status: {form: integer, min: 400, max: 599, text: The status for requests over a limit. The default is 429.}
-          limit-exempt: {form: networks, text: The clients to which the rate and connection limits do not apply.}
+          limit-exempt: {form: networks, text: "The clients to which `rate-limit` and `connection-limit` do not apply. `shared-rate-limit` has no exemptions."}
           bandwidth-limit: {form: size, max: 1073741824, text: Limits each response to this many bytes per second.}
           # Access control
           allow-list: {form: networks, access: true, text: Rejects all other clients with 403.}

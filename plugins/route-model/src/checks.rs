@@ -18,6 +18,9 @@ pub struct Check {
     /// Whether a request continues if the check has no decision.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_optional: bool,
+    /// The request headers that carry the identity which it verifies.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub headers: Vec<String>,
 }
 
 // === impl Check ===
@@ -72,11 +75,15 @@ impl Target {
         let list = |field: fn(&Check) -> &str| {
             checks.iter().map(|check| text::encode(field(check), ":")).collect::<Vec<_>>().join(",")
         };
+        // Only the scripts of a policy read headers before the checks, or copy them afterwards.
+        let names = checks.iter().flat_map(|check| &check.headers).filter(|_| !self.policy.is_empty());
+        let headers: BTreeSet<_> = names.map(|name| text::encode(&name.to_ascii_lowercase(), "")).collect();
         let all = [
             ("checks", Some(list(|check| &check.id))),
             ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
             ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
             ("checks_after", (!self.policy.is_empty()).then(|| self.check_level().to_string())),
+            ("check_headers", (!headers.is_empty()).then(|| Vec::from_iter(headers).join(","))),
             ("check_names", Some(list(|check| &check.name))),
         ];
         all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
@@ -90,6 +97,7 @@ impl Target {
             "checks_body" => self.checks.iter_mut().for_each(|check| check.reads_body = true),
             "checks_optional" => self.checks.iter_mut().for_each(|check| check.is_optional = true),
             "checks_after" => self.checks_after = Some(value.parse().ok()?),
+            "check_headers" => self.checks.first_mut()?.headers = items,
             "check_names" => self.checks.iter_mut().zip(items).for_each(|(check, name)| check.name = name),
             Check::FIREWALL => {
                 self.checks.extend(items.into_iter().map(|id| Check { id, name: name.to_owned(), ..Check::default() }));

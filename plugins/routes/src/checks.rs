@@ -4,6 +4,7 @@
 
 mod firewall;
 pub(crate) mod ingress;
+pub(crate) mod limitations;
 mod settings;
 
 use route_model::Check;
@@ -41,10 +42,17 @@ pub(crate) enum Stage {
 pub(crate) struct Declared {
     pub(crate) check: Check,
     pub(crate) stage: Stage,
-    /// The request headers that carry the identity which it verifies.
-    pub(crate) headers: Vec<String>,
+    pub(crate) limit: Option<LimitFacts>,
     /// The path to which the identity provider redirects.
     pub(crate) callback: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct LimitFacts {
+    /// The header that a shared rate limit counts by.
+    header: Option<String>,
+    /// Whether the object has `limit-exempt`, but no limit that it applies to.
+    has_unused_exemption: bool,
 }
 
 /// The object whose options select the checks.
@@ -93,8 +101,8 @@ pub(crate) fn declare(
             let message = format!("{} cannot be enforced: {problem}", wanted.label);
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, ""));
         }
-        let (stage, headers, callback) = (wanted.stage, wanted.headers, wanted.callback);
-        results.push(result.ok().map(|check| Declared { check, stage, headers, callback }));
+        let (stage, limit, callback) = (wanted.stage, wanted.limit, wanted.callback);
+        results.push(result.ok().map(|check| Declared { check, stage, limit, callback }));
     }
     if let Some(application) = options.get("firewall") {
         results.push(firewall::resolve(translation, application)?);

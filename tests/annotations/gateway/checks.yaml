@@ -32,6 +32,29 @@ cases:
       - {path: /edit, headers: *bob, expect: {saw: {headers: {x-user: bob, x_user: null}}}}
       - {path: /replace, headers: *alice, expect: 403}
 
+  - name: an-inner-login-cannot-replace-a-claim
+    routes: [{rules: [{path: /all, policy: all}, {path: /prefix, policy: prefix}]}]
+    policies:
+      - {<<: *jwt, targets: [Gateway/edge], jwtClaimHeaders: [{name: X-User, claim: sub}]}
+      - {name: all, authUrl: "http://<auth>/", authResponseHeaders: ["*"]}
+      - {name: prefix, authUrl: "http://<auth>/", authResponseHeaders: [X-*]}
+    requests:
+      - {path: [/all, /prefix], headers: {<<: *bob, Cookie: session=root}, expect: {saw: {headers: {x-user: bob, x-email: root@example.test}}}}
+
+  - name: a-limit-reads-no-forged-header-of-an-inner-login
+    once: true
+    secrets: {consumers: {acme: the-key}}
+    routes: [{rules: [{path: /key, policy: key}, {path: /auth, policy: auth}]}]
+    policies:
+      - {targets: [Gateway/edge], sharedRateLimit: [2/1h], sharedRateLimitKey: "header:X-User"}
+      - {name: key, apiKeySecret: consumers, apiKeyConsumerHeader: X-User}
+      - {name: auth, authUrl: "http://<auth>/", authResponseHeaders: [X-User]}
+    findings: [UnsupportedValue before the login that sets it]
+    requests:
+      - {path: /key, headers: {X-API-Key: the-key, X-User: a}, expect: {saw: {headers: {x-user: acme}}}}
+      - {path: /auth, headers: {Cookie: session=alice, X-User: b}}
+      - {path: [/key, /auth], headers: {X-API-Key: the-key, Cookie: session=alice, X-User: c}, expect: 429}
+
   - name: one-policy-of-an-object-sets-a-whole-check
     routes: [{rules: [{name: blog, path: /blog}, {}]}]
     policies:

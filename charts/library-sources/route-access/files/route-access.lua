@@ -163,13 +163,6 @@ local function take_key(request, header)
   return request.sent_keys[header]
 end
 
--- Runs before any rule, so that no variable or service can read a key.
-function access.hide_keys(request)
-  for _, level in ipairs(request.levels) do
-    if level.policy.api_key then take_key(request, level.policy.api_key.header) end
-  end
-end
-
 -- The map has digests, so the time of the lookup reveals nothing about a key.
 local function check_api_key(request)
   local wanted, converters = request.policy.api_key, request.txn.sc
@@ -181,8 +174,8 @@ local function check_api_key(request)
   return 200
 end
 
--- Removes the client's own consumer header, and keeps later authentication services from setting it.
-local function reserve_consumer_header(request, name)
+-- Removes the client's own identity header, and keeps later authentication services from setting it.
+local function reserve_header(request, name)
   request:set_header(name)
   request.authentications = request.authentications or {}
   table.insert(request.authentications, { auth = { copy = { name } }, headers = {} })
@@ -246,6 +239,21 @@ local function may_copy(request, auth, name, returned)
   return is_copied(auth, name, returned)
 end
 
+-- Runs before any rule, so that no variable, service or check can read an API key or an identity that the client has forged.
+function access.hide_keys(request)
+  for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
+  local checks_after = tonumber(request:filter("checks_after"))
+  for index, level in ipairs(request.levels) do
+    local key, auth = level.policy.api_key, level.policy.auth
+    if key then take_key(request, key.header) end
+    if key and key.consumer then request:set_header(key.consumer) end
+    for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or {}) do
+      -- A check may verify these two itself.
+      if name ~= "authorization" and name ~= "cookie" and is_copied(auth, name) then request.txn.http:req_del_header(name) end
+    end
+  end
+end
+
 local function check_external(request)
   local auth = request.policy.auth
   local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
@@ -294,7 +302,7 @@ function access.enforce(request)
     if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
   end
   local consumer_header = policy.api_key and policy.api_key.consumer
-  if consumer_header then reserve_consumer_header(request, consumer_header) end
+  if consumer_header then reserve_header(request, consumer_header) end
   if policy.auth or policy.certificate or consumer_header then
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")

@@ -22,7 +22,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &Value) -> Res
         format!("use one of {}, or add it to the setting firewall_agents", known.join(", "))
     } else {
         let check = Check { id: application, name: Check::FIREWALL.to_owned(), ..Check::default() };
-        return Ok(Some(Declared { check, stage: Stage::Firewall, headers: Vec::new(), callback: None }));
+        return Ok(Some(Declared { check, stage: Stage::Firewall, limit: None, callback: None }));
     };
     let message = format!("no firewall serves the application {application}");
     translation.warn(&Finding::warning(Reason::UnresolvedReference, message, &hint));

@@ -1,6 +1,6 @@
 //! The checks of an Ingress: those of the defaults, of its RoutePolicies and of its own annotations.
 
-use route_model::Match;
+use route_model::{Match, Target};
 use translation::{Finding, Metadata, Reason, Result, Translation, distinct, policies::uncovered_callback};
 
 use super::{Declared, Family, Owner};
@@ -65,6 +65,17 @@ impl IngressChecks {
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove the edit"));
         }
         !names.is_empty()
+    }
+
+    /// Adds the checks of the defaults to a target that has the Ingress's own.
+    pub(crate) fn complete(&self, translation: &mut Translation, target: &mut Target) {
+        if !self.defaults.is_empty() {
+            target.enclose(&[(None, super::without_details(&self.defaults))]);
+        }
+        for setting in super::limitations::list(target, &self.defaults, &self.own) {
+            let message = format!("the Ingress is served without {setting}");
+            translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, ""));
+        }
     }
 
     /// Reports a login whose callback none of the paths takes.

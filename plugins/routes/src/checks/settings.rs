@@ -4,7 +4,7 @@ use route_model::Header;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::Stage;
+use super::{LimitFacts, Stage};
 use crate::options::{OptionMap, Rate, View, is_on, options};
 
 const DEFAULT_SESSION_MILLISECONDS: u64 = 24 * 3_600_000;
@@ -50,6 +50,9 @@ options!(Others("") {
     shared_rate_limit: Vec<Rate>,
     shared_rate_limit_key: String,
     limit_status: u64,
+    limit_exempt: Value,
+    rate_limit: Value,
+    connection_limit: Value,
     plugins: Vec<PluginUse>,
 });
 
@@ -79,7 +82,7 @@ pub(super) struct Wanted {
     pub(super) definition: Value,
     /// The Secret, and the option that names it.
     pub(super) secret: Option<(&'static str, Secret)>,
-    pub(super) headers: Vec<String>,
+    pub(super) limit: Option<LimitFacts>,
     pub(super) callback: Option<String>,
 }
 
@@ -117,13 +120,12 @@ pub(super) fn list(options: &OptionMap) -> Result<Vec<Wanted>, String> {
 }
 
 fn jwt(options: Jwt) -> Option<Wanted> {
-    let claim_headers = options.claim_headers.unwrap_or_default();
     let mut settings = json!({
         "issuer": options.issuer?,
         "audiences": options.audiences.unwrap_or_default(),
         "algorithms": options.algorithms.unwrap_or(vec!["RS256".to_owned()]),
         "required_claims": options.required_claims.unwrap_or_default(),
-        "claim_headers": claim_headers,
+        "claim_headers": options.claim_headers.unwrap_or_default(),
     });
     if let Some(url) = options.jwks_url {
         settings["jwks_url"] = url.into();
@@ -131,13 +133,11 @@ fn jwt(options: Jwt) -> Option<Wanted> {
     let secret = |name| ("jwt-jwks-secret", Secret { name, keys: ["jwks.json"], optional_keys: &[] });
     Some(Wanted {
         secret: options.jwks_secret.map(secret),
-        headers: claim_headers.into_iter().map(|[name, _]| name).collect(),
         ..Wanted::new("the JWT check", Stage::Login, "jwt", settings)
     })
 }
 
 fn oidc(options: Oidc) -> Option<Wanted> {
-    let claim_headers = options.claim_headers.unwrap_or_default();
     let callback = options.redirect_path.unwrap_or("/oauth2/callback".to_owned());
     let settings = json!({
         "issuer": options.issuer?,
@@ -146,14 +146,13 @@ fn oidc(options: Oidc) -> Option<Wanted> {
         "redirect_path": callback,
         "logout_path": options.logout_path.as_deref().unwrap_or("/oauth2/logout"),
         "required_claims": options.required_claims.unwrap_or_default(),
-        "claim_headers": claim_headers,
+        "claim_headers": options.claim_headers.unwrap_or_default(),
         "forward_token": is_on(options.forward_token),
         "session_seconds": options.session_lifetime.unwrap_or(DEFAULT_SESSION_MILLISECONDS) / 1000,
     });
     let secret = |name| ("oidc-secret", Secret { name, keys: ["client-secret"], optional_keys: &["session-secret"] });
     Some(Wanted {
         secret: options.secret.map(secret),
-        headers: claim_headers.into_iter().map(|[name, _]| name).collect(),
         callback: Some(callback),
         ..Wanted::new("the OIDC login", Stage::Login, "oidc", settings)
     })
@@ -167,8 +166,11 @@ fn limit(options: Others) -> Option<Wanted> {
         Some(("header", name)) => (Stage::LimitByKey, json!({ "header": name.to_ascii_lowercase() })),
         Some((_, name)) => (Stage::LimitByKey, json!({ "claim": name })),
     };
+    let has_local_limit = options.rate_limit.is_some() || options.connection_limit.is_some();
+    let header = key["header"].as_str().map(str::to_owned);
+    let limit = Some(LimitFacts { header, has_unused_exemption: options.limit_exempt.is_some() && !has_local_limit });
     let settings = json!({ "rates": rates, "key": key, "status": options.limit_status.unwrap_or(429) });
-    Some(Wanted::new("the shared rate limit", stage, "rate-limit", settings))
+    Some(Wanted { limit, ..Wanted::new("the shared rate limit", stage, "rate-limit", settings) })
 }
 
 fn plugin(PluginUse { name, settings, failure_policy }: PluginUse) -> Wanted {
@@ -185,6 +187,6 @@ impl Wanted {
     fn new(label: &str, stage: Stage, kind: &str, settings: Value) -> Self {
         let mut definition = json!({ "kind": kind, "on_failure": "deny" });
         definition["settings"] = settings;
-        Self { label: label.to_owned(), stage, definition, secret: None, headers: Vec::new(), callback: None }
+        Self { label: label.to_owned(), stage, definition, secret: None, limit: None, callback: None }
     }
 }

@@ -73,7 +73,7 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
         // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         (policy.basic, policy.auth, policy.certificate, policy.satisfy_any) = (None, None, None, false);
         policy.replace_path.clear();
-        let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|check| check.headers);
+        let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|it| it.check.headers);
         let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
     } else {

@@ -53,7 +53,7 @@ fn consumer_header(options: &OptionMap) -> Option<&str> {
 }
 
 /// CGI-style servers treat `_` as `-`.
-fn normalized(name: &str) -> String {
+pub(crate) fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace('_', "-")
 }
 
@@ -73,12 +73,12 @@ impl ReservedHeaders {
 
     /// Adds the headers that carry the identity which the checks verify.
     pub(crate) fn add_checks(&mut self, checks: &[Declared]) {
-        self.0[0].extend(checks.iter().flat_map(|check| &check.headers).map(|name| normalized(name)));
+        self.0[0].extend(checks.iter().flat_map(|it| &it.check.headers).map(|name| normalized(name)));
     }
 
     /// Returns the problem if an inner object's checks or API keys would replace one of these headers.
     pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &OptionMap) -> Option<String> {
-        let names = checks.iter().flat_map(|check| &check.headers).map(String::as_str);
+        let names = checks.iter().flat_map(|it| &it.check.headers).map(String::as_str);
         let name = names.chain(consumer_header(options)).find(|name| self.has(0, name))?;
         Some(format!("a login would replace the header {name}, which an outer policy decides on; use another header"))
     }

@@ -44,6 +44,7 @@ struct Layers {
     default: Policy,
     /// The guard and the checks of that setting and of each parent, the outermost first.
     outer: Vec<(Option<Guard>, Vec<Check>)>,
+    outer_checks: Vec<Declared>,
     own: Reading,
     effect: Effect,
 }
@@ -204,7 +205,9 @@ impl Layers {
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
         effect.callbacks = own.resolved.checks.iter().filter_map(|check| check.callback.clone()).collect();
         levels.insert(0, (guard_of_default(&default), checks::without_details(default_checks)));
-        Ok(Self { default, outer: levels, own, effect })
+        let of_parents = readings.into_iter().flat_map(|reading| reading.resolved.checks);
+        let outer_checks = default_checks.iter().cloned().chain(of_parents).collect();
+        Ok(Self { default, outer: levels, outer_checks, own, effect })
     }
 
     fn add_backend(&mut self, translation: &mut Translation, request: &Request) -> Result<()> {
@@ -272,6 +275,7 @@ impl Layers {
             let has_groups = regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string());
             policy.pattern.take_if(|_| !has_groups);
             target.enclose(&self.outer);
+            self.effect.limited.extend(checks::limitations::list(&target, &self.outer_checks, &references.checks));
             self.effect.targets.push(target);
         }
         let targets = &mut self.effect.targets;

@@ -4,14 +4,13 @@ mod hosts;
 
 use std::collections::BTreeMap;
 
-use route_model::Check;
 use serde_json::{Value, json};
 use translation::{Metadata, Result, Translation, non_empty};
 
 use super::{Annotated, Context, PathTarget, Plan, PlannedPath, implicit};
 use crate::{
     annotations::basic,
-    checks::{self, ingress::IngressChecks},
+    checks::ingress::IngressChecks,
     ingress::{
         ServiceRef, Spec,
         backend::{self, Balance},
@@ -46,8 +45,7 @@ struct Planner<'a> {
     aliases: Vec<String>,
     /// Whether access to the Ingress is restricted, or must be.
     is_guarded: bool,
-    /// The checks of the setting `default_annotations`.
-    default_checks: Vec<Check>,
+    checks: &'a IngressChecks,
     annotated: Annotated,
 }
 
@@ -98,7 +96,7 @@ pub(super) fn translate(
         own_hosts,
         aliases,
         is_guarded: summary.protected || main.resolved.is_none(),
-        default_checks: checks::without_details(&checks.defaults),
+        checks: &checks,
         annotated: Annotated::default(),
     };
     let listed = paths::list(spec, Some(&main.options), &context.marks);
@@ -212,9 +210,7 @@ impl Planner<'_> {
             },
             settings: self.settings,
         })?;
-        if !self.default_checks.is_empty() {
-            target.enclose(&[(None, self.default_checks.clone())]);
-        }
+        self.checks.complete(translation, &mut target);
         for finding in &findings {
             translation.warn(finding);
         }

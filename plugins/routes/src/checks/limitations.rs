@@ -1,0 +1,43 @@
+//! The settings that have no effect on checks, because of the order in which a target's access control runs.
+
+use route_model::{Guard, Target};
+
+use super::Declared;
+use crate::policies::filters::normalized;
+
+/// Returns phrases that complete "served without". `own` has the route's checks, and `outer` all others.
+pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec<String> {
+    if target.checks.is_empty() {
+        return Vec::new();
+    }
+    let levels: Vec<Guard> = target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
+    let later = &levels[target.check_level()..];
+    let mut found = Vec::new();
+    for limit in outer.iter().chain(own).filter_map(|check| check.limit.as_ref()) {
+        if limit.has_unused_exemption {
+            found.push("the exemption from its limit, which does not apply to a shared rate limit".to_owned());
+        }
+        let Some(header) = limit.header.as_deref().map(normalized) else { continue };
+        let problem = if levels.iter().flat_map(|level| &level.api_key).any(|key| normalized(&key.header) == header) {
+            "the API key is removed first; count by the consumer header"
+        } else if header == "authorization" {
+            "one token has many spellings; count by claim:sub"
+        } else if later.iter().any(|level| sets(level, &header)) {
+            "an outer check makes the limit run before the login that sets it; move that login outwards"
+        } else {
+            continue;
+        };
+        found.push(format!("a reliable shared rate limit by the header {header}, because {problem}"));
+    }
+    if !own.is_empty() && later.iter().any(|level| level.address_header.is_some()) {
+        found.push("the client's address from a header in its checks, because they run with an outer one".to_owned());
+    }
+    found
+}
+
+/// Returns whether a level's login sets a request header.
+fn sets(level: &Guard, header: &str) -> bool {
+    let copied = level.auth.iter().flat_map(|auth| auth.copy.iter().flatten());
+    let mut names = copied.chain(level.api_key.iter().flat_map(|key| &key.consumer)).map(|name| normalized(name));
+    names.any(|name| name.strip_suffix('*').map_or(name == header, |start| header.starts_with(start)))
+}
