@@ -143,7 +143,9 @@ impl Check for Jwt {
                 if let Some(decision) = self.cached(token, &snapshot.keys) {
                     return Ok(decision);
                 }
-                let result = provider.verify(token, &self.token_rules, &mut snapshot).await?;
+                let headers = request.headers.iter().map(|(name, value)| name.len() + value.len() + 8);
+                let bytes = 256 + request.target.len() + request.body.len() + headers.sum::<usize>();
+                let result = provider.verify(token, &self.token_rules, &mut snapshot, bytes).await?;
                 Ok(self.decide(token, &snapshot.keys, result))
             }
         }

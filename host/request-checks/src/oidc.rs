@@ -18,7 +18,7 @@ use url::{Url, form_urlencoded};
 use self::{
     client::{Client, Login},
     cookies::{CookieKey, Cookies, LOGIN_SECONDS},
-    refresh::{Freshness, keep_fresh},
+    refresh::{Freshness, Refreshes, keep_fresh, refreshes_of},
     session::{Session, now_ms},
 };
 use crate::{
@@ -39,6 +39,7 @@ const MAX_LOGOUT_WAIT: Duration = Duration::from_secs(2);
 /// The check `oidc`.
 pub struct Oidc {
     client: Arc<Client>,
+    refreshes: Arc<Refreshes>,
     cookie_key: CookieKey,
     claim_rules: ClaimRules,
     redirect_path: String,
@@ -103,6 +104,7 @@ impl Oidc {
         let identity = [&spec.tenant, &spec.owner, &settings.issuer, &settings.client_id].map(String::as_bytes);
         Ok(Self {
             client: Arc::new(Client::new(spec, &settings, client_secret)?),
+            refreshes: refreshes_of(&spec.tenant),
             cookie_key: CookieKey::new(session_secret, &cache_key(&identity)),
             claim_rules: ClaimRules::new(settings.required_claims, settings.claim_headers)?,
             redirect_path: settings.redirect_path,
@@ -136,7 +138,7 @@ impl Check for Oidc {
 impl Visit<'_> {
     async fn authenticate(&self) -> Result<Decision, CheckError> {
         let Some(session) = self.session() else { return self.begin_login().await };
-        let (session, cookies) = match keep_fresh(&self.oidc.client, session).await? {
+        let (session, cookies) = match keep_fresh(&self.oidc.client, &self.oidc.refreshes, session).await? {
             Freshness::Current(session) => (session, Vec::new()),
             Freshness::Refreshed(session) => {
                 let cookies = self.set_session(&session)?;

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use haptic_request::CheckError;
 use tokio::{
-    sync::watch,
+    sync::{Semaphore, watch},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -26,13 +26,16 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long keys stay in use while the provider is down.
 const MAX_AGE: Duration = Duration::from_hours(24);
-/// How many requests can wait for [`MIN_INTERVAL`] to pass. More would fill the check's queue and block valid tokens.
-const MAX_WAITING: usize = 256;
+/// The size of the requests that can wait for an unknown key. The other half of the check's queue is for valid tokens.
+const MAX_WAITING_BYTES: usize = 4 << 20;
+/// The size that a smaller request counts as, here and in that queue.
+const MIN_REQUEST_BYTES: usize = 4 << 10;
 
 /// A provider whose keys are fetched on demand, by one task at a time.
 pub(crate) struct Provider {
     source: Arc<Source>,
     state: watch::Sender<State>,
+    waiting_bytes: Semaphore,
 }
 
 /// The result of one fetch.
@@ -55,7 +58,11 @@ struct State {
 
 impl Provider {
     pub(crate) fn new(source: Source) -> Self {
-        Self { source: Arc::new(source), state: watch::Sender::default() }
+        Self {
+            source: Arc::new(source),
+            state: watch::Sender::default(),
+            waiting_bytes: Semaphore::new(MAX_WAITING_BYTES),
+        }
     }
 
     /// Returns the current keys and endpoints. It waits only if there are none, or if they are old.
@@ -89,6 +96,7 @@ impl Provider {
         token: &[u8],
         rules: &TokenRules,
         snapshot: &mut Arc<Snapshot>,
+        request_bytes: usize,
     ) -> Result<Result<Claims, InvalidToken>, CheckError> {
         let began = Instant::now();
         loop {
@@ -97,11 +105,10 @@ impl Provider {
             if !lacks_key || snapshot.requested_at >= began || !rules.is_plausible(token) {
                 return Ok(result);
             }
-            let newer = if snapshot.requested_at.elapsed() < MIN_INTERVAL && self.state.receiver_count() >= MAX_WAITING
-            {
-                Err(CheckError::Unavailable("too many tokens have an unknown key".to_owned()))
-            } else {
-                self.newer_than(Some(snapshot)).await
+            let bytes = request_bytes.max(MIN_REQUEST_BYTES).try_into().unwrap_or(u32::MAX);
+            let newer = match self.waiting_bytes.try_acquire_many(bytes) {
+                Ok(_permit) => self.newer_than(Some(snapshot)).await,
+                Err(_) => Err(CheckError::Unavailable("too many tokens have an unknown key".to_owned())),
             };
             match newer {
                 Ok(newer) => *snapshot = newer,

@@ -10,10 +10,7 @@ use oauth2::{
     EndpointSet, ExtraTokenFields, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl,
     RefreshToken, RequestTokenError, Scope, StandardRevocableToken, StandardTokenResponse, TokenResponse as _,
     TokenUrl,
-    basic::{
-        BasicErrorResponse, BasicErrorResponseType, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
-        BasicTokenType,
-    },
+    basic::{BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -34,6 +31,8 @@ use crate::{
 /// Servers limit the length of a URL, and the hint is optional.
 const MAX_HINT_BYTES: usize = 4096;
 const MIN_TOKEN_MS: u64 = 1000;
+/// The errors of a refresh that a new login would not solve.
+const RETRYABLE_ERRORS: [&str; 4] = ["invalid_client", "server_error", "temporarily_unavailable", "slow_down"];
 
 /// One client of one provider.
 pub(super) struct Client {
@@ -130,7 +129,9 @@ impl Client {
         }
         let client = self.oauth(&snapshot.metadata)?.set_redirect_uri(RedirectUrl::from_url(callback));
         let request = client.exchange_code(AuthorizationCode::new(code.to_owned())).set_pkce_verifier(login.verifier);
-        let Some(tokens) = granted(request.request_async(&self.http).await)? else { return Ok(None) };
+        let Some(tokens) = granted(request.request_async(&self.http).await, |error| error == "invalid_grant")? else {
+            return Ok(None);
+        };
         let id_token = tokens.extra_fields().id_token.clone().ok_or_else(|| invalid_id_token("it is missing"))?;
         let claims = self.verify(&id_token).await?;
         if claims.get("nonce").and_then(Value::as_str) != Some(&login.nonce) {
@@ -153,7 +154,9 @@ impl Client {
         let client = self.oauth(&self.provider.snapshot().await?.metadata)?;
         let token = RefreshToken::new(session.refresh_token.clone());
         let result = client.exchange_refresh_token(&token).request_async(&self.http).await;
-        let Some(tokens) = granted(result)? else { return Ok(None) };
+        // Providers report a dead refresh token with various errors.
+        let is_final = |error: &str| !RETRYABLE_ERRORS.contains(&error);
+        let Some(tokens) = granted(result, is_final)? else { return Ok(None) };
         if let Some(id_token) = &tokens.extra_fields().id_token {
             if self.verify(id_token).await?.get("sub") != session.claims().get("sub") {
                 return Err(invalid_id_token("it is for another user"));
@@ -205,7 +208,8 @@ impl Client {
 
     async fn verify(&self, id_token: &str) -> Result<Claims, CheckError> {
         let mut snapshot = self.provider.snapshot().await?;
-        let result = self.provider.verify(id_token.as_bytes(), &self.token_rules, &mut snapshot).await?;
+        let result =
+            self.provider.verify(id_token.as_bytes(), &self.token_rules, &mut snapshot, id_token.len()).await?;
         let claims = result.map_err(|reason| invalid_id_token(&reason.to_string()))?;
         let has_other_audiences = claims.get("aud").and_then(Value::as_array).is_some_and(|it| it.len() > 1);
         if claims.get("azp").map_or(has_other_audiences, |party| *party != self.id) {
@@ -267,16 +271,15 @@ fn auth_type(metadata: &Metadata) -> AuthType {
 /// Returns `None` if the code or the refresh token is no longer valid. Errors omit the body, which can contain tokens.
 fn granted(
     result: Result<Tokens, RequestTokenError<CheckError, BasicErrorResponse>>,
+    is_final: fn(&str) -> bool,
 ) -> Result<Option<Tokens>, CheckError> {
     match result {
         Ok(tokens) => Ok(Some(tokens)),
-        Err(RequestTokenError::ServerResponse(response)) => match response.error() {
-            BasicErrorResponseType::InvalidGrant => Ok(None),
-            other => {
-                let code = haptic_util::truncate(other.as_ref(), 40);
-                Err(CheckError::Unavailable(format!("the token endpoint returned the error {code:?}")))
-            }
-        },
+        Err(RequestTokenError::ServerResponse(response)) if is_final(response.error().as_ref()) => Ok(None),
+        Err(RequestTokenError::ServerResponse(response)) => {
+            let code = haptic_util::truncate(response.error().as_ref(), 40);
+            Err(CheckError::Unavailable(format!("the token endpoint returned the error {code:?}")))
+        }
         Err(RequestTokenError::Request(error)) => Err(error),
         Err(_) => Err(CheckError::Unavailable("the token endpoint's response is invalid".to_owned())),
     }

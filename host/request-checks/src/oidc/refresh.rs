@@ -4,8 +4,9 @@
 //! refresh. Pods share nothing, so each refreshes at another time, and the browser brings the result to the others.
 
 use std::{
+    collections::BTreeMap,
     hash::{BuildHasher as _, RandomState},
-    sync::{Arc, LazyLock},
+    sync::{Arc, LazyLock, Weak},
     time::Duration,
 };
 
@@ -29,11 +30,14 @@ const ERROR_LIFETIME: Duration = Duration::from_secs(5);
 const MAX_EARLY_WAIT: Duration = Duration::from_secs(2);
 /// Limits how many remembered results, which have expired in turn, one request follows.
 const MAX_STEPS: usize = 64;
+const TENANT_BYTES: usize = 4 << 20;
 
-/// The running and the recent refreshes of all checks. They outlast a change of the check.
-static REFRESHES: LazyLock<Mutex<Cache<Refresh>>> = LazyLock::new(|| Mutex::new(Cache::new(16 << 20)));
+/// Each tenant has its own refreshes, so that it cannot evict those of another. They outlast a change of a check.
+static TENANTS: Mutex<BTreeMap<String, Weak<Refreshes>>> = Mutex::new(BTreeMap::new());
 static POD: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
+/// The running and the recent refreshes of one tenant.
+pub(super) type Refreshes = Mutex<Cache<Refresh>>;
 /// Has the time and the result once the provider has responded.
 type Refresh = watch::Receiver<Option<(Instant, RefreshResult)>>;
 type RefreshResult = Result<Option<Session>, CheckError>;
@@ -44,7 +48,21 @@ pub(super) enum Freshness {
     Ended,
 }
 
-pub(super) async fn keep_fresh(client: &Arc<Client>, mut session: Session) -> Result<Freshness, CheckError> {
+pub(super) fn refreshes_of(tenant: &str) -> Arc<Refreshes> {
+    let mut tenants = TENANTS.lock();
+    tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
+        let refreshes = Arc::new(Mutex::new(Cache::new(TENANT_BYTES)));
+        tenants.retain(|_, it| it.strong_count() > 0);
+        tenants.insert(tenant.to_owned(), Arc::downgrade(&refreshes));
+        refreshes
+    })
+}
+
+pub(super) async fn keep_fresh(
+    client: &Arc<Client>,
+    refreshes: &Arc<Refreshes>,
+    mut session: Session,
+) -> Result<Freshness, CheckError> {
     let now = now_ms();
     let is_valid = |it: &Session| now < it.expires_at && !(client.forwards_token && it.access_token.is_empty());
     if session.refresh_token.is_empty() {
@@ -53,14 +71,14 @@ pub(super) async fn keep_fresh(client: &Arc<Client>, mut session: Session) -> Re
     }
     if is_valid(&session) {
         if now >= refresh_time(&session)
-            && let Ok(Ok(Some(newer))) = timeout(MAX_EARLY_WAIT, refresh_once(client, &session)).await
+            && let Ok(Ok(Some(newer))) = timeout(MAX_EARLY_WAIT, refresh_once(client, refreshes, &session)).await
         {
             return Ok(Freshness::Refreshed(newer));
         }
         return Ok(Freshness::Current(session));
     }
     for _ in 0..MAX_STEPS {
-        match refresh_once(client, &session).await? {
+        match refresh_once(client, refreshes, &session).await? {
             Some(newer) if is_valid(&newer) => return Ok(Freshness::Refreshed(newer)),
             Some(newer) => session = newer,
             None => break,
@@ -75,14 +93,14 @@ fn refresh_time(session: &Session) -> u64 {
     session.issued_at + thousandth * (500 + POD.hash_one(session.issued_at) % 400)
 }
 
-async fn refresh_once(client: &Arc<Client>, session: &Session) -> RefreshResult {
+async fn refresh_once(client: &Arc<Client>, refreshes: &Arc<Refreshes>, session: &Session) -> RefreshResult {
     let key = cache_key(&[client.policy.as_bytes(), &session.to_bytes()]);
     let mut refresh = {
-        let mut refreshes = REFRESHES.lock();
-        refreshes.get(&key).filter(is_recent).unwrap_or_else(|| {
+        let mut recent = refreshes.lock();
+        recent.get(&key).filter(is_recent).unwrap_or_else(|| {
             let (sender, refresh) = watch::channel(None);
-            refreshes.insert(key, refresh.clone(), 1024);
-            let (client, session) = (client.clone(), session.clone());
+            recent.insert(key, refresh.clone(), 1024);
+            let (client, refreshes, session) = (client.clone(), refreshes.clone(), session.clone());
             // The new refresh token must not get lost when the request is cancelled.
             tokio::spawn(async move {
                 let result = client.refresh(session).await;
@@ -91,7 +109,7 @@ async fn refresh_once(client: &Arc<Client>, session: &Session) -> RefreshResult 
                 }
                 let bytes = result.iter().flatten().map(|it| it.to_bytes().len() * 4 / 3).sum::<usize>();
                 sender.send_replace(Some((Instant::now(), result)));
-                REFRESHES.lock().insert(key, sender.subscribe(), 1024 + bytes);
+                refreshes.lock().insert(key, sender.subscribe(), 1024 + bytes);
             });
             refresh
         })

@@ -210,6 +210,17 @@ async fn unknown_keys_share_one_fetch_per_second_and_hide_no_new_key() {
 }
 
 #[tokio::test]
+async fn requests_that_wait_for_an_unknown_key_are_limited_by_their_size() {
+    let provider = Provider::start().await;
+    let jwt = with_provider(&provider.url, &json!({})).unwrap();
+    let [known, unknown] = [1, 2].map(|key| token(&provider.url, key, &json!({})));
+    assert_eq!(status_of(&jwt, &known).await, 0);
+    let large = request(&"/".repeat(3 << 20), &[("authorization", &format!("Bearer {unknown}"))]);
+    let (first, second, valid) = tokio::join!(jwt.check(&large), jwt.check(&large), status_of(&jwt, &known));
+    assert_eq!((status(&first.unwrap()), second.is_err(), valid), (401, true, 0));
+}
+
+#[tokio::test]
 async fn keys_outlast_an_outage_but_not_their_removal() {
     let provider = Provider::start().await;
     let jwt = with_provider(&provider.url, &json!({ "jwks_url": format!("{}/keys", provider.url) })).unwrap();

@@ -238,10 +238,12 @@ async fn a_session_that_cannot_be_refreshed_stops_with_its_token() {
     let statuses = tokio::join!(
         status_after(json!({ "expires_in": 1, "refresh_token": null }), |_| ()),
         status_after(json!({ "expires_in": 1 }), |provider| provider.refresh_token = None),
+        status_after(json!({ "expires_in": 1 }), |it| (it.refresh_token, it.error) = (None, Some("invalid_request"))),
+        status_after(json!({ "expires_in": 1 }), |it| (it.refresh_token, it.error) = (None, Some("invalid_client"))),
         status_after(json!({ "expires_in": 1 }), |provider| provider.is_down = true),
         status_after(json!({ "expires_in": 1 }), |provider| provider.claims = json!({ "sub": "eve" })),
     );
-    assert_eq!(statuses, (303, 303, 503, 503));
+    assert_eq!(statuses, (303, 303, 303, 503, 503, 503));
 }
 
 #[tokio::test]

@@ -31,6 +31,8 @@ pub(crate) struct Behaviour {
     /// The seeds of the published keys, which are also their IDs.
     pub(crate) keys: Vec<u8>,
     pub(crate) is_down: bool,
+    /// The error for an invalid code or refresh token, instead of `invalid_grant`.
+    pub(crate) error: Option<&'static str>,
     /// Changes of the discovery document, the ID token and the token response.
     pub(crate) metadata: Value,
     pub(crate) claims: Value,
@@ -106,7 +108,10 @@ impl Behaviour {
                 Json(json!({ "keys": keys })).into_response()
             }
             "/token" => self.grant(&form).map_or_else(
-                || (StatusCode::BAD_REQUEST, Json(json!({ "error": "invalid_grant" }))).into_response(),
+                || {
+                    (StatusCode::BAD_REQUEST, Json(json!({ "error": self.error.unwrap_or("invalid_grant") })))
+                        .into_response()
+                },
                 |tokens| Json(tokens).into_response(),
             ),
             "/revoke" => {
