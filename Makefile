@@ -126,12 +126,16 @@ registry-tools: ## Install an OCI registry and cosign for the tests
 oauth2-proxy: ## Install oauth2-proxy for the tests of external authentication
 	tests/tools/install-oauth2-proxy.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
+.PHONY: oidc-provider
+oidc-provider: ## Install an OpenID provider for the tests of logins
+	tests/tools/install-npm-tool.sh oidc-provider $(HAPTIC_CACHE)
+
 .PHONY: cluster-tools
 cluster-tools: ## Build the test cluster and install Kubernetes
 	tests/tools/install-cluster.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: browser
-browser: ## Install Chromium and its driver for the status page tests
+browser: ## Install Chromium and its driver for the tests of the status page and of logins
 	@tests/tools/install-browser.sh
 
 .PHONY: helm-tools
@@ -163,10 +167,10 @@ build-debug: plugins guests
 	$(CARGO) build --workspace --all-targets
 
 .PHONY: test-tools
-test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy cluster-tools helm-tools conformance-tools
+test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools
 
 .PHONY: check
-check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, Node.js or browser
+check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, plugin toolchains or browser
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --local $(FILTER:%=--filter %) $(SUITES)
 
 .PHONY: test
@@ -224,10 +228,12 @@ test-side: toolchain
 	  echo "== testing $$side"; (cd $$side && $(CARGO) test --quiet --workspace); done
 
 .PHONY: lint
-lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy and cargo-deny; warnings are errors
+lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
 	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources tests/tools
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
+	@echo "== eslint"; tests/tools/install-npm-tool.sh eslint $(HAPTIC_CACHE); \
+	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	@for side in $(SIDE_WORKSPACES); do \
@@ -309,6 +315,10 @@ wrk:
 .PHONY: bench-requests
 bench-requests: wrk haproxies build-debug ## Benchmark HAProxy's CPU time per request, in ROUNDS rounds
 	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench requests $(ROUNDS)
+
+.PHONY: bench-checks
+bench-checks: wrk haproxies guests build-bench ## Benchmark the CPU time of a request with a plugin or authentication
+	$(BENCH) checks
 
 .PHONY: fmt
 fmt: toolchain ## Format all code

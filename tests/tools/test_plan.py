@@ -35,6 +35,7 @@ TIERS = [
     # These need root, Go, plugin toolchains or a browser.
     (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
+    (r"e2e/standalone request_checks::oidc::", Tier.TEST),
     # These take too long for every edit.
     (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|latency|model|properties)", Tier.TEST),
     (r"e2e/standalone (fetch|gateway|plugin_commands|recovery|tenants::limits|traffic)::", Tier.TEST),
