@@ -159,6 +159,12 @@ impl Browser {
         self.post("/goog/cdp/execute", &command).await.map(|_| ())
     }
 
+    /// Accepts the certificates that the tests issue.
+    pub async fn ignore_certificate_errors(&self) -> Result<()> {
+        let command = json!({ "cmd": "Security.setIgnoreCertificateErrors", "params": { "ignore": true } });
+        self.post("/goog/cdp/execute", &command).await.map(|_| ())
+    }
+
     async fn element(&self, selector: &str) -> Result<String> {
         self.elements(selector).await?.into_iter().next().with_context(|| format!("no element matches `{selector}`"))
     }

@@ -90,7 +90,14 @@ async fn only_valid_tokens_pass(haproxy: HaproxyBuild) -> Result<()> {
         assert_eq!(response.status, status, "{case}");
         assert!(response.header("www-authenticate").is_some_and(|it| it.contains("error=")), "{response:?}");
     }
-    assert_eq!(shop.curl("secret.localhost", "/").send().await?.status, 401);
+    // A browser sends no token with a preflight request, and must be able to read the 401.
+    let from_page = shop.curl("secret.localhost", "/").header("Origin: https://app.example");
+    let preflight = from_page.clone().header("Access-Control-Request-Method: GET").arguments(&["--request", "OPTIONS"]);
+    for (request, status) in [(preflight, 204), (from_page, 401)] {
+        let response = request.send().await?;
+        assert_eq!(response.status, status);
+        assert_eq!(response.header("access-control-allow-origin"), Some("https://app.example"));
+    }
     assert_eq!(curl("unlisted", &valid).send().await?.status, 403);
     assert_eq!(shop.served(), served);
     assert!(haptic.status_text("objects").contains("request_checks.allowed_urls"));
@@ -162,6 +169,8 @@ async fn serve_keys(listener: TcpListener, acceptor: TlsAcceptor, rotation: Arc<
 
 fn route(name: &str, keys: &[(&str, &str)]) -> String {
     let common = [
+        ("haptic.rs/cors", "true"),
+        ("haptic.rs/cors-origins", "https://app.example"),
         ("haptic.rs/jwt-issuer", ISSUER),
         ("haptic.rs/jwt-audiences", "shop"),
         ("haptic.rs/jwt-algorithms", "EdDSA"),
