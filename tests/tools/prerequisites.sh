@@ -31,6 +31,8 @@ find_missing_packages() {
   python3 -c 'import venv, ensurepip' 2>/dev/null || packages+=(python3-venv)
   need shellcheck shellcheck
   need luacheck lua-check
+  need node nodejs
+  need npm npm
   need pgrep procps
   need unshare util-linux
   need script bsdutils
@@ -39,13 +41,12 @@ find_missing_packages() {
   need gunicorn gunicorn
   need nginx nginx
   [ -e /usr/lib/nginx/modules/ngx_http_headers_more_filter_module.so ] || packages+=(libnginx-mod-http-headers-more-filter)
+  command -v valkey-server >/dev/null || need redis-server redis-server
   [ "$level" != check ] || return 0
   need git git
   need strip binutils
   need patchelf patchelf
   need systemd-analyze systemd
-  need node nodejs
-  need npm npm
   need nft nftables
   need conntrack conntrack
   need chromium chromium fonts-dejavu-core
@@ -53,31 +54,33 @@ find_missing_packages() {
   [ -x /usr/local/go/bin/go ] || need go golang-go ca-certificates
 }
 
-# Debian's nginx starts a service on port 80 and enables it, but the tests need only the program.
-install_without_nginx_service() (
+# Debian's nginx and redis-server start a service and enable it, but the tests need only the programs.
+install_without_services() (
   policy=/usr/sbin/policy-rc.d
   if [ ! -e "$policy" ]; then
     trap 'rm -f "$policy"' EXIT
     # shellcheck disable=SC2016
-    printf '%s\n' '#!/bin/sh' 'case " $* " in *" nginx "* | *" nginx.service "*) exit 101 ;; esac' >"$policy"
+    printf '%s\n' '#!/bin/sh' 'case " $* " in *" nginx"[\ .]* | *" redis-server"[\ .]*) exit 101 ;; esac' >"$policy"
     chmod +x "$policy"
   fi
-  apt_install "$@" && update-rc.d nginx disable >/dev/null
+  apt_install "$@" || exit
+  for package; do
+    case $package in nginx | redis-server) update-rc.d "$package" disable >/dev/null ;; esac
+  done
 )
 
 apt_install() { DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install "$@" </dev/null >/dev/null; }
 
 # Skips packages that this release does not have, because one unknown name would fail the whole installation.
 install_available_packages() {
-  local package available=() install=apt_install
+  local package available=()
   apt-get -qq update </dev/null || echo "warning: apt-get update failed; using the existing package lists" >&2
   for package in "${packages[@]}"; do
     if [[ $(LC_ALL=C apt-cache policy "$package") =~ Candidate:\ [0-9] ]]; then available+=("$package"); fi
   done
   [ ${#available[@]} -gt 0 ] || return 0
   echo "installing ${available[*]}"
-  if [[ " ${available[*]} " == *" nginx "* ]]; then install=install_without_nginx_service; fi
-  "$install" "${available[@]}" || echo "warning: apt-get install failed" >&2
+  install_without_services "${available[@]}" || echo "warning: apt-get install failed" >&2
 }
 
 find_missing_packages

@@ -1,1 +1,91 @@
-//! Limits request rates across all pods.
+//! Limits request rates across all pods, with the generic cell rate algorithm.
+//!
+//! A client's state for one rate is its backlog: the time until its whole burst is available again. Each pod has a copy
+//! that is never ahead of the store's, so it can reject a request on its own, and it decides while the store is down.
+
+mod local;
+mod settings;
+mod store;
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use haptic_request::{Check, CheckError, CheckSpec, Decision, Request, Response};
+use parking_lot::Mutex;
+use ring::digest::{Context, SHA256};
+pub use store::Store;
+
+use self::{
+    local::LocalLimit,
+    settings::{Key, Rate, Settings},
+};
+
+pub struct RateLimit {
+    tenant: String,
+    owner: String,
+    key: Key,
+    rates: Vec<Rate>,
+    status: u16,
+    local: Mutex<LocalLimit>,
+    store: Store,
+    /// Shorter than the check's deadline, so that the local limit can still decide.
+    store_timeout: Duration,
+}
+
+// === impl RateLimit ===
+
+impl RateLimit {
+    pub fn new(spec: &CheckSpec, store: Store) -> Result<Self, CheckError> {
+        let Settings { rates, key, status } = Settings::parse(&spec.settings).map_err(CheckError::Settings)?;
+        store.start();
+        Ok(Self {
+            tenant: spec.tenant.clone(),
+            owner: spec.owner.clone(),
+            local: Mutex::new(LocalLimit::new(&rates, store.local_budget())),
+            store_timeout: Duration::from_millis(spec.timeout_ms) / 2,
+            key,
+            rates,
+            status,
+            store,
+        })
+    }
+
+    /// Identifies the client by a digest, because a header may be a credential and may be long.
+    fn client(&self, request: &Request) -> u128 {
+        let mut context = Context::new(&SHA256);
+        let (source, value) = self.key.of(request);
+        for part in [self.owner.as_bytes(), source.as_bytes(), &value] {
+            context.update(&(part.len() as u64).to_be_bytes());
+            context.update(part);
+        }
+        u128::from_be_bytes(*context.finish().as_ref().first_chunk().expect("the digest has 32 bytes"))
+    }
+
+    /// Counts the request, or returns the microseconds after which the client may send the next one.
+    async fn admit(&self, client: u128) -> Result<(), u64> {
+        let now = Instant::now();
+        let local = self.local.lock().admit(client, now);
+        if local.is_err() {
+            self.store.skip();
+            return local;
+        }
+        let name = format!("{}:{client:032x}", self.tenant);
+        let Some(mut backlogs) = self.store.admit(&name, &self.rates, self.store_timeout).await else { return Ok(()) };
+        let shared = Rate::admit(&self.rates, &mut backlogs);
+        self.local.lock().set(client, &backlogs, now);
+        shared
+    }
+}
+
+#[async_trait]
+impl Check for RateLimit {
+    async fn check(&self, request: &Request) -> Result<Decision, CheckError> {
+        let Err(wait) = self.admit(self.client(request)).await else { return Ok(Decision::UNCHANGED) };
+        let headers = vec![
+            ("retry-after".to_owned(), wait.div_ceil(1_000_000).to_string().into_bytes()),
+            ("cache-control".to_owned(), b"no-store".to_vec()),
+            ("content-type".to_owned(), b"text/plain".to_vec()),
+        ];
+        Ok(Decision::Respond(Response { status: self.status, headers, body: b"Too many requests\n".to_vec() }))
+    }
+}

@@ -1,0 +1,140 @@
+//! The settings of a shared rate limit.
+
+use std::{borrow::Cow, net::IpAddr};
+
+use haptic_request::Request;
+use serde::Deserialize;
+use serde_json::Value;
+
+const MAX_RATES: usize = 8;
+/// The store's Lua computes with doubles, which are exact up to 2^53. This is 35 years in microseconds.
+const MAX_MICROSECONDS: u64 = 1 << 50;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Settings {
+    pub(super) rates: Vec<Rate>,
+    #[serde(default)]
+    pub(super) key: Key,
+    #[serde(default = "default_status")]
+    pub(super) status: u16,
+}
+
+/// What identifies a client.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Key {
+    #[default]
+    Address,
+    Header(String),
+    Claim(String),
+}
+
+/// One rate, in microseconds.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(try_from = "RateSettings")]
+pub(super) struct Rate {
+    /// What each admitted request adds to the backlog.
+    pub(super) interval: u64,
+    /// The largest backlog with which a request is admitted.
+    pub(super) tolerance: u64,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RateSettings {
+    requests: u64,
+    period_ms: u64,
+    /// How many requests may come at once.
+    burst: u64,
+}
+
+fn default_status() -> u16 {
+    429
+}
+
+// === impl Settings ===
+
+impl Settings {
+    pub(super) fn parse(value: &Value) -> Result<Self, String> {
+        let mut settings = Self::deserialize(value).map_err(|error| error.to_string())?;
+        if !(1..=MAX_RATES).contains(&settings.rates.len()) {
+            return Err(format!("there must be 1 to {MAX_RATES} rates"));
+        }
+        if !(400..=599).contains(&settings.status) {
+            return Err("the status must be from 400 to 599".to_owned());
+        }
+        match &mut settings.key {
+            Key::Header(name) | Key::Claim(name) if name.is_empty() => return Err("the key has no name".to_owned()),
+            Key::Header(name) => name.make_ascii_lowercase(),
+            Key::Address | Key::Claim(_) => {}
+        }
+        Ok(settings)
+    }
+}
+
+// === impl Key ===
+
+impl Key {
+    /// Returns the source and the value of a request's key. Without a usable header or claim, that is its address.
+    pub(super) fn of<'a>(&'a self, request: &'a Request) -> (&'static str, Cow<'a, [u8]>) {
+        let named = match self {
+            Self::Address => None,
+            Self::Header(name) => only_header(request, name).map(|value| ("header", value.into())),
+            Self::Claim(name) => claim(request, name).map(|value| ("claim", value.to_string().into_bytes().into())),
+        };
+        named.unwrap_or_else(|| ("address", network(request.client).into()))
+    }
+}
+
+/// Ignores a repeated header, because the backend may read another of its values than the one that was counted.
+fn only_header<'a>(request: &'a Request, name: &'a str) -> Option<&'a [u8]> {
+    let mut values = request.header_values(name);
+    values.next().filter(|value| !value.is_empty() && values.next().is_none())
+}
+
+fn claim<'a>(request: &'a Request, name: &str) -> Option<&'a Value> {
+    let claims = request.claims.as_deref()?;
+    let nested = || {
+        let (first, rest) = name.split_once('.')?;
+        rest.split('.').try_fold(claims.get(first)?, |value, part| value.get(part))
+    };
+    claims.get(name).or_else(nested).filter(|value| !value.is_null())
+}
+
+/// Returns an IPv4 address, or the /64 network in which one IPv6 client can use any address.
+fn network(address: IpAddr) -> Vec<u8> {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets()[..8].to_vec(),
+    }
+}
+
+// === impl Rate ===
+
+impl Rate {
+    /// Adds a request to the backlogs if every rate admits it. Otherwise returns the time until they all do.
+    pub(super) fn admit(rates: &[Self], backlogs: &mut [u64]) -> Result<(), u64> {
+        let waits = rates.iter().zip(&*backlogs).map(|(rate, backlog)| backlog.saturating_sub(rate.tolerance));
+        if let Some(wait @ 1..) = waits.max() {
+            return Err(wait);
+        }
+        for (rate, backlog) in rates.iter().zip(backlogs) {
+            *backlog += rate.interval;
+        }
+        Ok(())
+    }
+}
+
+impl TryFrom<RateSettings> for Rate {
+    type Error = &'static str;
+
+    fn try_from(RateSettings { requests, period_ms, burst }: RateSettings) -> Result<Self, Self::Error> {
+        let interval = period_ms.saturating_mul(1000).checked_div(requests).filter(|interval| *interval > 0);
+        let interval = interval.ok_or("a rate must be above 0 and at most 1000000 requests per second")?;
+        if !(1..=MAX_MICROSECONDS).contains(&interval.saturating_mul(burst)) {
+            return Err("a burst must be at least 1, and at most the requests of 35 years");
+        }
+        Ok(Self { interval, tolerance: interval * (burst - 1) })
+    }
+}
