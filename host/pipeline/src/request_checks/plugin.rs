@@ -65,8 +65,7 @@ impl RequestPlugin {
         if let Some(result) = self.results.lock().get(&digest) {
             return result.clone();
         }
-        let result = self.loaded.validate_settings(&self.spec.config, settings);
-        let result = result.map_err(|error| format!("`{name}`: {error}"));
+        let result = self.loaded.validate_settings(&self.spec.config, settings).map_err(|error| error.to_string());
         let mut results = self.results.lock();
         if results.len() >= MAX_RESULTS {
             results.clear();

@@ -113,3 +113,21 @@ fn collections_named_after_objects_survive_the_cleanup_of_unused_ones() {
     let rendered = history(&Fixture::new(&main, &[("unit", unit)]), &[&[thing("many", 1100)], &last, &last]);
     assert!(text(&rendered[2], "haproxy.cfg").contains("# 1\n"));
 }
+
+#[test]
+fn emitted_anywhere_sees_later_units_in_warm_and_cold_renders() {
+    let main = "# main {{ emitted_anywhere('c') }}\n{{ hook('early') }}{{ hook('late') }}";
+    let early = "# snippet {{ emitted_anywhere('c') }}\n{{ render_each('reader', [1]) }}";
+    let reader = "# unit {{ emitted_anywhere('c') }}\n";
+    let snippets = [("early/a", early), ("reader", reader), ("late/a", EACH), ("unit", "{{ emit('c') }}")];
+    let fixture = Fixture::new(main, &snippets);
+    let (renderer, mut memo) = (fixture.renderer(), crate::Memo::default());
+    let (some, none) = (fixture.inputs(THINGS), fixture.inputs("things: []"));
+    for (inputs, expected) in [(&some, 3), (&some, 3), (&none, 0), (&none, 0), (&some, 3)] {
+        let warm = renderer.render(inputs, &mut memo).unwrap();
+        assert_eq!(text(&warm, "haproxy.cfg").matches("true").count(), expected);
+        assert_eq!(warm.plan, renderer.render(inputs, &mut crate::Memo::default()).unwrap().plan);
+    }
+    let paradox = Fixture::new("{% if not emitted_anywhere('c') %}{{ emit('c') }}{% endif %}", &[]);
+    assert!(paradox.failure(THINGS)[0].contains("emitted_anywhere"));
+}
