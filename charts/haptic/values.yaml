@@ -23,6 +23,12 @@ plugins:
         dataFiles: [haproxy.cfg]
 spoe:
   engines: {}
+requestChecks:
+  allowedUrls: []
+  rateLimitStore:
+    url: ""
+    passwordSecret: ""
+    passwordKey: password
 
 ingressClass:
   create: true

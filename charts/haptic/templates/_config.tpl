@@ -134,6 +134,12 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- range $key, $value := $given.request_tracing -}}{{- $_ := set $settings $key $value -}}{{- end -}}
 {{- $_ := set $own "request_tracing" $settings -}}
 {{- end -}}
+{{- with (.Values.requestChecks).allowedUrls -}}
+{{- if hasKey $given "request_checks" -}}
+{{- fail "config.extraContext.request_checks: requestChecks.allowedUrls sets it too; remove one of them" -}}
+{{- end -}}
+{{- $_ := set $own "request_checks" (dict "allowed_urls" .) -}}
+{{- end -}}
 {{- $services := dict -}}
 {{- range $name, $service := .Values.haproxy.tcpServices -}}
 {{- if and (kindIs "map" $given.tcp_services) (hasKey $given.tcp_services $name) -}}
@@ -198,6 +204,7 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 
 When a filter loads a file, HAProxy changes to that file's directory and stays there, which breaks relative paths in all
 later lines. The filter is therefore the last line of a frontend, and a second `global` section resets the path.
+It uses the directory in which HAProxy started, which also holds if a library has loaded an SPOE file before.
 */ -}}
 {{- define "haptic.addSpoe" -}}
 {{- $root := first . -}}
@@ -205,7 +212,7 @@ later lines. The filter is therefore the last line of a frontend, and a second `
 {{- range $name, $engine := $root.Values.spoe.engines -}}
 {{- $file := printf "spoe-%s.conf" $name -}}
 {{- $_ := set $spec "files" (merge (dict $file (dict "template" $engine.config "reloadOnChange" true)) ($spec.files | default dict)) -}}
-{{- $resetPath := dict "template" "global\n  default-path config\n" -}}
+{{- $resetPath := dict "template" "global\n  default-path current\n" -}}
 {{- $filter := dict "template" (printf "filter spoe engine %s config general/%s\n" $name $file) -}}
 {{- $snippets := dict
       "sections/20-spoe" (dict "template" (include "haptic.spoeBackend" (list $name $engine)))

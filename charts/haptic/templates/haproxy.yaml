@@ -101,6 +101,18 @@ spec:
             {{- end }}
             - {name: OTEL_EXPORTER_OTLP_ENDPOINT, value: {{ quote . }}}
             {{- end }}
+            {{- $store := (.Values.requestChecks).rateLimitStore | default dict }}
+            {{- if $store.url }}
+            {{- if has "HAPTIC_RATE_LIMIT_STORE" $given }}
+            {{- fail "haproxy.extraEnv: requestChecks.rateLimitStore.url sets HAPTIC_RATE_LIMIT_STORE too; remove the variable" }}
+            {{- end }}
+            - {name: HAPTIC_RATE_LIMIT_STORE, value: {{ quote $store.url }}}
+            {{- end }}
+            {{- with $store.passwordSecret }}
+            - name: HAPTIC_RATE_LIMIT_STORE_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: {{ quote . }}, key: {{ $store.passwordKey | default "password" | quote }}}
+            {{- end }}
             {{- if $limits.memory }}
             - name: MEMORY_LIMIT_BYTES
               valueFrom:

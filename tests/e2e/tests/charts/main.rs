@@ -21,6 +21,7 @@ mod previous_release;
 mod published;
 mod reference;
 mod release;
+mod request_plugin;
 mod route_policies;
 mod traffic;
 mod webhook;

@@ -13,6 +13,9 @@ plugins:
     enabled: true
     validators:
       - files: ["maps/*.map"]
+requestChecks:
+  allowedUrls: [https://login.example/realms/shop]
+  rateLimitStore: {url: "rediss://haptic@valkey.example:6379/1", passwordSecret: valkey}
 config:
   extraContext:
     dns_servers: ["10.96.0.10:53"]

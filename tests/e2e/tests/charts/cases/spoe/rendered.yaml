@@ -99,11 +99,11 @@ spec:
     frontends/00-spoe:
       template: |
         global
-          default-path config
+          default-path current
     frontends/51-spoe:
       template: |
         global
-          default-path config
+          default-path current
     sections/20-spoe:
       template: |
         defaults haptic-spoe
