@@ -21,7 +21,7 @@ const HOST_CRATES: [(&str, &[&str], &str); 25] = [
     ),
     (
         "haptic-render",
-        &["haptic-request", "haptic-model", "haptic-store"],
+        &["haptic-model", "haptic-store"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
     (
@@ -41,7 +41,14 @@ const HOST_CRATES: [(&str, &[&str], &str); 25] = [
     ),
     (
         "haptic-plugin-testing",
-        &["haptic-request", "haptic-api", "haptic-model", "haptic-plugin-host", "haptic-protocol-v1"],
+        &[
+            "haptic-request",
+            "haptic-request-checks",
+            "haptic-api",
+            "haptic-model",
+            "haptic-plugin-host",
+            "haptic-protocol-v1",
+        ],
         "plugin tests use the same host and limits as the controller, without depending on the controller",
     ),
     (
