@@ -57,7 +57,14 @@ gateway_services:
   {{ $key }}: {{ toJson $value }}
   {{- end }}
   {{- end }}
-gateway_ports: {{ toJson .Values.gateway.ports }}
+{{- $udp := list }}
+{{- range $port := .Values.haproxy.extraPorts | default dict }}
+{{- $offset := sub (int (default dict $port).port) (int $.Values.gateway.ports.first) }}
+{{- if and (eq ((default dict $port).protocol | default "TCP") "UDP") (ge $offset 0) (lt $offset (int64 $.Values.gateway.ports.count)) }}
+{{- $udp = append $udp $port.port }}
+{{- end }}
+{{- end }}
+gateway_ports: {{ toJson (merge (ternary dict (dict "udp_in_use" $udp) (empty $udp)) .Values.gateway.ports) }}
 {{- with .Values.gateway.shared }}
 shared_gateways: {{ toJson . }}
 {{- end }}
@@ -99,13 +106,13 @@ protocols: [TCP{{ if (.Values.haproxy.http3).enabled }}, UDP{{ end }}]
 {{- end -}}
 {{- end -}}
 
-{{- /* (list . USED): fails if the range contains a pod port of USED, which maps "port NUMBER/PROTOCOL" to its user. */ -}}
+{{- /* (list . USED): fails if the range contains a TCP pod port of USED, which maps "port NUMBER/PROTOCOL" to its user. */ -}}
 {{- define "haptic.checkGatewayPorts" -}}
 {{- $used := last . -}}
 {{- with $range := include "haptic.gatewayPorts" (first .) | fromYaml -}}
 {{- range $port, $user := $used -}}
 {{- $number := regexFind "[0-9]+" $port | int -}}
-{{- if and (hasPrefix "port " $port) (has (base $port) $range.protocols) (ge $number (int $range.first)) (le $number (int $range.last)) -}}
+{{- if and (hasPrefix "port " $port) (eq (base $port) "TCP") (ge $number (int $range.first)) (le $number (int $range.last)) -}}
 {{- fail (printf "gateway.ports: %s is already used by %s; choose another range" $port $user) -}}
 {{- end -}}
 {{- end -}}

@@ -167,6 +167,10 @@ spec:
       properties:
         first: {description: The first pod port for Gateways., type: integer, minimum: 1024, maximum: 65535}
         count: {description: The number of pod ports for Gateways., type: integer, minimum: 1, maximum: 10000}
+        udp_in_use:
+          description: The ports of the range that something else uses for UDP. A listener on one of them gets no HTTP/3.
+          type: array
+          items: {type: integer, minimum: 1, maximum: 65535}
     gateway_addresses:
       description: The IP addresses or host names that Gateways without a Service report in their status.
       type: array
@@ -180,7 +184,7 @@ spec:
   validationTests:
     gateway-routes-need-a-grant-for-other-namespaces:
       # Pinned, so that the operator's settings cannot fail the library's own tests.
-      extraContext: {gateway_controller: haptic.rs/gateway, gateway_services: {enabled: false}}
+      extraContext: {gateway_controller: haptic.rs/gateway, gateway_services: {enabled: false}, default_annotations: false}
       fixtures:
         gatewayclasses: [{metadata: {name: test}, spec: {controllerName: haptic.rs/gateway}}]
         gateways:

@@ -71,6 +71,8 @@ type Age = (String, String, String, usize);
 struct PodPorts {
     first: u64,
     count: u64,
+    #[serde(default)]
+    udp_in_use: Vec<u64>,
 }
 
 /// Binds each listener to its own port. The older Gateway keeps a contested one.
@@ -107,7 +109,7 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
 
 /// Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller.
 pub(crate) fn bind_pod(translation: &mut Translation, input: Input) -> Result<()> {
-    let PodPorts { first, count } = translation.get(Query::setting("gateway_ports"))?;
+    let PodPorts { first, count, .. } = translation.get(Query::setting("gateway_ports"))?;
     let requests = requests(translation, &input.settings)?;
     if requests.is_empty() {
         return Ok(());
@@ -164,14 +166,19 @@ pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Op
         // No revoked certificate may be accepted.
         authorities.certificates.clear();
     }
+    // The rules that keep a resumed session from bypassing the validation are tested only over TCP.
+    let mut http3 = input.settings.http3 && !applies && shared.is_none();
+    if http3 {
+        let PodPorts { udp_in_use, .. } = translation.get(Query::setting("gateway_ports"))?;
+        http3 = bind_port.is_none_or(|port| !udp_in_use.contains(&port));
+    }
     Ok(Some(Port {
         port: number,
         bind_port,
         address,
         second_address,
         shared,
-        // The rules that keep a resumed session from bypassing the validation are tested only over TCP.
-        http3: input.settings.http3 && !applies && shared.is_none(),
+        http3,
         problem,
         family,
         owner,

@@ -140,7 +140,10 @@ on_haproxy!(sessions_do_not_bypass_mtls: isolates_sessions_on_3_0 = "3.0", isola
 
 async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
     const VALIDATED: u16 = PORT + 1;
+    const TAKEN: u16 = PORT + 2;
     let shop = open(http_listener()).await?;
+    let _other_program = UdpSocket::bind(address(&shop, TAKEN))?;
+    shop.configure(&json!({ "gateway_ports": { "udp_in_use": [TAKEN] } }))?;
     // A load balancer sends no PROXY header over UDP.
     shop.configure(&json!({ "http3": { "enabled": true }, "proxy_protocol_sources": [shop.address(99)] }))?;
     shop.issue("server", "quic.test")?;
@@ -148,6 +151,7 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
         listener("open", "HTTPS", MIXED, Some("quic.test"), &["server"]),
         listener("through", "TLS", MIXED, Some("through.test"), &[]),
         listener("validated", "HTTPS", VALIDATED, None, &["server"]),
+        listener("taken", "HTTPS", TAKEN, None, &["server"]),
     ]);
     let mut gateway = gateway("quic", listeners);
     let references = json!([{ "group": "", "kind": "ConfigMap", "name": "ca" }]);
@@ -160,7 +164,7 @@ async fn listeners_serve_http3(haproxy: HaproxyBuild) -> Result<()> {
     shop.apply("quic", &[gateway, bundle, attached("HTTPRoute", "quic", &json!({ "name": "quic" }), "web-1")])?;
     let _haptic = Haptic::serve(&shop, &haproxy).await?;
 
-    for (port, advertised) in [(MIXED, Some("h3=\":9443\"; ma=86400")), (VALIDATED, None)] {
+    for (port, advertised) in [(MIXED, Some("h3=\":9443\"; ma=86400")), (VALIDATED, None), (TAKEN, None)] {
         let (response, _) = tls::get(address(&shop, port), Sni::Name("quic.test"), "quic.test").await?;
         assert_eq!((response.status, response.header("alt-svc")), (200, advertised));
     }

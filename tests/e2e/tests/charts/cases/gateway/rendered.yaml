@@ -361,6 +361,9 @@ spec:
         - name: http3
           containerPort: 8443
           protocol: UDP
+        - name: syslog
+          containerPort: 20001
+          protocol: UDP
         - name: metrics
           containerPort: 8404
         - name: agent
@@ -445,6 +448,8 @@ spec:
     gateway_ports:
       count: 1000
       first: 20000
+      udp_in_use:
+      - 20001
     gateway_services:
       aliases: true
       annotations: {}
@@ -651,6 +656,8 @@ spec:
       protocol: TCP
     - port: 8443
       protocol: UDP
+    - port: 20001
+      protocol: UDP
     - port: 20000
       endPort: 20999
       protocol: TCP
@@ -709,6 +716,10 @@ spec:
   - name: http3
     port: 443
     targetPort: http3
+    protocol: UDP
+  - name: syslog
+    port: 20001
+    targetPort: syslog
     protocol: UDP
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -10,6 +10,8 @@ gateway:
     loadBalancerSourceRanges: [10.1.0.0/16]
 haproxy:
   http3: {enabled: true}
+  extraPorts:
+    syslog: {port: 20001, protocol: UDP}
   service:
     spec: {loadBalancerClass: example.com/internal, loadBalancerSourceRanges: [10.0.0.0/8]}
     annotations:
