@@ -1,7 +1,7 @@
 //! Limits request rates across all pods, with the generic cell rate algorithm.
 //!
 //! A client's state for one rate is its backlog: the time until its whole burst is available again. Each pod has a copy
-//! that is never ahead of the store's, so it can reject a request on its own, and it decides while the store is down.
+//! that counts only admitted requests, so it can reject a request on its own, and it decides while the store is down.
 
 mod local;
 mod settings;
@@ -41,7 +41,7 @@ impl RateLimit {
         Ok(Self {
             tenant: spec.tenant.clone(),
             owner: spec.owner.clone(),
-            local: Mutex::new(LocalLimit::new(&rates, store.local_budget())),
+            local: Mutex::new(LocalLimit::new(&rates, &store.local_budget(&spec.tenant))),
             store_timeout: Duration::from_millis(spec.timeout_ms) / 2,
             key,
             rates,
@@ -72,7 +72,11 @@ impl RateLimit {
         let name = format!("{}:{client:032x}", self.tenant);
         let Some(mut backlogs) = self.store.admit(&name, &self.rates, self.store_timeout).await else { return Ok(()) };
         let shared = Rate::admit(&self.rates, &mut backlogs);
-        self.local.lock().set(client, &backlogs, now);
+        match shared {
+            Ok(()) => self.local.lock().raise(client, &backlogs, now),
+            // This also takes back the local count of the request.
+            Err(_) => self.local.lock().set(client, &backlogs, now),
+        }
         shared
     }
 }

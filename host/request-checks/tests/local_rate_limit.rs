@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 const HOUR_MS: u64 = 3_600_000;
 
 fn limit(settings: Value) -> Result<RateLimit, CheckError> {
-    limit_with(settings, Store::default())
+    limit_with("shop", settings, Store::default())
 }
 
-fn limit_with(settings: Value, store: Store) -> Result<RateLimit, CheckError> {
+fn limit_with(tenant: &str, settings: Value, store: Store) -> Result<RateLimit, CheckError> {
     let spec = CheckSpec {
-        tenant: "shop".to_owned(),
+        tenant: tenant.to_owned(),
         owner: "Ingress/web".to_owned(),
         kind: CheckKind::RateLimit,
         settings,
@@ -119,7 +119,10 @@ async fn a_claim_may_be_nested_or_have_dots_in_its_name() {
 
 #[tokio::test]
 async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
-    let limit = once_per_hour(json!({ "header": "x-key" }));
+    let (store, settings) = (Store::default(), json!({ "rates": [rate(1, HOUR_MS, 1)], "key": { "header": "x-key" } }));
+    let limit = limit_with("shop", settings.clone(), store.clone()).unwrap();
+    // Another tenant's limits do not shrink the table.
+    let _others: Vec<_> = (0..300).map(|_| limit_with("other", settings.clone(), store.clone()).unwrap()).collect();
     let from = |key: &str| request("192.0.2.1", &[key]);
     assert!(admits(&limit, &from("idle")).await && admits(&limit, &from("active")).await);
     for number in 0..20_000 {
@@ -133,7 +136,7 @@ async fn a_full_table_forgets_idle_clients_but_not_active_ones() {
 async fn metrics_report_that_there_is_no_store() {
     let (mut registry, mut text) = (Registry::default(), String::new());
     let store = Store::new(None, None, &mut registry).unwrap();
-    let limit = limit_with(json!({ "rates": [rate(1, HOUR_MS, 1)] }), store).unwrap();
+    let limit = limit_with("shop", json!({ "rates": [rate(1, HOUR_MS, 1)] }), store).unwrap();
     let request = request("192.0.2.1", &[]);
     assert!(admits(&limit, &request).await && !admits(&limit, &request).await);
     encode(&mut text, &registry).unwrap();
@@ -146,8 +149,9 @@ fn invalid_settings_are_rejected() {
         json!({ "rates": [] }),
         json!({ "rates": [rate(0, 1000, 1)] }),
         json!({ "rates": [rate(1, 0, 1)] }),
+        json!({ "rates": [rate(1, 25 * HOUR_MS, 1)] }),
         json!({ "rates": [rate(1, 1000, 0)] }),
-        json!({ "rates": [rate(1, u64::MAX, u64::MAX)] }),
+        json!({ "rates": [rate(1, HOUR_MS, u64::MAX)] }),
         json!({ "rates": [rate(1, 1000, 1)], "status": 200 }),
         json!({ "rates": [rate(1, 1000, 1)], "key": { "header": "" } }),
         json!({ "rates": [rate(1, 1000, 1)], "keys": "address" }),

@@ -1,6 +1,13 @@
 //! The limit of one pod.
 
-use std::{collections::HashMap, mem, sync::Arc, time::Instant};
+use std::{
+    collections::HashMap,
+    mem,
+    sync::{Arc, Weak},
+    time::Instant,
+};
+
+use parking_lot::Mutex;
 
 use super::settings::Rate;
 
@@ -17,9 +24,20 @@ pub(super) struct LocalLimit {
     started: Instant,
 }
 
-/// A share of [`TOTAL_CLIENTS`]. Its clones divide them equally.
-#[derive(Clone, Default)]
-pub(super) struct Budget(Arc<()>);
+/// The division of [`TOTAL_CLIENTS`] among the tenants. Each tenant's budget holds one clone of `token`.
+#[derive(Default)]
+pub(super) struct Budgets {
+    token: Arc<()>,
+    tenants: Mutex<HashMap<String, Weak<Share>>>,
+}
+
+/// One tenant's share. Its clones divide it equally.
+#[derive(Clone)]
+pub(super) struct Budget(Arc<Share>);
+
+struct Share {
+    token: Arc<()>,
+}
 
 /// The time at which each client's backlog ends. The older generation is dropped when it has expired, or when the
 /// newer one is full.
@@ -50,6 +68,14 @@ impl LocalLimit {
         admitted
     }
 
+    /// Like [`Self::set`], but never lowers a backlog, because the store may have lost or evicted its key.
+    pub(super) fn raise(&mut self, client: u128, backlogs: &[u64], now: Instant) {
+        let time = self.microseconds(now);
+        for (table, backlog) in self.tables.iter_mut().zip(backlogs) {
+            table.set(client, time.saturating_add(*backlog).max(table.get(client)), time);
+        }
+    }
+
     pub(super) fn set(&mut self, client: u128, backlogs: &[u64], now: Instant) {
         let time = self.microseconds(now);
         for (table, backlog) in self.tables.iter_mut().zip(backlogs) {
@@ -59,6 +85,29 @@ impl LocalLimit {
 
     fn microseconds(&self, now: Instant) -> u64 {
         u64::try_from(now.saturating_duration_since(self.started).as_micros()).unwrap_or(u64::MAX)
+    }
+}
+
+// === impl Budgets ===
+
+impl Budgets {
+    pub(super) fn of(&self, tenant: &str) -> Budget {
+        let mut tenants = self.tenants.lock();
+        Budget(tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let share = Arc::new(Share { token: Arc::clone(&self.token) });
+            tenants.retain(|_, share| share.strong_count() > 0);
+            tenants.insert(tenant.to_owned(), Arc::downgrade(&share));
+            share
+        }))
+    }
+}
+
+// === impl Budget ===
+
+impl Budget {
+    fn clients(&self) -> usize {
+        let tenants = (Arc::strong_count(&self.0.token) - 1).max(1);
+        (TOTAL_CLIENTS / tenants / Arc::strong_count(&self.0)).clamp(MIN_CLIENTS, MAX_CLIENTS)
     }
 }
 
@@ -74,9 +123,8 @@ impl Table {
     }
 
     fn set(&mut self, client: u128, end: u64, now: u64) {
-        let capacity = (TOTAL_CLIENTS / Arc::strong_count(&self.budget.0)).clamp(MIN_CLIENTS, MAX_CLIENTS);
         let size = self.current.len();
-        if size >= capacity || (size >= MIN_CLIENTS && self.previous_end < now) {
+        if size >= self.budget.clients() || (size >= MIN_CLIENTS && self.previous_end < now) {
             self.previous = mem::take(&mut self.current);
             self.previous_end = mem::take(&mut self.current_end);
         }

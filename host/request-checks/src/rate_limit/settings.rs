@@ -7,6 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 const MAX_RATES: usize = 8;
+/// One request keeps a key in the store for this many microseconds.
+const MAX_INTERVAL: u64 = 24 * 3600 * 1_000_000;
 /// The store's Lua computes with doubles, which are exact up to 2^53. This is 35 years in microseconds.
 const MAX_MICROSECONDS: u64 = 1 << 50;
 
@@ -130,8 +132,9 @@ impl TryFrom<RateSettings> for Rate {
     type Error = &'static str;
 
     fn try_from(RateSettings { requests, period_ms, burst }: RateSettings) -> Result<Self, Self::Error> {
-        let interval = period_ms.saturating_mul(1000).checked_div(requests).filter(|interval| *interval > 0);
-        let interval = interval.ok_or("a rate must be above 0 and at most 1000000 requests per second")?;
+        let interval =
+            period_ms.saturating_mul(1000).checked_div(requests).filter(|it| (1..=MAX_INTERVAL).contains(it));
+        let interval = interval.ok_or("a rate must be from 1 request per day to 1000000 per second")?;
         if !(1..=MAX_MICROSECONDS).contains(&interval.saturating_mul(burst)) {
             return Err("a burst must be at least 1, and at most the requests of 35 years");
         }

@@ -22,7 +22,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{local::Budget, settings::Rate};
+use super::{
+    local::{Budget, Budgets},
+    settings::Rate,
+};
 
 /// The pause between two probes, and between two attempts to connect.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +41,7 @@ static ADMIT: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("admi
 pub struct Store {
     server: Option<Arc<Server>>,
     local_decisions: Counter,
-    local_budget: Budget,
+    local_budgets: Arc<Budgets>,
 }
 
 struct Server {
@@ -96,8 +99,8 @@ impl Store {
         }
     }
 
-    pub(super) fn local_budget(&self) -> &Budget {
-        &self.local_budget
+    pub(super) fn local_budget(&self, tenant: &str) -> Budget {
+        self.local_budgets.of(tenant)
     }
 
     /// Counts a request if all rates admit it, and returns their backlogs from before. Returns `None` if the store fails.
