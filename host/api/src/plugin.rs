@@ -50,8 +50,8 @@ pub struct HAProxyPluginSpec {
     /// Require the component to import nothing but haptic's own interfaces. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub pure: bool,
-    /// The limits and grants of a plugin that handles requests. If it is set, a plugin that fails to load closes the
-    /// routes that select it instead of blocking the configuration, unless the plugin is also a validator.
+    /// The limits and grants of a plugin that handles requests. If it is set and the plugin is not also a validator,
+    /// `failurePolicy` applies only to fetching the module. Any other error closes the routes that select the plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<PluginRequest>,
 }

@@ -107,7 +107,7 @@ impl PluginLoader {
             let (state, module) = self.load_one(named, &candidate.attached, candidate.pure_plugins);
             match (&state.progress, spec.failure_policy) {
                 (Ok(()), _) => {}
-                (Err(fault), _) if spec.request.is_some() && validators.is_empty() => {
+                (Err(fault), _) if validators.is_empty() && only_closes_routes(spec, &state) => {
                     result.warnings.push(closed_routes_warning(named, fault));
                 }
                 (Err(fault), api::FailurePolicy::Fail) => errors.push(load_error(named, fault)),
@@ -252,6 +252,13 @@ fn skip_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {
         named.raw.name, fault.reason, fault.message
     );
     locate(named, Finding::warning(FindingCode::PluginFailed, message)).hint(fault.next_step.clone())
+}
+
+/// A failed fetch follows `failurePolicy`, so that an outage of a registry does not close routes that work.
+fn only_closes_routes(spec: &api::HAProxyPluginSpec, state: &PluginState) -> bool {
+    let is_fetch_error = |fault: &PluginError| fault.condition() == api::PluginConditionType::Fetched;
+    let awaits_module = state.missing.is_some() && state.progress.as_ref().is_err_and(is_fetch_error);
+    spec.request.is_some() && (!awaits_module || spec.failure_policy == api::FailurePolicy::Ignore)
 }
 
 fn closed_routes_warning(named: &NamedPlugin, fault: &PluginError) -> Finding {

@@ -8,8 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use haptic_api::{HAProxyPluginSpec, PartialBody, PluginRequest};
-use haptic_model::Digest;
-use haptic_plugin_host::LoadedPlugin;
+use haptic_model::{Digest, ports::PluginFailureKind};
+use haptic_plugin_host::{LoadedPlugin, request::StartError};
 use haptic_request::{Grants, PluginSpec};
 use haptic_request_checks::http::HttpClient;
 use parking_lot::Mutex;
@@ -65,7 +65,11 @@ impl RequestPlugin {
         if let Some(result) = self.results.lock().get(&digest) {
             return result.clone();
         }
-        let result = self.loaded.validate_settings(&self.spec.config, settings).map_err(|error| error.to_string());
+        let result = match self.loaded.validate_settings(&self.spec.config, settings) {
+            // The controller may only be busy. The request host calls `configure` again, and fails closed.
+            Ok(()) | Err(StartError::Failed(PluginFailureKind::Timeout { .. })) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        };
         let mut results = self.results.lock();
         if results.len() >= MAX_RESULTS {
             results.clear();
