@@ -93,7 +93,10 @@ pub(crate) struct SessionOutput {
 
 /// Renders the main template and every file template, and again if `emitted_anywhere` gave a wrong answer.
 pub(crate) fn run(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<SessionOutput, RenderError> {
-    let first = run_once(compiled, inputs, memo)?;
+    let first = run_once(compiled, inputs, memo).or_else(|error| {
+        // An outdated assumption may be the cause. A cold render has none.
+        if std::mem::take(&mut memo.values.assumed).is_empty() { Err(error) } else { run_once(compiled, inputs, memo) }
+    })?;
     if memo.values.correct_assumptions().is_none() {
         return Ok(first);
     }

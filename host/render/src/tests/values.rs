@@ -128,6 +128,9 @@ fn emitted_anywhere_sees_later_units_in_warm_and_cold_renders() {
         assert_eq!(text(&warm, "haproxy.cfg").matches("true").count(), expected);
         assert_eq!(warm.plan, renderer.render(inputs, &mut crate::Memo::default()).unwrap().plan);
     }
+    let failing = format!("{EACH}{{{{ emitted_anywhere('c') and not resources.things.list() and fail('stale') }}}}");
+    let (renderer, mut memo) = (Fixture::new(&failing, &snippets).renderer(), crate::Memo::default());
+    assert!(renderer.render(&some, &mut memo).is_ok() && renderer.render(&none, &mut memo).is_ok());
     let paradox = Fixture::new("{% if not emitted_anywhere('c') %}{{ emit('c') }}{% endif %}", &[]);
     assert!(paradox.failure(THINGS)[0].contains("emitted_anywhere"));
 }
