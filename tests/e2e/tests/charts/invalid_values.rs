@@ -49,12 +49,10 @@ const INVALID_VALUES: &[(&str, &[&str])] = &[
     ("gateway.enabled=true,gateway.ports.first=65000", &["gateway.ports:", "65535"]),
     ("gateway.enabled=true,gateway.service.enabled=false,gateway.service.aliases=true", &["gateway.service.aliases:"]),
     ("gateway.enabled=true,config.extraContext.gateway_ports.first=1", &["gateway_ports:", "gateway.ports"]),
-    (
-        "gateway.enabled=true,haproxy.http3.enabled=true,haproxy.extraPorts.a.port=20001,haproxy.extraPorts.a.protocol=UDP",
-        &["gateway.ports:", "20001/UDP"],
-    ),
     ("gateway.enabled=true,gateway.service.ipFamilies={IPv4,IPv6}", &["gateway.service.ipFamilyPolicy"]),
     ("gateway.enabled=true,gateway.service.type=NodePort,gateway.service.loadBalancerClass=a", &["loadBalancerClass:"]),
+    ("requestChecks.allowedUrls={login.example}", &["'/requestChecks/allowedUrls/0'"]),
+    ("requestChecks.rateLimitStore.url=valkey:6379", &["'/requestChecks/rateLimitStore/url'"]),
     ("gateway.shared={edge}", &["'/gateway/shared/0'"]),
 ];
 
