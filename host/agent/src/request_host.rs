@@ -76,6 +76,11 @@ impl RequestHost {
         self.table.send_if_modified(|table| table.set(file));
     }
 
+    /// Keeps these modules, once they are stored or compiled, even if no check uses them.
+    pub(crate) fn set_installed_modules(&self, modules: &[Digest]) {
+        self.table.send_modify(|table| table.installed_modules = modules.to_vec());
+    }
+
     /// Ends the retirement of a check. Returns whether the table has it with this digest.
     pub(crate) fn reinstate(&self, path: &FilePath, digest: Digest) -> bool {
         if self.table.send_if_modified(|table| table.reinstate(path)) {

@@ -6,6 +6,7 @@ use std::{
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     os::unix::net::UnixStream,
     sync::Arc,
+    thread::{self, JoinHandle},
 };
 
 use haptic_plugin_host::request::{RequestEngine, RequestModule};
@@ -32,7 +33,8 @@ use crate::{
 
 pub(crate) struct Control {
     pub(crate) checks: Arc<Checks>,
-    engine: RequestEngine,
+    engine: Arc<RequestEngine>,
+    compilation: Option<JoinHandle<Result<RequestModule, String>>>,
     plugins: PluginRuntime,
     store: Store,
     modules: HashMap<String, RequestModule>,
@@ -54,6 +56,14 @@ fn native(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Fai
     Ok(Runner::Native(Arc::new(check.map_err(Failure::of)?)))
 }
 
+fn compile(engine: &RequestEngine, sha256: &str, bytes: &[u8]) -> Result<RequestModule, String> {
+    let module = engine.compile(bytes).map_err(|error| ErrorChain(&error).to_string())?;
+    if module.digest().to_string() != sha256 {
+        return Err(format!("the module does not have the SHA-256 {sha256}"));
+    }
+    Ok(module)
+}
+
 // === impl Control ===
 
 impl Control {
@@ -61,7 +71,8 @@ impl Control {
         let reports = Reports::new(&mut registry);
         Self {
             checks: Arc::new(Checks::new(reports.missing())),
-            engine,
+            engine: Arc::new(engine),
+            compilation: None,
             plugins,
             store: open_store(&mut registry),
             modules: HashMap::new(),
@@ -91,11 +102,17 @@ impl Control {
 
     fn execute(&mut self, command: Command, input: &mut BufReader<&UnixStream>) -> io::Result<Reply> {
         let result = match command {
-            Command::AddModule { sha256, bytes } => {
+            Command::AddModule { sha256, bytes, in_background } => {
                 let mut module = Vec::new();
                 input.take(bytes).read_to_end(&mut module)?;
-                self.add_module(sha256, &module)
+                let (engine, thread) = (Arc::clone(&self.engine), thread::Builder::new().name("compiler".to_owned()));
+                self.compilation = Some(thread.spawn(move || compile(&engine, &sha256, &module))?);
+                if in_background { Ok(()) } else { self.finish_compilation() }
             }
+            Command::PollModule if self.compilation.as_ref().is_some_and(|thread| !thread.is_finished()) => {
+                return Ok(Reply::Compiling);
+            }
+            Command::PollModule => self.finish_compilation(),
             Command::RemoveModule { sha256 } => {
                 self.modules.remove(&sha256);
                 Ok(())
@@ -114,14 +131,10 @@ impl Control {
         Ok(result.map_or_else(Reply::Rejected, |()| Reply::Done))
     }
 
-    fn add_module(&mut self, sha256: String, bytes: &[u8]) -> Result<(), String> {
-        if !self.modules.contains_key(&sha256) {
-            let module = self.engine.compile(bytes).map_err(|error| ErrorChain(&error).to_string())?;
-            if module.digest().to_string() != sha256 {
-                return Err(format!("the module does not have the SHA-256 {sha256}"));
-            }
-            self.modules.insert(sha256, module);
-        }
+    fn finish_compilation(&mut self) -> Result<(), String> {
+        let thread = self.compilation.take().ok_or("no module is being compiled")?;
+        let module = thread.join().map_err(|_| "the compiler panicked")??;
+        self.modules.insert(module.digest().to_string(), module);
         Ok(())
     }
 

@@ -12,7 +12,12 @@ pub enum Command {
     AddModule {
         sha256: String,
         bytes: u64,
+        /// Whether the reply comes at once. `PollModule` must then return the result before the next module is added.
+        #[serde(default)]
+        in_background: bool,
     },
+    /// Returns `Compiling`, or the result of the compilation in the background.
+    PollModule,
     RemoveModule {
         sha256: String,
     },
@@ -33,6 +38,7 @@ pub enum Command {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     Done,
+    Compiling,
     Rejected(String),
     Metrics(String),
 }

@@ -72,6 +72,10 @@ impl AgentTask {
         for path in earlier.difference(&self.checks.staged) {
             self.sync_check(path);
         }
+        // An apply that only promotes a plan lists no modules.
+        if !changes.is_empty() {
+            host.set_installed_modules(&manifest.modules);
+        }
         for file in files {
             host.set(file);
         }
@@ -82,7 +86,7 @@ impl AgentTask {
             host.retry(&path);
             awaited.push(path);
         }
-        if !host.wait_for(&awaited, APPLY_WAIT).await && self.delay_apply(&awaited) {
+        if !host.wait_for(&awaited, APPLY_WAIT).await && self.delay_apply() {
             return Err(self.conflict(ConflictReason::Loading, "the request host is loading checks".to_owned()));
         }
         for path in changes.removed.iter().filter(|path| check_id(path).is_some()) {
@@ -92,14 +96,11 @@ impl AgentTask {
         Ok(())
     }
 
-    /// Returns whether an apply must keep waiting for these checks.
-    fn delay_apply(&mut self, awaited: &[FilePath]) -> bool {
-        let (now, table) = (Instant::now(), self.request_host.table());
-        // Only operators install modules, so no tenant can prolong a compilation. The delay also costs nothing while
-        // HAProxy is not running. A check that only changes keeps working meanwhile.
-        let is_unlimited = self.running.is_none()
-            || awaited.iter().any(|path| !self.tree.files.contains_key(path) && table.awaits_module(path));
-        let since = self.checks.delayed.filter(|_| !is_unlimited).map_or(now, |delayed| delayed.since);
+    /// Returns whether an apply must keep waiting for its checks.
+    fn delay_apply(&mut self) -> bool {
+        let now = Instant::now();
+        // The delay costs nothing while HAProxy is not running.
+        let since = self.checks.delayed.filter(|_| self.running.is_some()).map_or(now, |delayed| delayed.since);
         self.checks.delayed = Some(DelayedApply { since, last_attempt: now });
         now < since + MAX_DELAY
     }

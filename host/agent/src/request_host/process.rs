@@ -1,6 +1,7 @@
 //! One process of the request host, and the commands that control it.
 
 use std::{
+    collections::BTreeSet,
     ffi::OsString,
     io,
     os::{fd::OwnedFd, unix::net},
@@ -28,7 +29,7 @@ use crate::{LineQueue, serve::bind_owner_only};
 
 /// Timeout for a command that may instantiate a plugin.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-const COMPILE_TIMEOUT: Duration = Duration::from_mins(15);
+pub(super) const COMPILE_TIMEOUT: Duration = Duration::from_mins(15);
 /// Time that a host gets to exit after it has closed the control socket, and that its last log lines get.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_REPLY_BYTES: u64 = 32 << 20;
@@ -49,6 +50,8 @@ pub(super) struct HostProcess {
     control: BufReader<UnixStream>,
     socket: PathBuf,
     log: JoinSet<()>,
+    /// The IDs of the checks that it has, including rejected ones.
+    checks: BTreeSet<String>,
 }
 
 /// The reason why a host must be replaced.
@@ -93,11 +96,15 @@ impl HostProcess {
             forwarder.spawn(forward_log(stderr, log));
         }
         let control = BufReader::new(UnixStream::from_std(control)?);
-        Ok(Self { child, control, socket: socket.to_owned(), log: forwarder })
+        Ok(Self { child, control, socket: socket.to_owned(), log: forwarder, checks: BTreeSet::new() })
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
         self.child.id()
+    }
+
+    pub(super) fn has_check(&self, id: &str) -> bool {
+        self.checks.contains(id)
     }
 
     pub(super) async fn listen(&mut self) -> Result<(), HostFailure> {
@@ -108,8 +115,24 @@ impl HostProcess {
     }
 
     pub(super) async fn add_module(&mut self, digest: Digest, module: &[u8]) -> Result<Verdict, HostFailure> {
-        let command = Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64 };
+        let command =
+            Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64, in_background: false };
         self.run(&command, module, COMPILE_TIMEOUT).await
+    }
+
+    /// Starts to compile a module in the background.
+    pub(super) async fn start_module(&mut self, digest: Digest, module: &[u8]) -> Result<(), HostFailure> {
+        let command =
+            Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64, in_background: true };
+        self.run(&command, module, COMMAND_TIMEOUT).await.map(drop)
+    }
+
+    /// Returns the result of [`Self::start_module`], or `None` while the host compiles.
+    pub(super) async fn poll_module(&mut self) -> Result<Option<Verdict>, HostFailure> {
+        match self.exchange(&Command::PollModule, &[], COMMAND_TIMEOUT).await? {
+            Reply::Compiling => Ok(None),
+            reply => verdict(reply).map(Some),
+        }
     }
 
     pub(super) async fn remove_module(&mut self, digest: Digest) -> Result<(), HostFailure> {
@@ -117,17 +140,19 @@ impl HostProcess {
     }
 
     pub(super) async fn set_check(&mut self, id: &str, spec: &CheckSpec) -> Result<Verdict, HostFailure> {
+        self.checks.insert(id.to_owned());
         self.run(&Command::SetCheck { id: id.to_owned(), spec: Box::new(spec.clone()) }, &[], COMMAND_TIMEOUT).await
     }
 
     pub(super) async fn remove_check(&mut self, id: &str) -> Result<(), HostFailure> {
+        self.checks.remove(id);
         self.run(&Command::RemoveCheck { id: id.to_owned() }, &[], COMMAND_TIMEOUT).await.map(drop)
     }
 
     pub(super) async fn metrics(&mut self, limit: Duration) -> Result<String, HostFailure> {
         match self.exchange(&Command::Metrics, &[], limit).await? {
             Reply::Metrics(text) => Ok(text),
-            Reply::Done | Reply::Rejected(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
+            _ => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
         }
     }
 
@@ -147,11 +172,7 @@ impl HostProcess {
     }
 
     async fn run(&mut self, command: &Command, payload: &[u8], limit: Duration) -> Result<Verdict, HostFailure> {
-        match self.exchange(command, payload, limit).await? {
-            Reply::Done => Ok(Ok(())),
-            Reply::Rejected(reason) => Ok(Err(truncate(&reason, MAX_ERROR_BYTES))),
-            Reply::Metrics(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
-        }
+        verdict(self.exchange(command, payload, limit).await?)
     }
 
     async fn exchange(&mut self, command: &Command, payload: &[u8], limit: Duration) -> Result<Reply, HostFailure> {
@@ -169,6 +190,14 @@ impl HostProcess {
             Ok(Err(error)) => Err(timeout(EXIT_TIMEOUT, self.exited()).await.unwrap_or(HostFailure::Control(error))),
             Err(_) => Err(HostFailure::Hung(limit)),
         }
+    }
+}
+
+fn verdict(reply: Reply) -> Result<Verdict, HostFailure> {
+    match reply {
+        Reply::Done => Ok(Ok(())),
+        Reply::Rejected(reason) => Ok(Err(truncate(&reason, MAX_ERROR_BYTES))),
+        Reply::Compiling | Reply::Metrics(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
     }
 }
 

@@ -21,7 +21,7 @@ use crate::{
     AgentConfig, AgentMetrics, LineQueue,
     request_host::{
         CheckFile, HostCommand, ModuleStore, Table, check_id,
-        process::{HostFailure, HostProcess, Verdict},
+        process::{COMPILE_TIMEOUT, HostFailure, HostProcess, Verdict},
     },
 };
 
@@ -29,8 +29,12 @@ const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Durati
 /// A failure after this time resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// Number of hosts that may fail while they load one module or check. It is not sent again, so that the others run.
+const COMPILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Number of hosts that may fail while they load one module or check. It is then held back, so that the others run.
 const MAX_CRASHES: u32 = 2;
+/// Time for which it is held back. It is long, because each crash interrupts the checks of all tenants.
+const CRASH_BACKOFF: Backoff = Backoff::new(Duration::from_mins(1), Duration::from_hours(1));
+const CRASHED: &str = "the request host exited or hung while loading it; raise the pod's memory limit";
 const STARTING: &str = "the request host is starting";
 
 pub(super) struct Supervisor {
@@ -42,8 +46,21 @@ pub(super) struct Supervisor {
     log: Option<LineQueue>,
     metrics: AgentMetrics,
     hang_timeout: Duration,
-    /// The number of hosts that failed while they loaded the module or the file with each digest.
-    crashes: BTreeMap<Digest, u32>,
+    /// The host compiles one module at a time, to limit its memory.
+    compilation: Option<Compilation>,
+    /// The hosts that failed while they loaded the module or the file with each digest.
+    crashes: BTreeMap<Digest, Crashes>,
+}
+
+#[derive(Clone, Copy)]
+struct Compilation {
+    module: Digest,
+    deadline: Instant,
+}
+
+struct Crashes {
+    count: u32,
+    retry_at: Instant,
 }
 
 // === impl Supervisor ===
@@ -65,6 +82,7 @@ impl Supervisor {
             log: config.console.as_ref().map(|console| console.stderr.clone()),
             metrics: config.metrics.clone(),
             hang_timeout: config.hang_timeout,
+            compilation: None,
             crashes: BTreeMap::new(),
         }
     }
@@ -94,6 +112,9 @@ impl Supervisor {
         let mut host = HostProcess::start(&self.command, &self.socket, self.log.clone()).map_err(HostFailure::Start)?;
         self.table.send_modify(|table| table.pid = host.pid());
         let outcome = self.supervise(&mut host).await;
+        if let Some(compilation) = self.compilation.take().filter(|_| outcome.is_err()) {
+            self.record_crash(compilation.module);
+        }
         let outage = outcome.as_ref().err().map_or_else(|| STARTING.to_owned(), ToString::to_string);
         self.table.send_modify(|table| table.reset(outage));
         self.metrics.set_request_host(None);
@@ -121,13 +142,14 @@ impl Supervisor {
                     self.table.send_if_modified(|table| std::mem::take(&mut table.failures) > 0);
                 }
             }
+            self.poll_compilation(host).await?;
             let (check, unused) = {
                 let table = self.table.borrow();
-                (table.next(), table.host_modules.keys().copied().find(|module| !table.uses_module(*module)))
+                (table.next(), table.unused_module())
             };
             if let Some(module) = unused {
                 host.remove_module(module).await?;
-                self.table.send_modify(|table| drop(table.host_modules.remove(&module)));
+                self.table.send_modify(|table| table.forget_module(module));
             } else if let Some(path) = check {
                 self.update(host, &path).await?;
             } else {
@@ -135,6 +157,7 @@ impl Supervisor {
                     failure = host.exited() => return Err(failure),
                     _ = self.changes.changed() => {}
                     () = sleep_until(probe_at) => {}
+                    () = sleep(COMPILE_POLL_INTERVAL), if self.compilation.is_some() => {}
                 }
             }
         }
@@ -174,7 +197,15 @@ impl Supervisor {
         };
         let compiled = match file.module {
             Some(module) => self.add_module(host, module).await?,
-            None => Ok(()),
+            None => Some(Ok(())),
+        };
+        let Some(compiled) = compiled else {
+            // A check that the host has keeps working meanwhile. It rejects a new one, and so applies its failure mode.
+            if !host.has_check(check_id(path).unwrap_or_default()) {
+                let _ = self.set_check(host, &file).await?;
+            }
+            self.table.send_modify(|table| table.postponed.extend([file.path]));
+            return Ok(());
         };
         // Without its module the check is set too, so that an outdated version does not stay active.
         let verdict = compiled.and(self.set_check(host, &file).await?);
@@ -186,18 +217,35 @@ impl Supervisor {
         Ok(())
     }
 
-    async fn add_module(&mut self, host: &mut HostProcess, digest: Digest) -> Result<Verdict, HostFailure> {
-        if let Some(known) = self.table.borrow().host_modules.get(&digest) {
-            return Ok(known.clone());
+    /// Returns `None` while the host compiles this module, or another one before it.
+    async fn add_module(&mut self, host: &mut HostProcess, digest: Digest) -> Result<Option<Verdict>, HostFailure> {
+        let known = self.table.borrow().module_verdict(digest);
+        if known.is_some() || self.compilation.is_some() {
+            return Ok(known);
+        }
+        if self.is_held_back(digest) {
+            self.table.send_modify(|table| table.complete_module(digest, Err(CRASHED.to_owned())));
+            return Ok(self.table.borrow().module_verdict(digest));
         }
         let store = self.modules.clone();
         let Ok(Some(module)) = spawn_blocking(move || store.read(digest)).await else {
-            return Ok(Err(format!("the pod does not have the module {}", digest.short())));
+            self.table.send_modify(|table| table.forget_module(digest));
+            return Ok(Some(Err(format!("the pod does not have the module {}", digest.short()))));
         };
-        let verdict = self.unless_fatal(digest, host.add_module(digest, &module)).await?;
-        let verdict = verdict.map_err(|error| format!("cannot compile the module {}: {error}", digest.short()));
-        self.table.send_modify(|table| drop(table.host_modules.insert(digest, verdict.clone())));
-        Ok(verdict)
+        self.compilation = Some(Compilation { module: digest, deadline: Instant::now() + COMPILE_TIMEOUT });
+        host.start_module(digest, &module).await.map(|()| None)
+    }
+
+    async fn poll_compilation(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
+        let Some(Compilation { module, deadline }) = self.compilation else { return Ok(()) };
+        if let Some(verdict) = host.poll_module().await? {
+            self.compilation = None;
+            self.crashes.remove(&module);
+            self.table.send_modify(|table| table.complete_module(module, verdict));
+        } else if deadline <= Instant::now() {
+            return Err(HostFailure::Hung(COMPILE_TIMEOUT));
+        }
+        Ok(())
     }
 
     async fn set_check(&mut self, host: &mut HostProcess, file: &CheckFile) -> Result<Verdict, HostFailure> {
@@ -206,26 +254,23 @@ impl Supervisor {
             host.remove_check(id).await?;
             return Ok(Err("its file is not valid for this agent; use the controller's version of haptic".to_owned()));
         };
-        self.unless_fatal(file.digest, host.set_check(id, spec)).await
+        if self.is_held_back(file.digest) {
+            return Ok(Err(CRASHED.to_owned()));
+        }
+        let verdict = host.set_check(id, spec).await.inspect_err(|_| self.record_crash(file.digest))?;
+        if verdict.is_ok() {
+            self.crashes.remove(&file.digest);
+        }
+        Ok(verdict)
     }
 
-    /// Runs a command, unless the content with this digest keeps making hosts fail.
-    async fn unless_fatal(
-        &mut self,
-        digest: Digest,
-        command: impl Future<Output = Result<Verdict, HostFailure>>,
-    ) -> Result<Verdict, HostFailure> {
-        if self.crashes.get(&digest).is_some_and(|crashes| *crashes >= MAX_CRASHES) {
-            return Ok(
-                Err("the request host exited or hung while loading it; raise the pod's memory limit".to_owned()),
-            );
-        }
-        let outcome = command.await;
-        match &outcome {
-            Ok(Ok(())) => drop(self.crashes.remove(&digest)),
-            Ok(Err(_)) => {}
-            Err(_) => *self.crashes.entry(digest).or_default() += 1,
-        }
-        outcome
+    fn is_held_back(&self, digest: Digest) -> bool {
+        self.crashes.get(&digest).is_some_and(|crashes| Instant::now() < crashes.retry_at)
+    }
+
+    fn record_crash(&mut self, digest: Digest) {
+        let count = self.crashes.get(&digest).map_or(0, |crashes| crashes.count) + 1;
+        let delay = count.checked_sub(MAX_CRASHES).map_or(Duration::ZERO, |attempts| CRASH_BACKOFF.delay(attempts));
+        self.crashes.insert(digest, Crashes { count, retry_at: Instant::now() + delay });
     }
 }

@@ -17,7 +17,7 @@ use crate::request_host::{CheckFile, check_id};
 const GRACE: Duration = Duration::from_secs(15);
 /// Maximum number of removed checks that are kept for old workers, which can run for days.
 const MAX_KEPT_FOR_OLD_WORKERS: usize = 256;
-/// A rejection can be caused by a lack of time or memory, so the check is tried again.
+/// A rejection can be caused by a lack of time or memory, so the check or module is tried again.
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
 /// Number of consecutive failures of the host after which nothing waits for it.
 const MAX_AWAITED_FAILURES: u32 = 3;
@@ -28,13 +28,17 @@ pub(crate) struct Table {
     files: BTreeMap<FilePath, CheckFile>,
     /// The number of checks that use each module.
     module_users: BTreeMap<Digest, usize>,
+    /// The modules that the controller offers. They are kept while unused, so that no tenant can repeat a compilation.
+    pub(super) installed_modules: Vec<Digest>,
     /// The checks whose file, or whose removal, the current host has not processed.
     pending: BTreeSet<FilePath>,
+    /// The checks that wait for the current compilation to finish.
+    pub(super) postponed: BTreeSet<FilePath>,
     rejected: BTreeMap<FilePath, Rejection>,
     /// The checks that the file set no longer has. The value is `None` while the current worker may use the check.
     retired: BTreeMap<FilePath, Option<Retirement>>,
     /// The modules that the current host has compiled, or its reason for rejecting them.
-    pub(super) host_modules: BTreeMap<Digest, Result<(), String>>,
+    host_modules: BTreeMap<Digest, Result<(), Rejection>>,
     pub(super) pid: Option<u32>,
     /// The reason why no host is listening.
     pub(super) outage: Option<String>,
@@ -70,17 +74,11 @@ impl Table {
     }
 
     pub(crate) fn uses_module(&self, module: Digest) -> bool {
-        self.module_users.contains_key(&module)
+        self.module_users.contains_key(&module) || self.installed_modules.contains(&module)
     }
 
     pub(crate) fn has_retired(&self) -> bool {
         !self.retired.is_empty()
-    }
-
-    /// Returns whether the host has yet to compile the module of a check.
-    pub(crate) fn awaits_module(&self, path: &FilePath) -> bool {
-        let module = self.files.get(path).and_then(|file| file.module);
-        self.pending.contains(path) && module.is_some_and(|module| !self.host_modules.contains_key(&module))
     }
 
     /// Returns the rejected checks whose module never reached the host.
@@ -172,8 +170,31 @@ impl Table {
 
     /// Returns the check that the host must process next.
     pub(super) fn next(&self) -> Option<FilePath> {
-        let due = || self.rejected.iter().find(|(_, it)| it.retry_at <= Instant::now()).map(|(path, _)| path);
-        self.pending.first().or_else(due).cloned()
+        let due = self.rejected.iter().filter(|(_, it)| it.is_due()).map(|(path, _)| path);
+        self.pending.iter().chain(due).find(|path| !self.postponed.contains(*path)).cloned()
+    }
+
+    /// Returns the result of a module's compilation, or `None` if the host must compile it.
+    pub(super) fn module_verdict(&self, module: Digest) -> Option<Result<(), String>> {
+        match self.host_modules.get(&module)? {
+            Ok(()) => Some(Ok(())),
+            Err(rejection) => (!rejection.is_due()).then(|| Err(rejection.error.clone())),
+        }
+    }
+
+    pub(super) fn complete_module(&mut self, module: Digest, reply: Result<(), String>) {
+        let previous = self.host_modules.remove(&module).and_then(Result::err);
+        let describe = |error| format!("cannot compile the module {}: {error}", module.short());
+        self.host_modules.insert(module, reply.map_err(|error| Rejection::new(describe(error), previous.as_ref())));
+        self.postponed.clear();
+    }
+
+    pub(super) fn unused_module(&self) -> Option<Digest> {
+        self.host_modules.keys().copied().find(|module| !self.uses_module(*module))
+    }
+
+    pub(super) fn forget_module(&mut self, module: Digest) {
+        self.host_modules.remove(&module);
     }
 
     /// Records the host's reply to the file with this digest, or for `None` to the check's removal.
@@ -182,16 +203,16 @@ impl Table {
             return;
         }
         self.pending.remove(path);
-        let attempts = self.rejected.remove(path).map_or(0, |rejection| rejection.attempts + 1);
+        let previous = self.rejected.remove(path);
         if let Err(error) = reply {
-            let retry_at = Instant::now() + RETRY_BACKOFF.delay(attempts);
-            self.rejected.insert(path.clone(), Rejection { error, attempts, retry_at });
+            self.rejected.insert(path.clone(), Rejection::new(error, previous.as_ref()));
         }
     }
 
     /// Records that the host has exited. The next one needs every check.
     pub(super) fn reset(&mut self, outage: String) {
         self.pending = self.files.keys().cloned().collect();
+        self.postponed.clear();
         self.host_modules.clear();
         (self.pid, self.outage) = (None, Some(outage));
     }
@@ -204,12 +225,26 @@ impl Table {
 
     fn remove(&mut self, path: &FilePath) {
         self.pending.insert(path.clone());
+        self.postponed.remove(path);
         self.rejected.remove(path);
         if let Some(module) = self.files.remove(path).and_then(|file| file.module)
             && let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1)
         {
             self.module_users.insert(module, users - 1);
         }
+    }
+}
+
+// === impl Rejection ===
+
+impl Rejection {
+    fn new(error: String, previous: Option<&Self>) -> Self {
+        let attempts = previous.map_or(0, |previous| previous.attempts + 1);
+        Self { error, attempts, retry_at: Instant::now() + RETRY_BACKOFF.delay(attempts) }
+    }
+
+    fn is_due(&self) -> bool {
+        self.retry_at <= Instant::now()
     }
 }
 

@@ -87,6 +87,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     unfinished.write_all(b"GET /a HTTP/1.1\r\n")?;
     assert_eq!(checked.status("a").await, Some(201));
     checked.checks.clear();
+    checked.modules = RequestModules::default();
     checked.apply(ApplyMode::Reload, "").await?;
     assert_eq!(checked.status("a").await, Some(201));
     let host = checked.host().context("no host runs")?;
@@ -106,6 +107,27 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     let stored = checked.pod.path("data/state/modules").join(checked.module.to_string());
     let is_removed = async || (checked.host().is_none() && !stored.exists()).then_some(());
     within(SLOW, "the host and the module to be removed", is_removed).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Result<()> {
+    let (mut checked, broken) = (CheckedPod::start().await?, Digest::of(b"broken"));
+    Arc::make_mut(&mut checked.modules).insert(broken, "broken".into());
+    checked.checks.insert("a", checked.responding(201));
+    checked.apply(ApplyMode::Reload, "").await?;
+    checked.checks.insert("a", check(broken, &json!({})));
+    let failed = checked.apply(ApplyMode::Auto, "").await?.failed_checks;
+    assert!(failed[0].error.contains("cannot compile"), "{failed:?}");
+
+    // Without the files, every further compilation shows as a missing module.
+    fs::remove_dir_all(checked.pod.path("data/state/modules"))?;
+    let is_missing = async || checked.pod.log().iter().any(|line| line.contains("missing or damaged")).then_some(());
+    within(SLOW, "the rejected module to be read again", is_missing).await;
+    Arc::make_mut(&mut checked.modules).remove(&broken);
+    checked.checks.insert("a", checked.responding(202));
+    let failed = checked.apply(ApplyMode::Auto, "").await?.failed_checks;
+    assert_eq!((failed.len(), checked.status("a").await), (0, Some(202)));
     Ok(())
 }
 
