@@ -1,8 +1,8 @@
 //! The deployment status of one pod.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
-use haptic_model::{Declarations, Finding, Mode, PlanId};
+use haptic_model::{Finding, Mode, PlanId};
 use haptic_pipeline::clock::Timestamp;
 use haptic_stages::pod::{PodOutcome, PodReport};
 use serde::Serialize;
@@ -54,18 +54,6 @@ pub struct PodError {
     pub message: String,
     pub first_seen: Timestamp,
     last_seen: Timestamp,
-}
-
-/// Returns the declarations of a deployed render, without the statuses of objects that have a failed check.
-pub fn confirmed<'a>(deployed: &Declarations, failed_checks: impl Iterator<Item = &'a Finding>) -> Declarations {
-    let failed: BTreeSet<_> = failed_checks.filter_map(|finding| finding.object.as_ref()).collect();
-    let mut confirmed = deployed.clone();
-    if !failed.is_empty() {
-        for (key, _) in deployed.statuses.iter().filter(|(_, status)| failed.contains(&status.subject.object)) {
-            confirmed.statuses.remove(key);
-        }
-    }
-    confirmed
 }
 
 // === impl PodStatus ===

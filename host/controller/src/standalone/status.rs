@@ -24,11 +24,7 @@ use haptic_stages::{
     events::{Event, EventKind, GateVerdict, Render},
     pod::{PodOutcome, PodReport},
 };
-use haptic_status::{
-    manifests::ManifestFindings,
-    plugins::PluginStatuses,
-    pod::{PodStatus, confirmed},
-};
+use haptic_status::{manifests::ManifestFindings, plugins::PluginStatuses, pod::PodStatus};
 use tokio::{sync::watch, time::Instant};
 
 use crate::standalone::status::{
@@ -204,12 +200,8 @@ impl StatusApplier {
         self.due = None;
         let manifests = self.manifests.borrow_and_update().clone();
         let findings = manifests.all().chain(&self.render_findings).chain(&self.gate_findings);
-        let failed_checks = || self.pods.values().flat_map(|pod| pod.failed_checks.iter());
-        let objects = ObjectsStatus::of(findings.chain(failed_checks()));
-        let progress = self.progress.as_ref().map(|progress| Progress {
-            newest: progress.newest.clone(),
-            deployed: progress.deployed.as_ref().map(|deployed| confirmed(deployed, failed_checks())),
-        });
+        let failed_checks = self.pods.values().flat_map(|pod| pod.failed_checks.iter());
+        let objects = ObjectsStatus::of(findings.chain(failed_checks));
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());
@@ -219,7 +211,7 @@ impl StatusApplier {
         self.files.write("pods.yaml", &self.pods).await;
         self.files.write("objects.yaml", &objects).await;
         self.files.write("plugins.yaml", &plugins).await;
-        if let Some(progress) = progress {
+        if let Some(progress) = self.progress.clone() {
             self.declared_files.write(progress, self.clock.timestamp()).await;
         }
     }

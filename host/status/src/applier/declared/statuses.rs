@@ -25,7 +25,6 @@ use crate::{
     config_state::ConfigOwner,
     own_writes::{OwnWrites, record},
     owner::config_reference,
-    pod::confirmed,
 };
 
 /// How long a status waits for its `deployed` layers. Most deployments are faster, which saves a write and avoids a
@@ -209,10 +208,9 @@ impl Writer for StatusWriter {
             self.manager = field_manager(owner?).into();
             self.owner = owner.cloned();
         }
-        let settled = inputs.settled.as_ref().map(|settled| &settled.output.rendered.declarations);
         let progress = Progress {
             newest: newest.output.rendered.declarations.clone(),
-            deployed: settled.map(|settled| confirmed(settled, inputs.rollout.failed_checks())),
+            deployed: inputs.settled.as_ref().map(|settled| settled.output.rendered.declarations.clone()),
         };
         let keys = progress.statuses_changed_since(&self.progress);
         self.progress = progress;
