@@ -32,10 +32,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A WebAssembly component that validates rendered output or provides template filters.
+        description: A WebAssembly component that validates rendered output, provides template filters or handles requests.
         properties:
           spec:
-            description: A WebAssembly component that validates rendered output or provides template filters.
+            description: A WebAssembly component that validates rendered output, provides template filters or handles requests.
             properties:
               config:
                 description: Plugin-specific configuration, which is passed to the plugin.
@@ -164,6 +164,72 @@ spec:
               pure:
                 description: 'Require the component to import nothing but haptic''s own interfaces. Default: false.'
                 type: boolean
+              request:
+                description: |-
+                  The limits and grants of a plugin that handles requests. If it is set and the plugin is not also a validator,
+                  `failurePolicy` applies only to fetching the module. Any other error closes the routes that select the plugin.
+                nullable: true
+                properties:
+                  bodyBytes:
+                    default: 0
+                    description: 'How many bytes of a request''s body the plugin reads. Default: 0.'
+                    format: int64
+                    maximum: 32768.0
+                    minimum: 0.0
+                    type: integer
+                  grants:
+                    default:
+                      clock: false
+                      random: false
+                      secrets: []
+                      urls: []
+                    description: 'What the plugin may use besides the request. Default: nothing.'
+                    properties:
+                      clock:
+                        default: false
+                        description: 'Give the plugin the real time. Default: false.'
+                        type: boolean
+                      random:
+                        default: false
+                        description: 'Give the plugin unpredictable random numbers. Default: false.'
+                        type: boolean
+                      secrets:
+                        default: []
+                        description: |-
+                          The Secrets that the plugin may read, as `NAME` in the namespace of each policy that selects the plugin, or as
+                          `NAMESPACE/NAME`.
+                        items:
+                          maxLength: 317
+                          pattern: ^([a-z0-9-]+/)?[a-z0-9][a-z0-9.-]*$
+                          type: string
+                        maxItems: 16
+                        type: array
+                      urls:
+                        default: []
+                        description: The prefixes of the URLs that the plugin may request, such as `https://auth.example/v1/`.
+                        items:
+                          maxLength: 2048
+                          pattern: ^https?://[^/?#@ ]+(/[^?# ]*)?$
+                          type: string
+                        maxItems: 64
+                        type: array
+                    type: object
+                  partialBody:
+                    default: Reject
+                    description: |-
+                      How to handle a body that is longer than `bodyBytes`. `Reject` responds with 413, and `Inspect` passes its start
+                      to the plugin. Default: Reject.
+                    enum:
+                    - Reject
+                    - Inspect
+                    type: string
+                  timeout:
+                    default: 100ms
+                    description: 'The time limit for one request, including its time in the queue. At most 5s. Default: 100ms.'
+                    maxLength: 64
+                    pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
+                    type: string
+                type: object
               sha256:
                 description: The SHA-256 digest of the component, as 64 lower-case hex digits. Required unless the module is `builtin`.
                 nullable: true

@@ -87,6 +87,24 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              apiKeyConsumerHeader:
+                description: Sends the consumer's name in this request header. The client's own is always removed. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[A-Za-z0-9._-]{1,128})\s*$
+                type: string
+              apiKeyHeader:
+                description: The request header with the API key, which the backend does not receive. The default is `X-API-Key`. The value is a header name, except `Host`, those of the connection and `X-Haptic-*`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[A-Za-z0-9._-]{1,128})\s*$
+                type: string
+              apiKeySecret:
+                description: Requires an API key from this Secret. Each key of the Secret names a consumer, and its value is the API key. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
               appRoot:
                 description: Redirects the path `/` to this path with 302. The value is a path other than /.
                 pattern: ^\s*(?:/[!-#%-~]{1,1000}[!-#%-~]{0,23}|)\s*$
@@ -414,6 +432,12 @@ spec:
                 description: Serves the requests while a backend has no ready endpoints, and the pages of `errorStatuses`. The value is a Service as NAME or NAMESPACE/NAME, with an optional `:PORT`.
                 pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9-]{1,63}(?::[a-z0-9-]{1,15})?|)\s*$
                 type: string
+              firewall:
+                description: Sends each request to this application of a web application firewall in the setting `firewall_agents`. The value is an application of the setting firewall_agents.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[a-z0-9][a-z0-9_-]{0,62})\s*$
+                type: string
               hashBy:
                 description: Selects the server by a consistent hash of this text, such as `$request_uri` or `$cookie_user`. The value is one line of text with known variables.
                 maxLength: 4096
@@ -450,8 +474,92 @@ spec:
                 maximum: 65535
                 minimum: 1
                 type: integer
+              jwtAlgorithms:
+                description: The allowed signature algorithms. The default is RS256. HS256, HS384 and HS512 need `jwtJwksSecret`.
+                items:
+                  enum:
+                  - RS256
+                  - RS384
+                  - RS512
+                  - PS256
+                  - PS384
+                  - PS512
+                  - ES256
+                  - ES384
+                  - EdDSA
+                  - HS256
+                  - HS384
+                  - HS512
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              jwtAudiences:
+                description: The token's `aud` claim must have one of these. The entries are up to 32 texts.
+                items:
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              jwtClaimHeaders:
+                description: Sends claims as request headers. The client's own are always removed.
+                items:
+                  properties:
+                    claim:
+                      description: The name of the claim, with dots for a nested one.
+                      maxLength: 256
+                      pattern: ^\s*(?:[!-~]+)\s*$
+                      type: string
+                    name:
+                      description: The name of the header.
+                      maxLength: 128
+                      pattern: ^\s*(?:[A-Za-z0-9._-]+)\s*$
+                      type: string
+                  required:
+                  - name
+                  - claim
+                  type: object
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              jwtIssuer:
+                description: Requires a bearer token with this `iss` claim. Needs `jwtAudiences`. The value is one line of at most 1024 characters.
+                maxLength: 1024
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                type: string
+              jwtJwksSecret:
+                description: Reads the keys from the Secret's `jwks.json`. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
+              jwtJwksUrl:
+                description: The URL of the keys. Without it or `jwtJwksSecret`, the issuer's discovery document names them. The value is an http or https URL.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$
+                type: string
+              jwtRequiredClaims:
+                description: The claims that the token must have. Dots select nested claims. The entries are up to 32 items of the form `claim` or `claim=value`.
+                items:
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               limitExempt:
-                description: The clients to which the rate and connection limits do not apply. The entries are IP addresses or networks.
+                description: The clients to which `rateLimit` and `connectionLimit` do not apply. `sharedRateLimit` has no exemptions. The entries are IP addresses or networks.
                 items:
                   pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
                   type: string
@@ -485,6 +593,94 @@ spec:
                 maxLength: 4096
                 pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|)\s*$
                 type: string
+              oidcClaimHeaders:
+                description: Sends claims as request headers. The client's own are always removed.
+                items:
+                  properties:
+                    claim:
+                      description: The name of the claim, with dots for a nested one.
+                      maxLength: 256
+                      pattern: ^\s*(?:[!-~]+)\s*$
+                      type: string
+                    name:
+                      description: The name of the header.
+                      maxLength: 128
+                      pattern: ^\s*(?:[A-Za-z0-9._-]+)\s*$
+                      type: string
+                  required:
+                  - name
+                  - claim
+                  type: object
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              oidcClientId:
+                description: The ID of the client at the provider. The value is one line of at most 1024 characters.
+                maxLength: 1024
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
+                type: string
+              oidcForwardToken:
+                description: Sends the access token to the backend in `Authorization`.
+                nullable: true
+                type: boolean
+              oidcIssuer:
+                description: Requires a login at this OpenID Connect provider. Needs `oidcClientId` and `oidcSecret`. The value is an http or https URL.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:https?://[!-~]{1,1000}[!-~]{0,0})\s*$
+                type: string
+              oidcLogoutPath:
+                description: The path that ends the session. The default is `/oauth2/logout`. The value is a path.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$
+                type: string
+              oidcRedirectPath:
+                description: The path to which the provider redirects. A path with this login must cover it. The default is `/oauth2/callback`. The value is a path.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:/[A-Za-z0-9._~/-]{1,255})\s*$
+                type: string
+              oidcRequiredClaims:
+                description: The claims that the ID token must have. Dots select nested claims. The entries are up to 32 items of the form `claim` or `claim=value`.
+                items:
+                  pattern: ^\s*(?:[^\x00-\x1f\x7f,]{1,256})\s*$
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              oidcScopes:
+                description: The scopes to request. The default is `openid`. The entries are up to 32 OAuth scopes.
+                items:
+                  pattern: ^\s*(?:[^\s,]{1,256})\s*$
+                  type: string
+                maxItems: 32
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              oidcSecret:
+                description: The Secret with `client-secret`, and optionally `session-secret`. The value is a Secret as NAME or NAMESPACE/NAME.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:(?:[a-z0-9-]{1,63}/)?[a-z0-9][a-z0-9.-]{0,252})\s*$
+                type: string
+              oidcSessionLifetime:
+                description: How long a session lasts after the login. The default is 24 h. The value is an integer with the unit ms, s, m, h or d, such as 30s.
+                maxLength: 32
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:[0-9]{1,10}(?:ms|s|m|h|d))\s*$
+                type: string
+                x-kubernetes-validations:
+                - message: must be from 1s to 365d
+                  rule: '!self.matches(''^[0-9]{1,10}(?:ms|s|m|h|d)$'') || [int(self.find(''[0-9]+'')) * {''ms'': 1, ''s'': 1000, ''m'': 60000, ''h'': 3600000, ''d'': 86400000}[self.find(''[a-z]+'')]].all(ms, ms >= 1000 && ms <= 31536000000)'
               outlierEjectionTime:
                 description: How long `outlierErrors` ejects an endpoint. The default is 30 s. The value is an integer with the unit ms, s, m, h or d, such as 30s.
                 maxLength: 32
@@ -507,6 +703,33 @@ spec:
                 - prefix
                 - regex
                 type: string
+              plugins:
+                description: 'Runs these request plugins in order. With `failurePolicy: Ignore`, a request continues if the plugin fails.'
+                items:
+                  properties:
+                    failurePolicy:
+                      description: With `Fail`, the default, a request gets 503 if the plugin fails. With `Ignore`, it continues.
+                      enum:
+                      - Fail
+                      - Ignore
+                      type: string
+                    name:
+                      description: The name of an HAProxyPlugin that the configuration loads.
+                      maxLength: 253
+                      pattern: ^[a-z0-9][a-z0-9.-]*$
+                      type: string
+                    settings:
+                      description: The plugin's settings for these routes.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  required:
+                  - name
+                  type: object
+                maxItems: 4
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               proxyProtocol:
                 description: Sends a PROXY protocol header to the backend.
                 enum:
@@ -755,7 +978,7 @@ spec:
                 pattern: ^\s*(?:(?:https?|\$scheme)://[^/\s]\S*|[/$]\S*|)\s*$
                 type: string
               satisfy:
-                description: With `any`, one of an allowed address, a password and `authUrl` is enough.
+                description: With `any`, one of an allowed address, a password, an API key and `authUrl` is enough. JWTs, OIDC logins and plugins always apply.
                 enum:
                 - all
                 - any
@@ -776,6 +999,22 @@ spec:
               serviceUpstream:
                 description: Sends requests to the Service's cluster IP instead of its endpoints.
                 type: boolean
+              sharedRateLimit:
+                description: Limits the requests of each client across all HAProxy pods. Requests over the limit get `limitStatus`. The entries are rates such as `10/1s` or `100/1m burst 20`.
+                items:
+                  pattern: '^\s*(?:[1-9][0-9]{0,5}/[1-9][0-9]{0,3}[smh](?: burst [1-9][0-9]{0,5})?)\s*$'
+                  type: string
+                maxItems: 4
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              sharedRateLimitKey:
+                description: What `sharedRateLimit` counts by. The default is the client's address, which also stands in for a missing header or claim. The value is `address`, `header:NAME` or `claim:NAME`.
+                minLength: 1
+                nullable: true
+                pattern: ^\s*(?:address|header:[A-Za-z0-9._-]{1,128}|claim:[!-~]{1,256})\s*$
+                type: string
               slowStart:
                 description: Raises a new endpoint's share of the requests from nothing to all of it over this time. The value is an integer with the unit ms, s, m, h or d, such as 30s.
                 maxLength: 32

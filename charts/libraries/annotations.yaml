@@ -71,6 +71,20 @@ spec:
         expected: rates such as `10/1s` or `100/1m burst 20`, separated by commas
       conditions:
         expected: '`none`, or some of conn-failure, empty-response, response-timeout, junk-response, 403, 404, 429, 500, 502, 503 and 504'
+      texts:
+        expected: up to 32 texts, separated by commas
+      scopes:
+        expected: up to 32 OAuth scopes, separated by commas
+      algorithms:
+        expected: some of RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA, HS256, HS384 and HS512
+      claims:
+        expected: up to 32 items of the form `claim` or `claim=value`, separated by commas
+      claim-headers:
+        expected: 'up to 32 lines of the form `Header: claim`, but not for `Host`, the headers of the connection or `X-Haptic-*`'
+      identity-header:
+        expected: a header name, except `Host`, those of the connection and `X-Haptic-*`
+      plugins:
+        expected: up to 4 plugin names separated by commas, or a YAML list of `{name, settings, failurePolicy}`
       secret:
         expected: a Secret as NAME or NAMESPACE/NAME
       service:
@@ -291,7 +305,7 @@ spec:
             text: The status for requests over a limit. The default is 429.
           limit-exempt:
             form: networks
-            text: The clients to which the rate and connection limits do not apply.
+            text: The clients to which `rate-limit` and `connection-limit` do not apply. `shared-rate-limit` has no exemptions.
           bandwidth-limit:
             form: size
             max: 1073741824
@@ -317,6 +331,18 @@ spec:
           basic-auth-realm:
             form: text
             text: The realm in the password prompt.
+          api-key-secret:
+            form: secret
+            access: true
+            text: Requires an API key from this Secret. Each key of the Secret names a consumer, and its value is the API key.
+          api-key-header:
+            form: identity-header
+            access: true
+            text: The request header with the API key, which the backend does not receive. The default is `X-API-Key`.
+          api-key-consumer-header:
+            form: identity-header
+            access: true
+            text: Sends the consumer's name in this request header. The client's own is always removed.
           auth-url:
             form: url
             access: true
@@ -359,7 +385,7 @@ spec:
               all: all
               any: any
             access: true
-            text: With `any`, one of an allowed address, a password and `auth-url` is enough.
+            text: With `any`, one of an allowed address, a password, an API key and `auth-url` is enough. JWTs, OIDC logins and plugins always apply.
           client-ca-secret:
             form: secret
             reload: true
@@ -382,6 +408,98 @@ spec:
           client-pass-certificate:
             form: boolean
             text: Sends the certificate to the backend as URL-encoded PEM, in `ssl-client-cert`.
+          jwt-issuer:
+            form: text
+            access: true
+            text: Requires a bearer token with this `iss` claim. Needs `jwt-audiences`.
+          jwt-audiences:
+            form: texts
+            access: true
+            text: The token's `aud` claim must have one of these.
+          jwt-jwks-url:
+            pattern: https?://[!-~]{1,1000}
+            expected: an http or https URL
+            access: true
+            text: The URL of the keys. Without it or `jwt-jwks-secret`, the issuer's discovery document names them.
+          jwt-jwks-secret:
+            form: secret
+            access: true
+            text: Reads the keys from the Secret's `jwks.json`.
+          jwt-algorithms:
+            form: algorithms
+            access: true
+            text: The allowed signature algorithms. The default is RS256. HS256, HS384 and HS512 need `jwt-jwks-secret`.
+          jwt-required-claims:
+            form: claims
+            access: true
+            text: The claims that the token must have. Dots select nested claims.
+          jwt-claim-headers:
+            form: claim-headers
+            access: true
+            text: Sends claims as request headers. The client's own are always removed.
+          oidc-issuer:
+            pattern: https?://[!-~]{1,1000}
+            expected: an http or https URL
+            access: true
+            text: Requires a login at this OpenID Connect provider. Needs `oidc-client-id` and `oidc-secret`.
+          oidc-client-id:
+            form: text
+            access: true
+            text: The ID of the client at the provider.
+          oidc-secret:
+            form: secret
+            access: true
+            text: The Secret with `client-secret`, and optionally `session-secret`.
+          oidc-scopes:
+            form: scopes
+            access: true
+            text: The scopes to request. The default is `openid`.
+          oidc-redirect-path:
+            pattern: /[A-Za-z0-9._~/-]{1,255}
+            expected: a path
+            access: true
+            text: The path to which the provider redirects. A path with this login must cover it. The default is `/oauth2/callback`.
+          oidc-logout-path:
+            pattern: /[A-Za-z0-9._~/-]{1,255}
+            expected: a path
+            access: true
+            text: The path that ends the session. The default is `/oauth2/logout`.
+          oidc-required-claims:
+            form: claims
+            access: true
+            text: The claims that the ID token must have. Dots select nested claims.
+          oidc-claim-headers:
+            form: claim-headers
+            access: true
+            text: Sends claims as request headers. The client's own are always removed.
+          oidc-forward-token:
+            form: boolean
+            access: true
+            text: Sends the access token to the backend in `Authorization`.
+          oidc-session-lifetime:
+            form: duration
+            min: 1000
+            max: 31536000000
+            access: true
+            text: How long a session lasts after the login. The default is 24 h.
+          shared-rate-limit:
+            form: rates
+            access: true
+            text: Limits the requests of each client across all HAProxy pods. Requests over the limit get `limit-status`.
+          shared-rate-limit-key:
+            pattern: address|header:[A-Za-z0-9._-]{1,128}|claim:[!-~]{1,256}
+            expected: '`address`, `header:NAME` or `claim:NAME`'
+            access: true
+            text: What `shared-rate-limit` counts by. The default is the client's address, which also stands in for a missing header or claim.
+          plugins:
+            form: plugins
+            access: true
+            text: 'Runs these request plugins in order. With `failurePolicy: Ignore`, a request continues if the plugin fails.'
+          firewall:
+            pattern: '[a-z0-9][a-z0-9_-]{0,62}'
+            expected: an application of the setting firewall_agents
+            access: true
+            text: Sends each request to this application of a web application firewall in the setting `firewall_agents`.
           response-timeout:
             form: duration
             min: 1
@@ -679,6 +797,10 @@ spec:
       template: |
         {% from "_filters" import translate %}
         {% do result_of(translate, "haptic_default_access", dict(item, namespace=installation.namespace)) %}
+    _default-checks:
+      template: |
+        {% from "_filters" import translate %}
+        {% do result_of(translate, "haptic_default_checks", item) %}
     units/38-default-annotations:
       template: |
         {% from "_annotations" import tables_with, translate, settings %}
@@ -695,4 +817,10 @@ spec:
         {# The routes of Gateways get the access control of `default_annotations`. Client certificates need a listener's own validation. #}
         {% if gateway_controller is defined and default_annotations %}
         {{ render_each("_default-access", [{"default_auth": true}, {"default_auth": false}]) }}
+        {% endif %}
+    units/41-default-checks:
+      template: |
+        {# Declares the checks of `default_annotations` once, for all Ingresses and routes. #}
+        {% if default_annotations %}
+        {{ render_each("_default-checks", [{"namespace": installation.namespace}]) }}
         {% endif %}

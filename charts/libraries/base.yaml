@@ -443,13 +443,15 @@ spec:
             "route": ["%[var(txn.route)]", "word"],
             "request_id": ["%[var(txn.request_id)]", "word"],
             "trace_id": ["%[var(txn.trace_id)]", "word"],
-            "span_id": ["%[var(txn.span_id)]", "word"]} %}
+            "span_id": ["%[var(txn.span_id)]", "word"],
+            "checks": ["%[var(txn.checks.log)]", "word"],
+            "checks_us": ["%[var(txn.checks.time_us,0)]", "number"]} %}
         {# The request is gone by the time that it is logged. #}
         {% set saved = {"host": "req.fhdr(host),bytes(0,256)", "path": "path,bytes(0,768)", "query": "query,bytes(0,384)",
             "protocol": "req.ver,url_enc"} %}
         {% set line = namespace(fields=[]) %}
         {% if access_log.enabled and not access_log.log_format %}
-          {% for name in access_log.fields | unique %}
+          {% for name in (access_log.fields + (["checks", "checks_us"] if emitted_anywhere("_request-checks") else [])) | unique %}
             {% set line.fields = line.fields + [[name] + formats[name]] %}
             {% if name in saved %}
         http-request set-var(txn.log_{{ name }}) {{ saved[name] }}

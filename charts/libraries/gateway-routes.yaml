@@ -39,6 +39,10 @@ spec:
                 hint="create it, or fix spec.parentRefs") }}
           {% endif %}
         {% endfor %}
+    _gateway-patterns:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "patterns") %}
     _gateway-protocol:
       template: |
         {# Sets `target.options` to the server keywords of a backend, or sets `target.problem`. #}
@@ -212,3 +216,8 @@ spec:
         {{ render_each("_gateway-backend-problem", collected_keys("_gateway-backend-users" if has_failed else "_gateway-backend-problems")) }}
         {% macro route_of(key) %}{{ returns(resources[key[0]].get_single(key[1], key[2])) }}{% endmacro %}
         {{ render_each("_gateway-route-problem", results_of(route_of, collected_keys("_gateway-route-problems"))) }}
+    units/68-gateway-patterns:
+      template: |
+        {# Compares the access control of path patterns with that of the prefixes which they name. #}
+        {% macro route_of(key) %}{{ returns(resources[key[0]].get_single(key[1], key[2])) }}{% endmacro %}
+        {{ render_each("_gateway-patterns", results_of(route_of, collected_keys("_gateway-guarded-patterns"))) }}

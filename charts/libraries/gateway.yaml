@@ -370,6 +370,13 @@ spec:
           type: integer
           minimum: 1
           maximum: 10000
+        udp_in_use:
+          description: The ports of the range that something else uses for UDP. A listener on one of them gets no HTTP/3.
+          type: array
+          items:
+            type: integer
+            minimum: 1
+            maximum: 65535
     gateway_addresses:
       description: The IP addresses or host names that Gateways without a Service report in their status.
       type: array
@@ -389,6 +396,7 @@ spec:
         gateway_controller: haptic.rs/gateway
         gateway_services:
           enabled: false
+        default_annotations: false
       fixtures:
         gatewayclasses:
         - metadata:

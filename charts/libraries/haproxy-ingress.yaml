@@ -455,7 +455,7 @@ spec:
             class: unsupported
             access: true
             service: true
-            text: haptic has no web application firewall. Connect one through SPOE.
+            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
           waf-mode:
             class: no-effect
             service: true

@@ -406,20 +406,20 @@ spec:
             access: true
             harmless:
             - 'false'
-            text: haptic has no web application firewall. Connect one through SPOE.
+            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
           enable-owasp-core-rules:
             class: unsupported
             access: true
             harmless:
             - 'false'
-            text: haptic has no web application firewall. Connect one through SPOE.
+            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
           modsecurity-snippet:
             class: unsupported
             access: true
             harmless:
             - secruleengine off
             - secruleengine detectiononly
-            text: haptic has no web application firewall. Connect one through SPOE.
+            text: Select a firewall with `haptic.rs/firewall`, and remove this key.
           modsecurity-transaction-id:
             class: no-effect
             text: It only labels the log of the firewall.

@@ -487,6 +487,8 @@ spec:
           {% elif kind == "templates" %}{{ returns(find_templates(name)) }}
           {% elif kind == "tables" %}{% from "_annotations" import tables_with %}{{ returns(result_of(tables_with, key)) }}
           {% elif kind == "raw-text" %}{{ returns(result_of(allows_raw_text, name)) }}
+          {% elif kind == "check" %}{% from "_route-checks" import resolve_check %}{{ returns(result_of(resolve_check, key[0] | fromjson)) }}
+          {% elif kind == "yaml" %}{% call try_part(field=name) %}{{ returns(key[0] | fromyaml) }}{% endcall %}
           {% else %}{% from "_secrets" import inspect %}{{ returns(result_of(inspect, kind, name, *key)) }}
           {% endif %}
         {% endmacro %}
@@ -539,6 +541,31 @@ spec:
           {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **dict(options, backup=true,
               check=not options.downinter, observe=none, error_limit=none, on_error=none, downinter=none, fastinter=none, rise=none,
               slowstart=none, cookie=(name | hmac_sha256(affinity_cookie_key | default("haptic")))[:16])) }}
+        {% endmacro %}
+    _route-checks:
+      template: |
+        {# Declares checks of the request host. The result for each is `{"Ok": CHECK}` or `{"Err": PROBLEM}`. #}
+        {% macro resolve_check(check) %}
+          {% if "filters/68-checks" in find_templates("\\S") and "_request-checks" in find_templates("declare_check") %}
+            {% from "_request-checks" import declare_check %}
+            {% set result = result_of(declare_check, check) %}
+            {% set claims = check | dig("settings", "claim_headers") if result.id and check.kind != "plugin" else none %}
+            {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
+                "headers": (claims or []) | map("first") | list,
+                "name": "plugin:" ~ check.plugin if check.kind == "plugin" else check.kind, "is_optional": check.on_failure == "allow"}}) }}
+          {% else %}
+            {{ returns({"Err": "it needs the library annotations, and current versions of route-policies and route-access"}) }}
+          {% endif %}
+        {% endmacro %}
+
+        {# Returns a route with the results of its checks. They belong to the namespace and the object in the route's name. #}
+        {% macro with_checks(route) %}
+          {% set parts = ["Route", "", ""][:3 - (route.name or "").split("/") | length] + (route.name or "").split("/") %}
+          {% macro resolve(check) %}
+            {% set defaults = {"owner": parts[0] ~ "/" ~ parts[-1], "settings": {}, "on_failure": "deny"} %}
+            {{ returns(result_of(resolve_check, dict(dict(defaults, **check), tenant=parts[-2]))) }}
+          {% endmacro %}
+          {{ returns(dict(route, checks=results_of(resolve, route.checks) if parts[-2] else [{"Err": "the route has no name"}])) }}
         {% endmacro %}
     _route-policy-status:
       template: |
@@ -1052,6 +1079,7 @@ spec:
               else "filters" if "routing-rules" in find_templates("txn\\.filters") else "backends" %}
           {# An override of routing.lua may be older than fragments. #}
           {% set format = "fragments" if route.listener and find_templates("function\\sread_fragments") else "inline" %}
+          {% if route.checks %}{% from "_route-checks" import with_checks %}{% set route = result_of(with_checks, route) %}{% endif %}
           {{ returns([route, normalize_paths is true, support, format] | haptic_route_entries) }}
         {% endmacro %}
 

@@ -5,13 +5,63 @@ metadata:
   name: route-access
 spec:
   revision: '1'
+  extraContext:
+    request_checks:
+      allowed_urls: []
+    firewall_agents: {}
+  extraContextSchema:
+    request_checks:
+      description: The limits for the checks of the request host.
+      type: object
+      properties:
+        allowed_urls:
+          description: The URL prefixes of the identity providers that `jwt` and `oidc` policies may use.
+          type: array
+          maxItems: 256
+          items:
+            type: string
+            maxLength: 2048
+            pattern: ^https?://[^/?#@ ]+(/[^?# ]*)?$
+    firewall_agents:
+      description: The SPOE agents of web application firewalls, by name. The option `firewall` selects one of their applications.
+      type: object
+      propertyNames:
+        pattern: ^[a-z0-9][a-z0-9-]{0,31}$
+      additionalProperties:
+        type: object
+        required:
+        - address
+        - applications
+        properties:
+          address:
+            description: The agent's IP address or full DNS name, with its port.
+            type: string
+            pattern: ^(?:[A-Za-z0-9.-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\]):[0-9]{1,5}$
+          applications:
+            description: The names of the agent's rule sets that routes may select.
+            type: array
+            minItems: 1
+            items:
+              type: string
+              pattern: ^[a-z0-9][a-z0-9_-]{0,62}$
+          timeout:
+            description: How long the agent may take for a request. The default is 2 s.
+            type: string
+            format: haproxy-duration
+          partial_body:
+            description: '`Reject` (the default) gives 413 for a body that does not fit into HAProxy''s buffer. `Inspect` sends its start.'
+            type: string
+            enum:
+            - Reject
+            - Inspect
   files:
     route-access.lua:
       template: |
-        -- Access control: client certificates, address lists, passwords and external authentication.
+        -- Access control: client certificates, address lists, passwords, API keys and external authentication.
         local Request = require("haptic.request")
         local readings, rules = require("haptic.readings"), require("haptic.rules")
         local has_password = require("haptic.passwords")
+        local credentials = Map.new("maps/credentials.map", Map._str)
         local access = {}
         package.loaded["haptic.access"] = access
 
@@ -97,15 +147,52 @@ spec:
           return true
         end
 
+        -- Returns whether the request has all checks and firewalls of a target.
+        local function has_checks_of(request, target)
+          for _, filter in ipairs({ "checks", "firewall" }) do
+            local own = "," .. (request:filter(filter) or "") .. ","
+            for item in (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") do
+              if not own:find("," .. item .. ",", 1, true) then return false end
+            end
+          end
+          return true
+        end
+
+        -- Returns a text that is equal for equal values.
+        local function canonical(value)
+          if type(value) ~= "table" then return ("%q"):format(value) end
+          local fields = {}
+          for key, field in pairs(value) do table.insert(fields, key .. "=" .. canonical(field)) end
+          table.sort(fields)
+          return "(" .. table.concat(fields, ",") .. ")"
+        end
+
+        -- Lists the conditions that a request must meet for a policy, as restrictions.rs of the route model does.
+        access.restrictions = Request.cached(function(text)
+          local policy, all = Request.parse_policy(text), {}
+          local function add(list, value) table.insert(list, value and canonical(value) or nil) end
+          for _, level in ipairs({ policy, table.unpack(policy.guards or {}) }) do
+            local own = {}
+            add(own, level.addresses and { level.addresses, level.address_header })
+            for _, field in ipairs({ "basic", "api_key", "auth" }) do add(own, level[field]) end
+            for _, item in ipairs(level.satisfy_any and own[2] and { table.concat(own) } or own) do table.insert(all, item) end
+            add(all, level.certificate)
+          end
+          add(all, policy.server)
+          add(all, policy.location)
+          return all
+        end)
+
         -- A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
         -- the path of a route that has other access control.
         function access.check_rewrite(request, path)
           local target = not request.txn:get_var("txn.listener") and readings.ingress(request.txn, path) or ""
           if target:find("^haptic%-closed") then request:reply(403) end
           if target:find("^haptic%-default") or not target:find("[|&]guard=1") then return end
+          if not has_checks_of(request, target) then request:reply(403) end
           local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
           local own_block, other_block = own.location or {}, other.location or {}
-          for _, field in ipairs({ "addresses", "basic", "auth", "certificate", "access", "locations", "rules" }) do
+          for _, field in ipairs({ "guards", "addresses", "basic", "api_key", "auth", "certificate", "access", "locations", "rules" }) do
             local wanted = other_block[field] or field ~= "rules" and other[field]
             if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
           end
@@ -123,6 +210,34 @@ spec:
           if not basic then return nil end
           if has_password(request, basic.secret) then return 200 end
           return 401, { ["www-authenticate"] = { 'Basic realm="' .. basic.realm:gsub('["\\]', "\\%0") .. '"' } }
+        end
+
+        -- Takes an API key out of the request, and returns it. Several levels may read the same header.
+        local function take_key(request, header)
+          request.sent_keys = request.sent_keys or {}
+          if not request.sent_keys[header] then
+            request.sent_keys[header] = request:header(header) or ""
+            request:set_header(header)
+          end
+          return request.sent_keys[header]
+        end
+
+        -- The map has digests, so the time of the lookup reveals nothing about a key.
+        local function check_api_key(request)
+          local wanted, converters = request.policy.api_key, request.txn.sc
+          if not wanted then return nil end
+          local key = take_key(request, wanted.header)
+          local consumer = key ~= "" and credentials:lookup(wanted.secret .. "|" .. converters:hex(converters:sha2(key)):lower())
+          if not consumer then return 401 end
+          if wanted.consumer then request:set_header(wanted.consumer, Request.decode(consumer)) end
+          return 200
+        end
+
+        -- Removes the client's own identity header, and keeps later authentication services from setting it.
+        local function reserve_header(request, name)
+          request:set_header(name)
+          request.authentications = request.authentications or {}
+          table.insert(request.authentications, { auth = { copy = { name } }, headers = {} })
         end
 
         -- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
@@ -183,6 +298,21 @@ spec:
           return is_copied(auth, name, returned)
         end
 
+        -- Runs before any rule, so that no variable, service or check can read an API key or an identity that the client has forged.
+        function access.hide_keys(request)
+          for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
+          local checks_after = tonumber(request:filter("checks_after"))
+          for index, level in ipairs(request.levels) do
+            local key, auth = level.policy.api_key, level.policy.auth
+            if key then take_key(request, key.header) end
+            if key and key.consumer then request:set_header(key.consumer) end
+            for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or {}) do
+              -- A check may verify these two itself.
+              if name ~= "authorization" and name ~= "cookie" and is_copied(auth, name) then request.txn.http:req_del_header(name) end
+            end
+          end
+        end
+
         local function check_external(request)
           local auth = request.policy.auth
           local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
@@ -230,7 +360,9 @@ spec:
           for name in pairs(policy.auth and policy.auth.copy and request.txn.http:req_get_headers() or {}) do
             if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
           end
-          if policy.auth or policy.certificate then
+          local consumer_header = policy.api_key and policy.api_key.consumer
+          if consumer_header then reserve_header(request, consumer_header) end
+          if policy.auth or policy.certificate or consumer_header then
             -- A proxy behind HAProxy would drop the identity headers that a client lists here.
             request:set_header("connection", request:header("upgrade") and "upgrade")
           end
@@ -242,7 +374,7 @@ spec:
             return by_snippet == 403 and 403 or by_list or by_snippet
           end
           local denied, challenge
-          for _, check in ipairs({ check_addresses, check_password, check_external }) do
+          for _, check in ipairs({ check_addresses, check_password, check_api_key, check_external }) do
             local status, headers = check(request)
             if status == 200 and policy.satisfy_any then
               denied = nil
@@ -410,6 +542,74 @@ spec:
           end
         end)
   templateSnippets:
+    _compression-filter:
+      template: |
+        {# Beside another filter, HAProxy requires a declaration for the compression that a configuration's own snippet enables. #}
+        {% if not compression.enabled and find_templates("(?m)^\\s*compression\\s+algo") | length > 1 and not find_templates("(?m)^\\s*filter\\s+comp") %}
+        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
+        {% endif %}
+    _firewall-messages:
+      template: |
+        {# The SPOE engine of the `agent` with this `name`. The message is that of coraza-spoa, which requires `app` first. #}
+        [haptic-firewall-{{ name }}]
+        spoe-agent haptic-firewall-{{ name }}
+          groups coraza-req
+          option var-prefix firewall
+          timeout processing {{ agent.timeout | default("2s") }}
+        {% if not haproxy.at_least(3, 2) %}
+          timeout hello 2s
+          timeout idle 30s
+        {% endif %}
+        {# coraza-spoa rejects a connection that announces frames of 64 KiB or more. The default is the size of a buffer. #}
+        {% if max_header_bytes > 43008 %}
+          max-frame-size 65532
+        {% endif %}
+          use-backend haptic-firewall-{{ name }}
+        spoe-message coraza-req
+          args app=var(txn.firewall_application) src-ip=src src-port=src_port dst-ip=dst dst-port=dst_port
+          args method=method path=path query=query version=req.ver headers=req.hdrs body=req.body
+        spoe-group coraza-req
+          messages coraza-req
+    _request-checks:
+      template: |
+        {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach a filter plugin. #}
+        {% from "_secrets" import find, read %}
+
+        {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. Without `keys`, it reads all, as REFERENCE/KEY. #}
+        {% macro read_secret(tenant, reference, keys=none, optional_keys=[]) %}
+          {% set path = reference.split("/") if "/" in reference else [tenant, reference] %}
+          {% set secret, label = result_of(find, "secrets", *path), "the Secret " ~ path | join("/") %}
+          {% set data = dict(secret | dig("data") or {}, **(secret | dig("stringData") or {})) %}
+          {% set used = (data | list if keys is none else keys + (optional_keys | select("in", data) | list)) %}
+          {% macro entry(key) %}
+            {{ returns([reference ~ "/" ~ key if keys is none else key, result_of(read, secret, key, "")]) }}
+          {% endmacro %}
+          {% macro problem(key) %}
+            {{ returns(label ~ " has no text under the key `" ~ key ~ "`"
+                if not result_of(entry, key)[1] and (keys is not none or data[key]) else none) }}
+          {% endmacro %}
+          {{ returns({"entries": results_of(entry, used),
+              "error": results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
+        {% endmacro %}
+
+        {# `check` has tenant, owner, kind, plugin, settings, on_failure and secret: {name, keys, optional_keys}.
+           Returns `{id, reads_body}` or `{error}`. #}
+        {% macro declare_check(check) %}
+          {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference)) }}{% endmacro %}
+          {% set plugin, own = check | dig("plugin"), check | dig("secret") %}
+          {% set secrets = results_of(read_granted, request_plugin_secrets(plugin)) if plugin
+              else [result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own | dig("optional_keys") or [])] if own
+              else [] %}
+          {# With this line after ours, HAProxy would stay in the directory of the SPOE file and reject the whole configuration. #}
+          {% set conflicts = find_templates("(?m)^[ \\t]*default-path[ \\t]+config\\b") | reject("eq", "haproxy.cfg") | list %}
+          {% set error = "the operator must change the snippet `" ~ conflicts[0] ~ "` to `default-path current`" if conflicts
+              else secrets | map(attribute="error") | select | first | default(none) %}
+          {% set result = {"error": error} if error else declare_request_check(dict(
+              select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
+              secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
+          {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
+          {{ returns(result) }}
+        {% endmacro %}
     annotated-certificate:
       template: |
         {# Declares the crt-list entries of the certificate `pem` for `hosts`. A host with a client CA requests a certificate but
@@ -452,6 +652,51 @@ spec:
         {% if total.cost > 32768 %}
           {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because their hashes cost too much in total",
               reason="LimitExceeded", hint="use a lower cost, or auth-url; docs/annotations.md has the limit") }}
+        {% endif %}
+    backends/36-firewall:
+      template: |
+        {# Without `libc`, a new worker would reject requests until its first DNS response. #}
+        {% for name, agent in firewall_agents | dictsort %}
+        backend haptic-firewall-{{ name }} from haptic-tcp
+          mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
+          server agent {{ agent.address }} resolvers haptic init-addr libc,none{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
+        {% endfor %}
+    filters/69-firewall:
+      template: |
+        {# `txn.firewalls` lists the applications that have not admitted the request yet, as `,NAME,NAME,`. #}
+        {% if firewall_agents %}
+        {% if not emitted_anywhere("_request-checks") %}
+        {% include "_compression-filter" %}
+        {% endif %}
+        http-request set-var-fmt(txn.firewalls) ,%[var(txn.filters),param(firewall)], if { var(txn.filters),param(firewall) -m found }
+        http-request wait-for-body time 10s if { var(txn.firewalls) -m found }
+        {% endif %}
+        {% for name, agent in firewall_agents | dictsort %}
+        {% set messages %}{% include "_firewall-messages" %}{% endset %}
+        filter spoe engine haptic-firewall-{{ name }} config {{ file("spoe-firewall-" ~ name ~ ".conf", messages) }}
+        {% for application in agent.applications | unique %}
+        {% set selected = "haptic_firewall_" ~ application %}
+        acl {{ selected }} var(txn.firewalls) -m sub ,{{ application }},
+        {% if agent.partial_body | default("Reject") == "Reject" %}
+        http-request deny deny_status 413 if {{ selected }} !{ internal.htx.has_eom }
+        {% endif %}
+        http-request set-var(txn.firewall_application) str({{ application }}) if {{ selected }}
+        http-request unset-var(txn.firewall.id) if {{ selected }}
+        http-request send-spoe-group haptic-firewall-{{ name }} coraza-req if {{ selected }}
+        http-request deny deny_status 403 if {{ selected }} { var(txn.firewall.action) -m found }
+        {# SPOE fails open. The agent sets `id` for every request that it has inspected. #}
+        http-request deny deny_status 503 if {{ selected }} !{ var(txn.firewall.id) -m found }
+        http-request set-var(txn.firewalls) "var(txn.firewalls),regsub(',{{ application }},',',')" if {{ selected }}
+        {% endfor %}
+        {% endfor %}
+        {# During a change of the setting, a route can name an application that this worker lacks. #}
+        http-request deny deny_status 500 if { var(txn.filters),param(firewall) -m found } !{ var(txn.firewalls) -m len 1 }
+    global/05-spoe-path:
+      template: |
+        {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The
+           agent and the checks start HAProxy in the directory of haproxy.cfg. #}
+        {% if firewall_agents or emitted_anywhere("_request-checks") %}
+        default-path current
         {% endif %}
     units/61-passwords:
       template: |

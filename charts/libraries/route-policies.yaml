@@ -6,6 +6,34 @@ metadata:
 spec:
   revision: '1'
   files:
+    route-host.lua:
+      template: |
+        -- Applies the result of the request host's checks where HAProxy's rules cannot.
+        local Request = require("haptic.request")
+        local checks = require("haptic.checks")
+
+        for side, message in pairs({ request = "req", response = "res" }) do
+          for _, edit in ipairs({ "remove", "add" }) do
+            local phase = { side == "request" and "http-req" or "http-after-res" }
+            core.register_action(edit .. "_checked_" .. side .. "_headers", phase, checks.editing(function(txn)
+              checks[edit .. "_headers"](txn, message, txn:get_var("txn.checks." .. side .. "_" .. edit))
+            end))
+          end
+        end
+
+        -- An error without a body gets the configuration's error page.
+        core.register_action("respond_for_check", { "http-req" }, function(txn)
+          local request, headers = getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn), {}
+          for name, value in checks.read_headers(txn:get_var("txn.checks.response_add") or "\0", true) do
+            headers[name:lower()] = headers[name:lower()] or {}
+            table.insert(headers[name:lower()], value)
+          end
+          txn:unset_var("txn.checks.response_add")
+          txn:unset_var("txn.checks.response_remove")
+          if headers["cache-control"] then txn:set_var("txn.check_caching", table.concat(headers["cache-control"], ", ")) end
+          local body = txn:get_var("txn.checks.body")
+          request:reply(txn:get_var("txn.checks.status"), headers, body ~= "" and body or nil)
+        end)
     route-policy.lua:
       template: |
         -- The actions that apply a route's policy to a request and to its response.
@@ -104,6 +132,7 @@ spec:
           if policy.silent then txn:set_loglevel(-1) end
           request.levels = find_levels(request)
           hide_password(request)
+          if access.hide_keys then access.hide_keys(request) end
           forward_address(request.levels[1])
           for _, level in ipairs(request.levels) do
             if level.policy.certificate then
@@ -125,8 +154,11 @@ spec:
         end)
 
         -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
-        local function check_access(request)
-          for _, level in ipairs(request.levels) do
+        -- It continues after the levels that an earlier call has checked.
+        local function check_access(request, last)
+          if not request.checked then check_limits(request) end
+          for index = (request.checked or 0) + 1, last do
+            local level = request.levels[index]
             if level == request and request.pending_result then
               request.result = request.pending_result
               rules.respond(request)
@@ -134,8 +166,22 @@ spec:
             if level.is_inner then forward_address(level) end
             access.enforce(level)
           end
-          if request.policy.guards then request.txn:set_var("txn.guards_passed", 1) end
+          request.checked = last
         end
+
+        -- The request host's checks follow the other access control of the outermost level that has one.
+        core.register_action("reach_checks", { "http-req" }, function(txn)
+          local ids = txn:get_var("txn.check_ids")
+          txn:unset_var("txn.check_ids")
+          local request = Request.resume(txn)
+          if not request.started then return end
+          -- After an error, `finish_policy` must not admit the request.
+          request.started = false
+          check_access(request, math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels)))
+          request.started = true
+          txn:set_var("txn.check_client", request.levels[request.checked].client)
+          txn:set_var("txn.check_ids", ids)
+        end)
 
         core.register_action("redirect_to_https", { "http-req" }, function(txn)
           redirect_to_https(getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn))
@@ -238,8 +284,8 @@ spec:
           local request = Request.resume(txn)
           local policy = request.policy
           if request.replied or not request.started then return end
-          check_limits(request)
-          check_access(request)
+          check_access(request, rawlen(request.levels))
+          if policy.guards then txn:set_var("txn.guards_passed", 1) end
           -- Conditions see only the resolved path, but the backend may not resolve it.
           if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
             request:reply(400)
@@ -475,9 +521,11 @@ spec:
         local TYPES = {
           policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
             .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards",
+            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards"
+            .. " api_key:apikey",
           guards = "*:guard",
-          guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits",
+          guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits api_key:apikey",
+          apikey = "secret header consumer",
           basic = "secret realm forward",
           auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt only",
           certificate = "ca required error_page subject",
@@ -815,6 +863,78 @@ spec:
           return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
         end
   templateSnippets:
+    _request-host-edits:
+      template: |
+        {# Applies the checks' edits of the headers on `side`, with rules of the kind `rule`. #}
+        {% for edit, action in [["remove", "del"], ["add", "add"]] %}
+        {% set block = "var(txn.checks." ~ side ~ "_" ~ edit ~ ")" %}
+        {% if haproxy.at_least(3, 4) %}
+        {{ rule }} {{ action }}-headers-bin {{ block }} if { {{ block }} -m found }
+        {% else %}
+        {{ rule }} lua.{{ edit }}_checked_{{ side }}_headers if { {{ block }} -m found }
+        {% endif %}
+        {% endfor %}
+    _request-host-messages:
+      template: |
+        {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
+        [haptic-checks]
+        spoe-agent haptic-checks
+          groups check check-body
+          option var-prefix checks
+          timeout processing 15s
+        {# From 3.2 on, a connection stalls if several large results arrive together. 3.0 needs pipelining to get past slow checks. #}
+        {% if haproxy.at_least(3, 2) %}
+          no option pipelining
+        {% else %}
+          timeout hello 2s
+          timeout idle 30s
+        {% endif %}
+          use-backend haptic-request-host
+        {% for name in ["check", "check-body"] %}
+        spoe-message {{ name }}
+          args checks=var(txn.check_ids) method=method scheme=var(txn.scheme) target=pathq headers=req.hdrs_bin
+          args client=var(txn.check_client) route=var(txn.route)
+          {% if name == "check-body" %}
+          args body=req.body complete=internal.htx.has_eom
+          {% endif %}
+        spoe-group {{ name }}
+          messages {{ name }}
+        {% endfor %}
+    _request-host-rules:
+      template: |
+        {# `txn.check_ids` is set only for a request that has reached its checks. SPOE fails open, so a rule denies a missing result. #}
+        {% set messages %}{% include "_request-host-messages" %}{% endset %}
+        filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
+        {% include "_compression-filter" %}
+        acl haptic_checks var(txn.check_ids) -m found
+        acl haptic_checks_body var(txn.filters),param(checks_body) -m found
+        http-request set-var(txn.check_ids) var(txn.filters),param(checks) if !{ var(txn.reply) -m found } !{ var(txn.error_page) -m found }
+        http-request set-var(txn.check_client) src if haptic_checks
+        {% if find_templates('register_action\\("reach_checks"') %}
+        http-request lua.reach_checks if haptic_checks haptic_policy
+        {% endif %}
+        http-request wait-for-body time 10s if haptic_checks haptic_checks_body
+        http-request send-spoe-group haptic-checks check-body if haptic_checks haptic_checks_body
+        http-request send-spoe-group haptic-checks check if haptic_checks !haptic_checks_body
+        http-request deny deny_status 503 if haptic_checks !{ var(txn.checks.result) -m found } !{ var(txn.filters),param(checks_optional) -m found }
+        http-request lua.respond_for_check if { var(txn.checks.result) -m str respond }
+        http-request use-service lua.reply if { var(txn.checks.body) -m found } { var(txn.reply) -m found }
+        http-request unset-var(txn.check_ids) if { var(txn.checks.result) -m str respond }
+        {% with rule = "http-request", side = "request" %}{% include "_request-host-edits" %}{% endwith %}
+
+        {# The host edits `connection` if a client lists an edited header there, but the actions above skip that name. #}
+        {% if haproxy.at_least(3, 4) %}
+        http-request del-header connection if { var(txn.checks.request_remove) -m sub connection }
+        http-request set-header connection upgrade if { var(txn.checks.request_remove) -m sub connection } { req.fhdr(upgrade) -m found }
+        {% endif %}
+    backends/35-request-host:
+      template: |
+        {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
+        {% if emitted_anywhere("_request-checks") %}
+        backend haptic-request-host from haptic-tcp
+          mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
+          server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}"{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
+        {% endif %}
     filters/60-client-ca:
       template: |
         {# A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again. #}
@@ -838,6 +958,9 @@ spec:
         http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
         http-request track-sc3 var(txn.connection_key) table haptic-connections
         http-request lua.limit_rate if { var(txn.rates) -m found }
+        {% if emitted_anywhere("_request-checks") %}
+        {% include "_request-host-rules" %}
+        {% endif %}
         http-request lua.finish_policy if haptic_policy
         {% for status in error_pages | sort %}
         http-request return status {{ status }} default-errorfiles if { var(txn.error_page) -m int {{ status }} }
@@ -864,6 +987,18 @@ spec:
       template: |
         {# An override of a script may be older than the guards of a policy. #}
         http-request deny deny_status 500 if { var(txn.filters),param(policy) -m sub '"guards":' } !{ var(txn.guards_passed) -m found }
+    filters/68-checks:
+      template: |
+        {# A script may have failed before the checks, and an override of `filters/65-policy` may lack their rules. #}
+        http-request deny deny_status 500 if { var(txn.filters),param(checks) -m found } !{ var(txn.check_ids) -m found }
+    filters/77-checked-responses:
+      template: |
+        {# These follow the route's own edits, which could make a response with a session cookie cacheable. #}
+        {% if emitted_anywhere("_request-checks") %}
+        {% with rule = "http-after-response", side = "response" %}{% include "_request-host-edits" %}{% endwith %}
+
+        http-after-response set-header cache-control %[var(txn.check_caching)] if { var(txn.check_caching) -m found }
+        {% endif %}
     frontend/00-accept-tls:
       template: |
         {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
@@ -1000,6 +1135,9 @@ spec:
         {% for name in ["request", "patterns", "rules", "passwords", "access", "policy"] %}
         lua-load-per-thread general/route-{{ name }}.lua
         {% endfor %}
+        {% if emitted_anywhere("_request-checks") %}
+        lua-load-per-thread general/route-host.lua
+        {% endif %}
         lua-load general/route-rates.lua
     route-policies-backend:
       template: |

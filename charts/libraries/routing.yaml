@@ -112,6 +112,35 @@ spec:
           assert(count(txn.f, name) > before, "a route's headers do not fit into the buffer")
         end
 
+        -- Iterates over the names of a header block, and over its values if it `has_values`. Each string has its length in HAProxy's
+        -- variable-length encoding.
+        function checks.read_headers(block, has_values)
+          local position = 1
+          local function read()
+            local length, shift = block:byte(position), 4
+            position = position + 1
+            local more = length >= 240
+            while more do
+              local byte = block:byte(position)
+              length, shift, position, more = length + (byte << shift), shift + 7, position + 1, byte >= 128
+            end
+            position = position + length
+            return block:sub(position - length, position - 1)
+          end
+          return function()
+            local name = read()
+            if name ~= "" then return name, has_values and read() end
+          end
+        end
+
+        function checks.remove_headers(txn, message, block)
+          for name in checks.read_headers(block) do txn.http[message .. "_del_header"](txn.http, name) end
+        end
+
+        function checks.add_headers(txn, message, block)
+          for name, value in checks.read_headers(block, true) do checks.add_header(txn, message, name, value) end
+        end
+
         -- Runs `edit`, and makes the rules fail the request unless it returns. A response with status 500 is left as it is.
         function checks.editing(edit)
           return function(txn)
@@ -261,37 +290,13 @@ spec:
           return ("&" .. txn:get_var("txn.filters")):match("&" .. name .. "=([^&]*)")
         end
 
-        -- Iterates over the strings of a header block. Each has its length in HAProxy's variable-length encoding.
-        local function block_strings(txn, name)
-          local block, position = txn.c:b64dec(parameter(txn, name)), 1
-          return function()
-            local length, shift = block:byte(position), 4
-            position = position + 1
-            local more = length >= 240
-            while more do
-              local byte = block:byte(position)
-              length, shift, position, more = length + (byte << shift), shift + 7, position + 1, byte >= 128
-            end
-            position = position + length
-            return block:sub(position - length, position - 1)
+        for side, message in pairs({ request = "req", response = "res" }) do
+          for _, edit in ipairs({ "remove", "add" }) do
+            local phase = { side == "request" and "http-req" or "http-after-res" }
+            core.register_action(edit .. "_" .. side .. "_headers", phase, checks.editing(function(txn)
+              checks[edit .. "_headers"](txn, message, txn.c:b64dec(parameter(txn, side .. "_" .. edit)))
+            end))
           end
-        end
-
-        for side, prefix in pairs({ request = "req", response = "res" }) do
-          local phase = { side == "request" and "http-req" or "http-after-res" }
-          core.register_action("remove_" .. side .. "_headers", phase, checks.editing(function(txn)
-            for name in block_strings(txn, side .. "_remove") do
-              if name == "" then break end
-              txn.http[prefix .. "_del_header"](txn.http, name)
-            end
-          end))
-          core.register_action("add_" .. side .. "_headers", phase, checks.editing(function(txn)
-            local next_string = block_strings(txn, side .. "_add")
-            for name in next_string do
-              if name == "" then break end
-              checks.add_header(txn, prefix, name, next_string())
-            end
-          end))
         end
 
         local function allows_origin(allowed, origin, wildcard)
@@ -467,7 +472,12 @@ spec:
         local function guard_of(target)
           if target:find("^haptic%-closed") then return "closed" end
           if target:find("^haptic%-default|") and not target:find('"return"', 1, true) then return nil end
-          return target:find("[|&]guard=1") and (target:match("[|&]policy=([^&]*)") or target) or nil
+          if not target:find("[|&]guard=1") then return nil end
+          local guard = ""
+          for _, name in ipairs({ "policy", "checks", "firewall" }) do
+            guard = guard .. (target:match("[|&](" .. name .. "=[^&]*)") or "")
+          end
+          return guard ~= "" and guard or target
         end
 
         local function select_target(txn, target)
@@ -497,14 +507,15 @@ spec:
         end)
 
         -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
-        -- control than the route, or leaves the root. Snippets and authentication services get the normalised path, so they
-        -- allow no dot segments.
+        -- control than the route, or leaves the root. Snippets, checks and authentication services get the normalised path,
+        -- so they allow no dot segments.
         core.register_action("check_sent_target", { "http-req" }, function(txn)
           local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
           if sent == normal then return end
           local path, guard = sent:match("^[^?]*"), guard_of(txn:get_var("txn.backend") .. "||" .. txn:get_var("txn.filters"))
           local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
-          local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":'))
+          local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":')
+            or guard:find("checks=") or guard:find("firewall="))
           -- Backends disagree on whether `..` removes an empty segment.
           if segments:find("//.") and segments:find("/%.%./") then return end
           if reads_path and segments:find("/%.%.?/") or not resolve_dots("/\0" .. segments):find("^/\0") then return end
@@ -801,13 +812,43 @@ spec:
           return target, length
         end
 
-        -- If a pointer of a prefix passes its tests, the host's first pattern that does replaces the prefix's target.
+        -- Returns the set of conditions that a request must meet for a target with access control. Limits are not among them.
+        local function restrictions_of(target)
+          local function items(filter) return (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") end
+          local found, policy = {}, target:match("[|&]policy=([^&]*)")
+          -- An override of route-access.lua may lack the function.
+          local list = (package.loaded["haptic.access"] or {}).restrictions
+          for _, item in ipairs(policy and list and list(policy) or { policy }) do found[item] = true end
+          for application in items("firewall") do found[application] = true end
+          if not next(found) and not items("checks")() then found[target:match("^[^|]*")] = true end
+          local next_name = items("check_names")
+          for id in items("checks") do found[id] = next_name() ~= "rate-limit" or nil end
+          return found
+        end
+
+        local function includes(set, other)
+          for item in pairs(other) do
+            if not set[item] then return false end
+          end
+          return true
+        end
+
+        -- Returns the target for a request that both match. It has the access control of both, or rejects the request.
+        local function select_stricter(pattern, prefix)
+          if not is_guarded(prefix) or pattern:find("^haptic%-closed") then return pattern end
+          if not is_guarded(pattern) or prefix:find("^haptic%-closed") then return prefix end
+          local of_pattern, of_prefix = restrictions_of(pattern), restrictions_of(prefix)
+          return includes(of_pattern, of_prefix) and pattern or includes(of_prefix, of_pattern) and prefix
+            or "haptic-ambiguous||guard=1"
+        end
+
+        -- If a pointer of a prefix passes its tests, the host's first pattern that does competes with the prefix's target.
         local function follow(txn, root, request, pointers, target)
           for _, pointer in ipairs(pointers) do
             if passes(txn, pointer, request) then
               local patterns = routes:lookup(root)
               local other = patterns and choose(txn, patterns, request)
-              return other and (is_guarded(other) or not is_guarded(target)) and other or target
+              return other and select_stricter(other, target) or target
             end
             charge(request, pointer.tenant)
           end

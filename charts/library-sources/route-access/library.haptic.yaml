@@ -11,10 +11,11 @@ spec:
     firewall_agents: {}
   extraContextSchema:
     request_checks:
-      description: "`allowed_urls` lists the URL prefixes of the identity providers that `jwt` and `oidc` policies may use."
+      description: The limits for the checks of the request host.
       type: object
       properties:
         allowed_urls:
+          description: The URL prefixes of the identity providers that `jwt` and `oidc` policies may use.
           type: array
           maxItems: 256
           items: {type: string, maxLength: 2048, pattern: "^https?://[^/?#@ ]+(/[^?# ]*)?$"}
