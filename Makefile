@@ -231,6 +231,7 @@ test-side: toolchain
 lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
 	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources tests/tools
+	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/request-checks
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	@echo "== eslint"; tests/tools/install-npm-tool.sh eslint $(HAPTIC_CACHE); \
 	  $(HAPTIC_CACHE)/eslint/node_modules/.bin/eslint --max-warnings 0 --config $(HAPTIC_CACHE)/eslint/eslint.config.mjs host sdk tests

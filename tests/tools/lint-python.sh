@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs ruff and mypy on the Python scripts in this directory. Installs the pinned versions in ROOT first.
+# Runs ruff and mypy on the Python scripts in this directory and on the template of request handlers. Installs the pinned
+# versions in ROOT first.
 #
 # usage: lint-python.sh ROOT
 set -euo pipefail
@@ -18,3 +19,8 @@ fi
 mapfile -t scripts < <(find . -maxdepth 1 -name '*.py' ! -name v1_client.py)
 "$ROOT/bin/ruff" check --quiet --no-cache "${scripts[@]}"
 "$ROOT/bin/mypy" --strict --cache-dir "$ROOT/cache" "${scripts[@]}"
+
+# The other templates are older too. The bindings exist only during a build.
+cd ../../sdk/templates/python
+"$ROOT/bin/ruff" check --quiet --no-cache request
+MYPYPATH=common/src "$ROOT/bin/mypy" --strict --follow-imports=silent --ignore-missing-imports --cache-dir "$ROOT/cache" request/src/*.py

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 Headers = Sequence[tuple[str, bytes]]
 
@@ -92,7 +92,7 @@ class Host(Protocol):
 
 
 # Set by component.py, or by a test.
-host: Host
+host = cast(Host, None)
 
 
 def secret(name: str) -> bytes | None:

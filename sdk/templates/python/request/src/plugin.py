@@ -11,7 +11,7 @@ VERSION = re.compile("[0-9]{1,9}")
 class Handler:
     """The request handler of one policy, created from the operator's `config` and the policy's `settings`."""
 
-    def __init__(self, config: dict, settings: dict) -> None:
+    def __init__(self, config: dict[str, object], settings: dict[str, object]) -> None:
         # The header with the client's version.
         self.header = options(config, header="x-client-version").header.lower()
         # The oldest version that may continue.
