@@ -318,8 +318,8 @@ bench-requests: wrk haproxies build-debug ## Benchmark HAProxy's CPU time per re
 	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench requests $(ROUNDS)
 
 .PHONY: bench-checks
-bench-checks: wrk haproxies guests build-bench ## Benchmark the CPU time of a request with a plugin or authentication
-	$(BENCH) checks
+bench-checks: wrk haproxies build-debug ## Benchmark the CPU time of a request with a plugin or authentication
+	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench checks
 
 .PHONY: fmt
 fmt: toolchain ## Format all code
