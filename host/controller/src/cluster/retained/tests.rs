@@ -137,7 +137,7 @@ async fn retains_the_modules_that_checks_use() {
     assert_eq!(restore(&server).await.unwrap(), checked.output.rendered.files);
     let (secrets, head) = (Secrets::new(&server.api, &owner()), head(&server).await);
     let modules = read_modules(&secrets, &owner(), head.current().unwrap()).await.unwrap();
-    assert_eq!(Vec::from_iter(modules.keys()), [&used]);
+    assert_eq!(modules.keys().collect::<Vec<_>>(), [&used]);
 }
 
 #[tokio::test]
