@@ -60,12 +60,10 @@ const ARGUMENTS: [&str; 13] = [
     "--window-size=1280,1600",
 ];
 
-// === impl Browser ===
-
-impl Browser {
-    /// Starts a browser with a new profile.
-    pub async fn start(scripts: Scripts) -> Result<Self> {
-        let profile = tempfile::tempdir().context("create a temporary directory")?;
+/// Starts chromedriver and returns its port. It picks a free IPv6 port, and exits if that number is in use for IPv4.
+fn start_driver() -> Result<(Child, u16)> {
+    let mut attempts = 1..=10;
+    loop {
         let mut driver = Command::new("chromedriver")
             .arg("--port=0")
             .stdin(Stdio::null())
@@ -74,15 +72,27 @@ impl Browser {
             .spawn()
             .context("start chromedriver (`make browser` installs it)")?;
         let mut lines = BufReader::new(driver.stdout.take().context("chromedriver has no stdout")?).lines();
-        let port = tokio::task::spawn_blocking(move || {
-            let parsed = lines.by_ref().map_while(Result::ok).find_map(|line| {
-                line.strip_prefix("ChromeDriver was started successfully on port ")?.trim_end_matches('.').parse().ok()
-            });
-            // Drain the remaining output.
-            thread::spawn(move || lines.for_each(drop));
-            parsed
-        });
-        let port: u16 = port.await.context("read chromedriver's output")?.context("chromedriver did not start")?;
+        let mut last = String::new();
+        while let Some(Ok(line)) = lines.next() {
+            if let Some(port) = line.strip_prefix("ChromeDriver was started successfully on port ") {
+                // Drain the remaining output.
+                thread::spawn(move || lines.for_each(drop));
+                return Ok((driver, port.trim_end_matches('.').parse()?));
+            }
+            last = line;
+        }
+        let status = driver.wait()?;
+        ensure!(last.contains("port not available") && attempts.next().is_some(), "chromedriver: {last} ({status})");
+    }
+}
+
+// === impl Browser ===
+
+impl Browser {
+    /// Starts a browser with a new profile.
+    pub async fn start(scripts: Scripts) -> Result<Self> {
+        let profile = tempfile::tempdir().context("create a temporary directory")?;
+        let (driver, port) = tokio::task::spawn_blocking(start_driver).await.context("wait for chromedriver")??;
         let address = SocketAddr::from(([127, 0, 0, 1], port));
         let mut browser = Self { driver, address, session: String::new(), profile };
         let mut arguments: Vec<String> = ARGUMENTS.map(str::to_owned).into();

@@ -127,6 +127,9 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
     }
     let (code, found) = findings(&workspace)?;
     assert_eq!(code, Some(1));
+    // None of the policies has a target.
+    let (unused, found): (Vec<_>, Vec<_>) = found.into_iter().partition(|line| line.contains("policy has no effect"));
+    assert_eq!(unused.len(), cases.iter().filter(|case| case.0 == POLICY).count(), "{unused:#?}");
     for (number, (_, spec, start, part)) in cases.iter().enumerate() {
         let file = format!(" {number}.yaml: ");
         let own: Vec<_> =
