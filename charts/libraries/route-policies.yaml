@@ -119,7 +119,8 @@ spec:
 
         local function check_limits(request)
           for index, limits in ipairs(request.limits) do
-            local is_full = limits.connections and request.txn.f:sc_conn_cur(3) > limits.connections
+            local count = limits.connections and (request.txn:get_var("txn.connection_count") or request.txn.f:sc_conn_cur(3))
+            local is_full = count and count > limits.connections
             if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
           end
         end
@@ -957,6 +958,8 @@ spec:
         http-request lua.start_policy if haptic_policy
         http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
         http-request track-sc3 var(txn.connection_key) table haptic-connections
+        {# By the time of the script, the count could include later requests of other threads. #}
+        http-request set-var(txn.connection_count) sc_conn_cur(3) if { var(txn.connection_key) -m found }
         http-request lua.limit_rate if { var(txn.rates) -m found }
         {% if emitted_anywhere("_request-checks") %}
         {% include "_request-host-rules" %}

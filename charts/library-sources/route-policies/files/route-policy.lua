@@ -81,7 +81,8 @@ end
 
 local function check_limits(request)
   for index, limits in ipairs(request.limits) do
-    local is_full = limits.connections and request.txn.f:sc_conn_cur(3) > limits.connections
+    local count = limits.connections and (request.txn:get_var("txn.connection_count") or request.txn.f:sc_conn_cur(3))
+    local is_full = count and count > limits.connections
     if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
   end
 end
