@@ -216,10 +216,14 @@ func (w *worker) createNetwork() (release func(), err error) {
 				cfg.Sysctls[sysctl.Name] = sysctl.Value
 			}
 		}
+		// Like the kubelet, retry until the pod is stopped. The log outlives the Event, so it has the error too.
 		podNetwork, err := w.agent.network.Add(cfg)
-		if err != nil {
+		for ; err != nil; podNetwork, err = w.agent.network.Add(cfg) {
 			w.event(v1.EventTypeWarning, "FailedCreatePodSandBox", err.Error())
-			return release, err
+			fmt.Fprintf(os.Stderr, "pod %s/%s: %v\n", pod.Namespace, pod.Name, err)
+			if !sleep(w.stopping, retryInterval) {
+				return release, err
+			}
 		}
 		closers = append(closers, podNetwork.Remove)
 		if err := podNetwork.Publish(hostPorts(pod, w.hostAddress)); err != nil {
