@@ -239,7 +239,7 @@ impl Visit<'_> {
     }
 }
 
-/// Returns whether a person would see the login page. Browsers send `Sec-Fetch-Mode` only to secure origins.
+/// Returns whether the request is a page navigation. Browsers send `Sec-Fetch-Mode` only to secure origins.
 fn is_navigation(request: &Request) -> bool {
     let accepts_html = || request.header_values("accept").any(|it| it.windows(9).any(|part| part == b"text/html"));
     matches!(request.method.as_str(), "GET" | "HEAD")

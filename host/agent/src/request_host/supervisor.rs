@@ -164,8 +164,8 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Makes a new host listen before it compiles any module, which can take minutes. It rejects the checks of plugins
-    /// for now, and so applies their failure modes.
+    /// Makes a new host listen before it compiles any module, which can take minutes. Until a module is compiled, the
+    /// host applies the failure mode of each check that uses it.
     async fn listen(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
         let files: Vec<_> = self.table.borrow().files().cloned().collect();
         for file in files {
