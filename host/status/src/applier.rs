@@ -24,6 +24,7 @@ mod load_balancer;
 mod pass;
 mod plugin_pass;
 mod publish_service;
+mod served;
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 

@@ -229,6 +229,18 @@ impl Snapshot {
         removed
     }
 
+    /// Returns the objects of a resource that `other` lacks or has in another version. The cost follows the changes.
+    pub fn changed_objects(&self, other: &Self, resource: &str) -> Vec<Arc<Object>> {
+        let (Some(ours), Some(theirs)) = (self.resources.get(resource), other.resources.get(resource)) else {
+            return self.of_resource(resource).cloned().collect();
+        };
+        let changed = theirs.objects.diff(&ours.objects).filter_map(|difference| match difference {
+            DiffItem::Add(_, object) | DiffItem::Update { new: (_, object), .. } => Some(Arc::clone(object)),
+            DiffItem::Remove(..) => None,
+        });
+        changed.collect()
+    }
+
     /// Returns the number of components in the resource's index key, or `None` for an unknown resource.
     pub fn arity(&self, resource: &str) -> Option<usize> {
         self.resources.get(resource).map(|state| state.arity)

@@ -15,8 +15,9 @@ use haptic_kubernetes::{
     kinds::{CONFIG, StatusObject},
 };
 use haptic_model::ObjectRef;
-use haptic_pipeline::compiled::ActiveConfig;
+use haptic_pipeline::{compiled::ActiveConfig, config::AddressList};
 use haptic_stages::events::Render;
+use haptic_store::{Object, Snapshot};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
@@ -27,6 +28,7 @@ use crate::{
         load_balancer::{ListLocation, LoadBalancerEntry},
         pass::Pass,
         publish_service::{Addresses, PublishService},
+        served::ServedObjects,
     },
     config_state::ConfigOwner,
     own_writes::OwnWrites,
@@ -51,6 +53,22 @@ pub(super) struct AddressPass {
     /// Writes that the API server rejected, with the number of consecutive rejections.
     rejected: BTreeMap<ObjectRef, (StatusUpdate, u32)>,
     resync_count: u64,
+    served: ServedObjects,
+    /// Set if the last pass left every status up to date, so that the next one needs to visit only what has changed.
+    complete: Option<CompletePass>,
+}
+
+/// The inputs of a pass that left every status up to date.
+struct CompletePass {
+    snapshot: Arc<Snapshot>,
+    wanted: Arc<BTreeSet<Arc<str>>>,
+}
+
+/// The objects whose status may be out of date.
+struct Candidates {
+    stored: Vec<(Arc<Object>, Arc<ListLocation>)>,
+    /// The objects that are no longer in the store.
+    left: Vec<ObjectRef>,
 }
 
 /// The state in which an object's status was last up to date.
@@ -83,7 +101,8 @@ struct StatusUpdate {
 impl AddressPass {
     pub(super) fn new(api: Api, compiled: ActiveConfig, own_writes: OwnWrites) -> Self {
         let (service, synced, rejected) = (PublishService::default(), BTreeMap::new(), BTreeMap::new());
-        Self { api, compiled, own_writes, service, own_addresses: None, synced, rejected, resync_count: 0 }
+        let (own_addresses, served, complete) = (None, ServedObjects::default(), None);
+        Self { api, compiled, own_writes, service, own_addresses, synced, rejected, resync_count: 0, served, complete }
     }
 
     async fn wanted(&mut self, owner: &ConfigOwner) -> Result<Option<Addresses>, ApiError> {
@@ -94,6 +113,26 @@ impl AddressPass {
         }
     }
 
+    /// Returns the objects that have changed since a complete pass, or else all of them.
+    fn candidates(&mut self, render: &Render, wanted: &BTreeSet<Arc<str>>) -> Candidates {
+        let (snapshot, reporting) = (&render.snapshot, self.compiled.get().reporting.clone());
+        let lists = &reporting.address_lists;
+        let toggled = self.served.update(&render.output.rendered.sources);
+        // An object that leaves one watch may stay in another of the same resource.
+        let are_disjoint = lists.iter().map(|list| &list.resources).collect::<HashSet<_>>().len() == lists.len();
+        if let Some(earlier) = self.complete.take().filter(|earlier| are_disjoint && *earlier.wanted == *wanted) {
+            let replaced: Vec<_> =
+                lists.iter().flat_map(|list| earlier.snapshot.changed_objects(snapshot, &list.watch)).collect();
+            let replaced: HashSet<_> = replaced.iter().map(|object| object.reference()).collect();
+            // Only a search finds an unchanged object that has entered or left the output.
+            if toggled.iter().all(|object| replaced.contains(object) || !self.synced.contains_key(object)) {
+                let changed = |watch: &str| snapshot.changed_objects(&earlier.snapshot, watch);
+                return Candidates::new(snapshot, lists, changed, replaced);
+            }
+        }
+        Candidates::new(snapshot, lists, |watch| snapshot.of_resource(watch).cloned().collect(), self.synced.keys())
+    }
+
     /// Returns the objects whose status differs from the desired one, according to the store.
     fn tasks(
         &mut self,
@@ -101,28 +140,19 @@ impl AddressPass {
         own_addresses: &BTreeSet<Arc<str>>,
         wanted: &Arc<BTreeSet<Arc<str>>>,
     ) -> Vec<StatusUpdate> {
-        let served = served(render);
+        let Candidates { stored, left } = self.candidates(render, wanted);
         let none: Arc<BTreeSet<Arc<str>>> = Arc::default();
         let mut tasks = Vec::new();
-        let mut present = HashSet::new();
-        let reporting = self.compiled.get().reporting.clone();
-        let listed = reporting.address_lists.iter().filter_map(|list| {
-            let location = Arc::new(ListLocation::new(list, render.snapshot.of_resource(&list.watch).next()?)?);
-            Some(render.snapshot.of_resource(&list.watch).map(move |object| (object, location.clone())))
-        });
-        for (object, location) in listed.flatten() {
+        for (object, location) in stored {
             let reference = object.reference();
-            if !present.insert(reference) {
-                continue;
-            }
-            let addresses = if served.contains(reference) { wanted } else { &none };
+            let addresses = if self.served.contains(reference) { wanted } else { &none };
             let serial = Some(object.serial());
             let known = self.synced.get(reference);
             if known.is_some_and(|synced| synced.serial == serial && synced.addresses == *addresses) {
                 continue;
             }
             let has_own_entries = known.is_some_and(|synced| synced.has_own_entries);
-            let entries = location.stored_entries(object);
+            let entries = location.stored_entries(&object);
             // Entries that do not decode are read again from the API server, which either resolves or reports it.
             let malformed = entries.is_err();
             let entries = entries.unwrap_or_default();
@@ -153,16 +183,19 @@ impl AddressPass {
             });
         }
         // An object that left the store may still exist and merely no longer match the selector.
-        self.synced.retain(|reference, synced| present.contains(reference) || synced.has_own_entries);
-        let left = self.synced.iter().filter(|(reference, _)| !present.contains(*reference));
-        tasks.extend(left.map(|(object, synced)| StatusUpdate {
-            object: object.clone(),
-            location: synced.location.clone(),
-            serial: None,
-            addresses: none.clone(),
-            current: (*synced.addresses).clone(),
-            has_own_entries: true,
-        }));
+        for object in left {
+            match self.synced.get(&object) {
+                Some(synced) if synced.has_own_entries => tasks.push(StatusUpdate {
+                    object,
+                    location: synced.location.clone(),
+                    serial: None,
+                    addresses: none.clone(),
+                    current: (*synced.addresses).clone(),
+                    has_own_entries: true,
+                }),
+                _ => drop(self.synced.remove(&object)),
+            }
+        }
         let should_try = |task: &StatusUpdate| match self.rejected.get(&task.object) {
             Some((rejected, times)) => *times < MAX_ATTEMPTS || rejected != task,
             None => true,
@@ -223,6 +256,7 @@ impl Pass for AddressPass {
         if self.resync_count != inputs.resync_count {
             self.resync_count = inputs.resync_count;
             self.rejected.clear();
+            self.complete = None;
             // Keep tracking objects with this controller's entries, which must be removed eventually. The store
             // reports changes to the others.
             self.synced.values_mut().filter(|synced| synced.has_own_entries).for_each(|synced| synced.serial = None);
@@ -242,6 +276,7 @@ impl Pass for AddressPass {
         }
         self.own_addresses = Some(own_addresses.clone());
         if own_addresses.is_empty() {
+            (self.served, self.complete) = (ServedObjects::default(), None);
             return Ok(recheck_after);
         }
         let wanted = Arc::new(wanted);
@@ -266,6 +301,10 @@ impl Pass for AddressPass {
         if let Some(error) = failed {
             return Err(error);
         }
+        self.complete = self
+            .rejected
+            .is_empty()
+            .then(|| CompletePass { snapshot: render.snapshot.clone(), wanted: wanted.clone() });
         let addresses_in_use = self.addresses_in_use(own_addresses, &wanted);
         if *own_addresses != addresses_in_use {
             // No object lists the other addresses any more.
@@ -273,6 +312,27 @@ impl Pass for AddressPass {
             self.own_addresses = Some(addresses_in_use);
         }
         Ok(recheck_after)
+    }
+}
+
+// === impl Candidates ===
+
+impl Candidates {
+    /// Collects the objects that `select` returns for each watch. Those of `known` that are not among them have left.
+    fn new<'a>(
+        snapshot: &Snapshot,
+        lists: &[AddressList],
+        select: impl Fn(&str) -> Vec<Arc<Object>>,
+        known: impl IntoIterator<Item = &'a ObjectRef>,
+    ) -> Self {
+        let (mut stored, mut present) = (Vec::new(), HashSet::new());
+        for list in lists {
+            let first = snapshot.of_resource(&list.watch).next();
+            let Some(location) = first.and_then(|first| ListLocation::new(list, first)).map(Arc::new) else { continue };
+            let new = select(&list.watch).into_iter().filter(|object| present.insert(object.reference().clone()));
+            stored.extend(new.map(|object| (object, location.clone())));
+        }
+        Self { stored, left: known.into_iter().filter(|object| !present.contains(*object)).cloned().collect() }
     }
 }
 
@@ -330,16 +390,6 @@ fn next(
     let present: BTreeSet<Arc<str>> = list.iter().filter_map(LoadBalancerEntry::address).collect();
     list.extend(wanted.difference(&present).map(|address| LoadBalancerEntry::new(address)));
     (list != entries).then_some(list)
-}
-
-/// Returns the objects that contribute to the render.
-fn served(render: &Render) -> HashSet<&ObjectRef> {
-    let origins = render.output.rendered.sources.files.values().flat_map(|spans| &spans.origins);
-    let objects = origins.filter_map(|origin| origin.object.as_ref());
-    let mut objects: Vec<_> = objects.collect();
-    // The spans of a unit are usually adjacent and share one origin.
-    objects.dedup_by(|a, b| std::ptr::eq(*a, *b));
-    objects.into_iter().collect()
 }
 
 fn to_strings(addresses: &BTreeSet<Arc<str>>) -> Vec<String> {

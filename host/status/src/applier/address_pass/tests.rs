@@ -13,7 +13,7 @@ use haptic_stages::testing::{render_of, trigger};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::config_state::ConfigState;
+use crate::{applier::served::span_differences, config_state::ConfigState};
 
 fn set(addresses: &[&str]) -> BTreeSet<Arc<str>> {
     addresses.iter().map(|address| Arc::from(*address)).collect()
@@ -87,7 +87,8 @@ fn keeps_a_shared_address_that_another_controller_wrote() {
     assert!(field_manager(&owner(&"a".repeat(253))).len() <= 128);
 }
 
-/// Returns a configuration that serves every Ingress and publishes the address 192.0.2.1.
+/// Returns a configuration that serves every Ingress, unless one is named `no-` and its name, and publishes
+/// the address 192.0.2.1.
 fn compiled() -> CompiledConfig {
     let config = json!({
         "apiVersion": "haptic.rs/v1alpha1", "kind": "HAProxyTemplateConfig",
@@ -96,7 +97,9 @@ fn compiled() -> CompiledConfig {
             "watchedResources": { "ingresses": { "apiVersion": "networking.k8s.io/v1", "resources": "ingresses" } },
             "haproxyConfig": { "template": "global\n{{ render_each('ingress', resources.ingresses.list()) }}\n" },
             "templateSnippets": { "ingress": {
-                "template": "{% call backend(item.metadata.name) %}\n  {{ server('a', '10.0.0.1', 80) }}\n{% endcall %}\n",
+                "template": "{% if not resources.ingresses.fetch('shop', 'no-' ~ item.metadata.name) %}\n\
+                    {% call backend(item.metadata.name) %}\n  {{ server('a', '10.0.0.1', 80) }}\n{% endcall %}\n\
+                    {% endif %}\n",
             } },
             "controller": { "ingressStatus": { "addresses": ["192.0.2.1"] } },
         },
@@ -152,4 +155,48 @@ async fn skips_a_rejected_ingress_and_keeps_only_the_old_addresses_it_still_list
 
     inputs.resync_count += 1;
     assert!(pass.write(&inputs).await.is_err(), "a resync retries the Ingress");
+}
+
+#[tokio::test]
+async fn visits_only_the_changed_ingresses_and_still_notices_unchanged_ones_that_leave_the_output() {
+    let server = FakeApi::start().await;
+    server.put(
+        "/apis/haptic.rs/v1alpha1/namespaces/shop/haproxytemplateconfigs/main",
+        &json!({ "metadata": { "uid": "uid-1" } }),
+    );
+    let path = |name: &str| format!("/apis/networking.k8s.io/v1/namespaces/shop/ingresses/{name}");
+    let ingress = |name: &str, entries: &Value| {
+        let object = json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+            "metadata": { "namespace": "shop", "name": name },
+            "status": { "loadBalancer": { "ingress": entries } },
+        });
+        server.put(&path(name), &object);
+        object
+    };
+    let listed = |name: &str| server.get(&path(name))["status"]["loadBalancer"]["ingress"].clone();
+    let (ours, empty) = (json!([{ "ip": "192.0.2.1" }]), json!([]));
+    let mut ingresses: Vec<_> = (0..600).map(|number| ingress(&format!("app-{number}"), &ours)).collect();
+    let compiled = Arc::new(compiled());
+    let mut pass = AddressPass::new(server.api.clone(), ActiveConfig::new(compiled.clone()), OwnWrites::default());
+    let first = settled(&compiled, &ingresses);
+    pass.write(&first).await.unwrap();
+
+    ingresses.push(ingress("app-3x", &empty));
+    let second = settled(&compiled, &ingresses);
+    let [before, after] = [&first, &second].map(|inputs| inputs.settled.as_ref().unwrap());
+    let spans = span_differences(&before.output.rendered.sources, &after.output.rendered.sources).len();
+    assert!(spans < 300, "the spans of {spans} objects were visited");
+    assert_eq!(pass.candidates(after, &set(&["192.0.2.1"])).stored.len(), 1);
+    pass.write(&second).await.unwrap();
+    assert_eq!(listed("app-3x"), ours);
+
+    // The first Ingress no longer matches the watch's selector.
+    ingresses[0] = ingress("new", &empty);
+    pass.write(&settled(&compiled, &ingresses)).await.unwrap();
+    assert_eq!([listed("app-0"), listed("new")], [empty.clone(), ours.clone()]);
+
+    ingresses.push(ingress("no-app-7", &ours));
+    pass.write(&settled(&compiled, &ingresses)).await.unwrap();
+    assert_eq!([listed("app-7"), listed("app-8")], [empty, ours]);
 }
