@@ -15,7 +15,8 @@
 //! ```
 
 mod compare;
-mod scope;
+mod passed;
+pub mod scope;
 mod state;
 mod verdict;
 
@@ -27,6 +28,7 @@ use haptic_model::{Finding, MinorVersion, ObjectRef};
 use haptic_render::Memo;
 use haptic_store::{RawChange, Read};
 use parking_lot::Mutex;
+use passed::PassedChecks;
 
 use crate::{
     check::{Cancellation, ConfigCheck},
@@ -68,7 +70,8 @@ pub enum AdmissionDecision {
     Undetermined(Finding),
 }
 
-/// Reviews proposals against the active configuration. It renders separately, so it never delays a reconciliation.
+/// Reviews proposals against the active configuration. It renders on a copy of the reconciliations' memo, so that
+/// no proposal reaches their output.
 pub struct Admission {
     compiled: ActiveConfig,
     quarantine: Arc<Quarantine>,
@@ -77,8 +80,8 @@ pub struct Admission {
     /// Returns the lowest HAProxy version in the fleet.
     haproxy: Box<dyn Fn() -> MinorVersion + Send + Sync>,
     fresh: Arc<dyn FreshObjects>,
-    /// The lock also serializes renders.
-    memo: Mutex<Memo>,
+    /// `None` until a review needs it. The lock also serializes renders.
+    memo: Mutex<Option<Memo>>,
     /// The longest estimated duration of a full `haproxy -c`. A larger output gets a scoped check.
     full_check_limit: Duration,
 }
@@ -101,8 +104,7 @@ impl Proposal {
 // === impl Admission ===
 
 impl Admission {
-    /// Renders the active configuration once, so that the first review starts with a warm memo.
-    pub fn warm(
+    pub fn new(
         compiled: ActiveConfig,
         quarantine: Arc<Quarantine>,
         check: Arc<dyn ConfigCheck>,
@@ -110,12 +112,16 @@ impl Admission {
         haproxy: impl Fn() -> MinorVersion + Send + Sync + 'static,
         fresh: Arc<dyn FreshObjects>,
     ) -> Self {
-        // The clone shares unit outputs with the reconciliation renders.
-        let memo = Mutex::new(compiled.get().memo.lock().clone());
+        let (check, memo) = (Arc::new(PassedChecks::new(check)), Mutex::default());
         let (haproxy, full_check_limit) = (Box::new(haproxy), scope::FULL_CHECK_LIMIT);
-        let admission = Self { compiled, quarantine, check, clock, haproxy, fresh, memo, full_check_limit };
-        admission.warm_memo();
-        admission
+        Self { compiled, quarantine, check, clock, haproxy, fresh, memo, full_check_limit }
+    }
+
+    /// Frees the copy of the memo. Call it regularly: a copy keeps its own output of every unit that has changed since
+    /// it was taken, and the next review has to render those that it has not seen. Blocks.
+    pub fn release_memo(&self) {
+        let memo = self.memo.lock().take();
+        drop(memo);
     }
 
     /// Returns one decision per proposal, in order. Each object may be proposed at most once.

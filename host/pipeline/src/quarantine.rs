@@ -105,23 +105,15 @@ impl Quarantine {
     /// Like [`Self::exclusions`], but scans each kind in `snapshot` at most once, however many units are quarantined.
     pub fn exclusions_for(&self, snapshot: &Snapshot) -> Exclusions {
         let mut entries = self.entries.lock();
-        let mut missing: BTreeSet<_> = entries.units.values().filter_map(|entry| entry.object.as_ref()).collect();
-        let kinds: BTreeSet<_> = missing.iter().map(|object| Arc::clone(&object.kind)).collect();
-        let mut fingerprints = BTreeMap::new();
-        for object in kinds.iter().flat_map(|kind| snapshot.of_kind(kind)) {
-            if missing.remove(object.reference()) {
-                fingerprints.insert(object.reference().clone(), object.serial());
-            }
-            if missing.is_empty() {
-                break;
-            }
-        }
+        let fingerprints = entries.fingerprints(snapshot);
         entries.exclusions(|object| fingerprints.get(object).copied())
     }
 
     /// Returns the content that would stay quarantined, without releasing anything.
-    pub fn still_quarantined(&self, fingerprint: impl Fn(&ObjectRef) -> Option<Fingerprint>) -> Quarantined {
-        self.entries.lock().quarantined(|entry| entry.is_current(&fingerprint))
+    pub fn still_quarantined(&self, snapshot: &Snapshot) -> Quarantined {
+        let entries = self.entries.lock();
+        let fingerprints = entries.fingerprints(snapshot);
+        entries.quarantined(|entry| entry.is_current(|object| fingerprints.get(object).copied()))
     }
 
     pub fn all(&self) -> Quarantined {
@@ -142,6 +134,22 @@ impl Quarantine {
 // === impl Entries ===
 
 impl Entries {
+    /// Returns the versions of the objects whose units are quarantined.
+    fn fingerprints(&self, snapshot: &Snapshot) -> BTreeMap<ObjectRef, Fingerprint> {
+        let mut missing: BTreeSet<_> = self.units.values().filter_map(|entry| entry.object.as_ref()).collect();
+        let kinds: BTreeSet<_> = missing.iter().map(|object| Arc::clone(&object.kind)).collect();
+        let mut fingerprints = BTreeMap::new();
+        for object in kinds.iter().flat_map(|kind| snapshot.of_kind(kind)) {
+            if missing.remove(object.reference()) {
+                fingerprints.insert(object.reference().clone(), object.serial());
+            }
+            if missing.is_empty() {
+                break;
+            }
+        }
+        fingerprints
+    }
+
     fn exclusions(&mut self, fingerprint: impl Fn(&ObjectRef) -> Option<Fingerprint>) -> Exclusions {
         self.units.retain(|_, entry| entry.is_current(&fingerprint));
         Exclusions {

@@ -26,11 +26,7 @@ use haptic_status::{
     fleet::{Fleet, lowest_version},
 };
 use thiserror::Error;
-use tokio::{
-    sync::watch,
-    task::{JoinError, spawn_blocking},
-    time::timeout,
-};
+use tokio::{sync::watch, task::JoinError, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{
@@ -199,7 +195,7 @@ impl Iteration {
         self.election_handle = Some(election_handle);
 
         self.health.stage(Stage::Webhook);
-        self.install_reviewer(prepared).await?;
+        self.install_reviewer(prepared);
         self.health.stage(Stage::Debug);
         self.shared.debug_state.overview().set_connect(prepared.connect.clone());
         self.shared.debug_state.overview().set_active(IterationInfo {
@@ -230,10 +226,10 @@ impl Iteration {
     }
 
     /// Runs Stage 7, after which this iteration reviews admission requests.
-    async fn install_reviewer(&self, prepared: &Prepared) -> Result<(), IterationError> {
+    fn install_reviewer(&self, prepared: &Prepared) {
         let Some(webhook) = &self.shared.webhook else {
             tracing::info!(iteration = self.number, "admission webhook disabled because --webhook-listen is not set");
-            return Ok(());
+            return;
         };
         let fresh = Arc::new(ApiReader::new(self.shared.api.clone(), prepared.pinned.clone()));
         let (compiled, quarantine, gate, clock) =
@@ -241,11 +237,8 @@ impl Iteration {
         let check = webhook.timed(gate.check.clone());
         let fleet = prepared.fleet.clone();
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);
-        let admission =
-            spawn_blocking(move || Admission::warm(compiled, quarantine, check, clock, haproxy, fresh)).await;
-        let admission = admission.map_err(IterationError::Panicked)?;
+        let admission = Admission::new(compiled, quarantine, check, clock, haproxy, fresh);
         webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
-        Ok(())
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {

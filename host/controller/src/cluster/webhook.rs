@@ -21,7 +21,7 @@ mod registered;
 mod review;
 mod server;
 
-use std::{net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc, thread};
+use std::{net::SocketAddr, num::NonZero, path::PathBuf, sync::Arc, thread, time::Duration};
 
 pub use configuration::{FailurePolicy, WebhookConfiguration, WebhookNames};
 pub(crate) use fresh::{ApiReader, ResolvedResource};
@@ -36,6 +36,7 @@ use haptic_store::WatchedResource;
 use tokio::{
     sync::watch,
     task::{JoinSet, spawn_blocking},
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -50,6 +51,9 @@ use crate::cluster::{
         server::Server,
     },
 };
+
+/// The longest time for which admission keeps its copy of the memo.
+const MEMO_LIFETIME: Duration = Duration::from_secs(15);
 
 /// The process-wide webhook: an HTTPS server and the queue behind it.
 pub struct WebhookServer {
@@ -114,6 +118,7 @@ impl WebhookServer {
         for _ in 0..worker_count() {
             workers.spawn(run_worker(self.queue.clone(), self.active_reviewer.clone()));
         }
+        workers.spawn(release_memos(self.active_reviewer.clone()));
         self.server.run(shutdown).await;
         workers.shutdown().await;
     }
@@ -169,34 +174,46 @@ fn worker_count() -> usize {
 /// Runs a worker, which reviews queued requests in batches.
 async fn run_worker(queue: Arc<AdmissionQueue>, active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>) {
     loop {
-        let tickets = queue.next().await;
+        let mut tickets = queue.next().await;
         let reviewer = active_reviewer.borrow().clone();
         // Without a reviewer the tickets are dropped, and each handler reports the error.
         if let Some(reviewer) = reviewer {
-            review_batch(reviewer, tickets).await;
+            let started = Instant::now();
+            let decisions = review_batch(reviewer, &mut tickets).await;
+            // This precedes the responses, so a client that writes one object after another never waits.
+            let is_concurrent = tickets.len() > 1 || !queue.is_empty();
+            tickets.into_iter().zip(decisions).for_each(|(ticket, decision)| send_decision(ticket, decision));
+            if is_concurrent {
+                queue.gather(started.elapsed()).await;
+            }
         }
     }
 }
 
-async fn review_batch(reviewer: Arc<Reviewer>, mut tickets: Vec<Ticket>) {
+async fn release_memos(active_reviewer: watch::Receiver<Option<Arc<Reviewer>>>) {
+    loop {
+        sleep(MEMO_LIFETIME).await;
+        let Some(reviewer) = active_reviewer.borrow().clone() else { continue };
+        // The task is lost only when the runtime shuts down.
+        let _ = spawn_blocking(move || reviewer.admission.release_memo()).await;
+    }
+}
+
+/// Returns one decision per ticket, or none if the review panicked.
+async fn review_batch(reviewer: Arc<Reviewer>, tickets: &mut [Ticket]) -> Vec<AdmissionDecision> {
     let proposals: Vec<_> = tickets.iter().map(|ticket| ticket.proposal.clone()).collect();
     let guard = CancelOnDrop::default();
     let cancelled = guard.cancellation();
     let mut reviewing = spawn_blocking(move || reviewer.admission.review(&proposals, &cancelled));
     let decisions = tokio::select! {
         decisions = &mut reviewing => decisions,
-        () = all_abandoned(&mut tickets) => {
+        () = all_abandoned(tickets) => {
             // Cancel the review, but keep the worker busy until it has stopped.
             drop(guard);
             reviewing.await
         }
     };
-    match decisions {
-        Ok(decisions) => {
-            tickets.into_iter().zip(decisions).for_each(|(ticket, decision)| send_decision(ticket, decision));
-        }
-        Err(error) => tracing::error!(%error, "admission review stopped unexpectedly"),
-    }
+    decisions.inspect_err(|error| tracing::error!(%error, "admission review stopped unexpectedly")).unwrap_or_default()
 }
 
 async fn all_abandoned(tickets: &mut [Ticket]) {

@@ -8,7 +8,7 @@ use haptic_store::{RawChange, Read, Snapshot};
 
 use crate::{
     admission::{Admission, Proposal},
-    compiled::{CompiledConfig, fingerprint},
+    compiled::CompiledConfig,
 };
 
 /// The renders of both states. A finding that appears in both was not caused by a proposal.
@@ -35,17 +35,6 @@ pub(super) struct ReviewInputs<'a> {
 // === impl Admission ===
 
 impl Admission {
-    /// Renders the current state to warm the memo, and discards the output.
-    pub(super) fn warm_memo(&self) {
-        let compiled = self.compiled.get();
-        let snapshot = compiled.store.lock().snapshot();
-        let quarantined = self.quarantine.all();
-        let inputs = Inputs { snapshot, quarantined, haproxy: (self.haproxy)() };
-        if let Err(error) = compiled.pipeline.renderer.render(&inputs, &mut self.memo.lock()) {
-            tracing::debug!(%error, "cannot render the active configuration to warm up admission");
-        }
-    }
-
     /// Renders both states. Returns `None` if the proposals change nothing that templates can see.
     pub(super) fn states(&self, review: &ReviewInputs<'_>) -> Option<States> {
         let (before, after, skipped) = review.snapshots();
@@ -53,13 +42,15 @@ impl Admission {
             return None;
         }
         // Objects that a proposal changes are released from quarantine in both states.
-        let mut quarantined = self.quarantine.still_quarantined(|object| fingerprint(&after, object));
+        let mut quarantined = self.quarantine.still_quarantined(&after);
         quarantined.extend(&review.rejected);
         let renderer = &review.compiled.pipeline.renderer;
         let mut memo = self.memo.lock();
+        // The copy shares the outputs of all units with the reconciliations.
+        let memo = memo.get_or_insert_with(|| review.compiled.memo.lock().clone());
         let mut render = |snapshot: Arc<Snapshot>| {
             let inputs = Inputs { snapshot, quarantined: quarantined.clone(), haproxy: review.haproxy };
-            renderer.render(&inputs, &mut memo)
+            renderer.render(&inputs, memo)
         };
         let before = render(before);
         let after = render(after);

@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod cost;
 mod lenient;
 mod scoped;
 mod split;
@@ -84,7 +85,7 @@ impl Fixture {
             quarantine.add([unit], |object| crate::compiled::fingerprint(&snapshot, object));
         }
         let active = ActiveConfig::new(Arc::new(compiled));
-        let admission = Admission::warm(
+        let admission = Admission::new(
             active,
             quarantine,
             check.clone(),
@@ -351,7 +352,7 @@ fn cancelled_review_is_undetermined() {
 fn review_without_matching_haproxy_is_undetermined() {
     let compiled = ActiveConfig::new(Arc::new(compiled(&[secret("key"), service("web", "deny")])));
     let check = Arc::new(Checkers::default());
-    let admission = Admission::warm(
+    let admission = Admission::new(
         compiled,
         Arc::default(),
         check,

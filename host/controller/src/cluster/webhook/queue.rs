@@ -6,7 +6,7 @@ use haptic_pipeline::admission::{AdmissionDecision, Proposal};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot},
-    time::Instant,
+    time::{Instant, sleep},
 };
 
 use crate::cluster::webhook::metrics::WebhookMetrics;
@@ -15,6 +15,9 @@ use crate::cluster::webhook::metrics::WebhookMetrics;
 pub(super) const QUEUE_CAPACITY: usize = 256;
 /// Maximum number of requests reviewed in one batch.
 const MAX_BATCH_SIZE: usize = 64;
+/// The limits of the wait for a larger batch: the length of one step, and the number of steps.
+const MAX_GATHER_STEP: Duration = Duration::from_millis(100);
+const MAX_GATHER_STEPS: usize = 3;
 
 pub(super) struct AdmissionQueue {
     waiting: Mutex<QueueState>,
@@ -78,6 +81,26 @@ impl AdmissionQueue {
             }
             self.arrived.notified().await;
         }
+    }
+
+    /// Lets concurrent requests accumulate after a review that lasted `took`. A batch costs little more than one
+    /// request, so back-to-back reviews would keep a core busy with small batches.
+    pub(super) async fn gather(&self, took: Duration) {
+        let depth = || self.waiting.lock().tickets.len();
+        for _ in 0..MAX_GATHER_STEPS {
+            let before = depth();
+            if before >= MAX_BATCH_SIZE {
+                return;
+            }
+            sleep(took.min(MAX_GATHER_STEP)).await;
+            if depth() <= before {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.lock().tickets.is_empty()
     }
 
     fn take_batch(&self) -> Vec<Ticket> {

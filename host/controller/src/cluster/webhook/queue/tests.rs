@@ -71,3 +71,33 @@ async fn queue_and_batch_size_are_bounded() {
     assert!(queue.enqueue(proposal("late")).is_ok());
     drop(waiting);
 }
+
+#[tokio::test(start_paused = true)]
+async fn steady_arrivals_are_gathered_into_one_batch() {
+    let (queue, _registry) = queue();
+    let arrivals = async {
+        let mut waiting = Vec::new();
+        for number in 0..40 {
+            waiting.push(queue.enqueue(proposal(&number.to_string())).unwrap());
+            sleep(Duration::from_millis(23)).await;
+        }
+        waiting
+    };
+    let batch = async {
+        queue.gather(Duration::from_secs(5)).await;
+        queue.next().await.len()
+    };
+    assert_eq!(tokio::join!(arrivals, batch).1, 14, "the requests of 300 ms, however long the review took");
+}
+
+#[tokio::test(start_paused = true)]
+async fn gathering_ends_when_arrivals_stop_or_the_batch_is_full() {
+    let ((queue, _registry), took) = (queue(), Duration::from_millis(40));
+    let started = Instant::now();
+    queue.gather(took).await;
+    assert_eq!(started.elapsed(), took);
+    let _waiting: Vec<_> =
+        (0..MAX_BATCH_SIZE).map(|number| queue.enqueue(proposal(&number.to_string())).unwrap()).collect();
+    queue.gather(took).await;
+    assert_eq!(started.elapsed(), took);
+}
