@@ -1,24 +1,36 @@
 //! The FollowerWarmer, which renders like the Coordinator but discards the output, so that a new leader's first render
-//! has a warm cache. It is idle while this replica leads.
+//! has a warm cache. It is idle while this replica leads. Nothing waits for its renders, so it combines the changes
+//! of a long burst.
 
 use std::{sync::Arc, time::Duration};
 
 use haptic_admin::overview::Overview;
 use haptic_model::MinorVersion;
-use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, quarantine::Quarantine};
+use haptic_pipeline::{
+    clock::{WallClock, sleep_until_due},
+    compiled::ActiveConfig,
+    quarantine::Quarantine,
+};
 use haptic_stages::{
     bus::{EventBus, Subscription},
     coordinator::render_once,
-    events::{Event, EventKind},
+    events::{Correlation, Event, EventKind, Trigger},
 };
 use haptic_status::fleet::{Fleet, lowest_version};
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
 
 /// How long a hand-over waits for the successor's first render.
 const WARM_UP: Duration = Duration::from_secs(30);
 
 /// How long the first render waits for the pods' HAProxy versions.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// After this many renders in quick succession, the next ones are one [`INTERVAL`] apart.
+const BURST: u32 = 10;
+const INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct FollowerWarmer {
     events: Subscription,
@@ -32,6 +44,9 @@ pub(crate) struct FollowerWarmer {
     warm: watch::Sender<bool>,
     overview: Option<Overview>,
 }
+
+/// A token bucket for renders, as the time at which it is full again.
+struct RenderBudget(Instant);
 
 /// Waits for the warmer's first render, for [`WARM_UP`] at most. After that the hand-over continues, and the first
 /// render of the term may be cold.
@@ -69,34 +84,63 @@ impl FollowerWarmer {
         // The pods' versions are an input of every render. Discovery times out on unresponsive pods.
         let mut synced = self.fleet.synced();
         let _ = timeout(DISCOVERY_TIMEOUT, synced.wait_for(|synced| *synced)).await;
-        while let Some(event) = self.events.next().await {
-            let Event::ReconciliationTriggered { correlation, trigger } = event else { continue };
-            if *self.is_leader.borrow() {
-                continue;
-            }
-            let haproxy = lowest_version(&self.fleet).unwrap_or(self.haproxy);
-            let render = render_once(
-                self.compiled.get(),
-                self.quarantine.clone(),
-                self.clock.clone(),
-                0,
-                haproxy,
-                correlation,
-                trigger,
-            );
-            // Only the cache matters here; the leader reports the outcome.
-            match tokio::task::spawn_blocking(render).await {
-                Ok(Ok(render)) => {
-                    tracing::debug!(%correlation, plan = %render.plan().0.short(), "warm");
-                    if let Some(overview) = &self.overview {
-                        overview.record_warm_render(Arc::new(render));
+        let (mut pending, mut budget) = (None, RenderBudget(Instant::now()));
+        loop {
+            let due = pending.is_some().then(|| budget.next_render(Instant::now()));
+            tokio::select! {
+                event = self.events.next() => match event {
+                    Some(Event::ReconciliationTriggered { correlation, trigger }) => {
+                        pending = (!*self.is_leader.borrow()).then_some((correlation, trigger));
+                    }
+                    Some(_) => {}
+                    None => return,
+                },
+                () = sleep_until_due(due) => {
+                    let is_leader = *self.is_leader.borrow();
+                    if let Some((correlation, trigger)) = pending.take().filter(|_| !is_leader) {
+                        budget.spend(Instant::now());
+                        self.render(correlation, trigger).await;
                     }
                 }
-                Ok(Err(error)) => tracing::debug!(%correlation, %error, "follower render failed"),
-                Err(error) => tracing::warn!(%correlation, %error, "follower render stopped unexpectedly"),
             }
-            self.warm.send_replace(true);
         }
+    }
+
+    async fn render(&self, correlation: Correlation, trigger: Trigger) {
+        let haproxy = lowest_version(&self.fleet).unwrap_or(self.haproxy);
+        let render = render_once(
+            self.compiled.get(),
+            self.quarantine.clone(),
+            self.clock.clone(),
+            0,
+            haproxy,
+            correlation,
+            trigger,
+        );
+        // Only the cache matters here; the leader reports the outcome.
+        match tokio::task::spawn_blocking(render).await {
+            Ok(Ok(render)) => {
+                tracing::debug!(%correlation, plan = %render.plan().0.short(), "warm");
+                if let Some(overview) = &self.overview {
+                    overview.record_warm_render(Arc::new(render));
+                }
+            }
+            Ok(Err(error)) => tracing::debug!(%correlation, %error, "follower render failed"),
+            Err(error) => tracing::warn!(%correlation, %error, "follower render stopped unexpectedly"),
+        }
+        self.warm.send_replace(true);
+    }
+}
+
+// === impl RenderBudget ===
+
+impl RenderBudget {
+    fn next_render(&self, now: Instant) -> Instant {
+        now + self.0.saturating_duration_since(now).saturating_sub(INTERVAL * (BURST - 1))
+    }
+
+    fn spend(&mut self, now: Instant) {
+        self.0 = self.0.max(now) + INTERVAL;
     }
 }
 

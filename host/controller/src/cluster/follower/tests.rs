@@ -120,3 +120,16 @@ async fn hand_over_waits_at_most_30_seconds_for_a_stuck_render() {
     drop(release);
     warm.wait_for(|warm| *warm).await.unwrap();
 }
+
+#[test]
+fn renders_a_few_changes_at_once_and_a_long_burst_once_a_second() {
+    let start = Instant::now();
+    let mut budget = RenderBudget(start);
+    let mut renders = |from: u64, changes: u64| {
+        let times = (0..changes).map(|change| start + Duration::from_millis(from * 1000 + change * 100));
+        times.filter(|now| (budget.next_render(*now) == *now).then(|| budget.spend(*now)).is_some()).count()
+    };
+    assert_eq!(renders(0, 10), 10);
+    assert_eq!(renders(1, 600), 60);
+    assert_eq!(renders(100, 10), 10, "after a quiet time");
+}
