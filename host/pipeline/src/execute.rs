@@ -8,7 +8,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use haptic_model::{
-    Finding, FindingCode, MinorVersion, Rendered,
+    FileSet, Finding, FindingCode, MinorVersion, Rendered,
     ports::{Now, OutputValidators, PluginReport},
 };
 use haptic_render::{Inputs, Memo, Quarantined, Renderer};
@@ -148,9 +148,10 @@ impl Pipeline {
         loop {
             let rendered = self.render(snapshot, haproxy, exclusions.quarantined.clone(), memo, &mut timing)?;
             let mut validate = || -> Result<_, Rejection> {
-                let mut warnings = self.auxiliary(&rendered, now, &mut timing)?;
+                let files = without_checks(&rendered.files);
+                let mut warnings = self.auxiliary(&files, &rendered, now, &mut timing)?;
                 warnings.extend(semantic(&rendered)?);
-                warnings.extend(self.external(&rendered, now, &mut timing)?);
+                warnings.extend(self.external(&files, &rendered, now, &mut timing)?);
                 Ok(warnings)
             };
             match validate() {
@@ -205,16 +206,28 @@ impl Pipeline {
         rendered.and_then(check_limits)
     }
 
-    fn auxiliary(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
+    fn auxiliary(
+        &self,
+        files: &FileSet,
+        rendered: &Rendered,
+        now: Now,
+        timing: &mut PipelineTiming,
+    ) -> Result<Vec<Finding>, Rejection> {
         let started = Instant::now();
-        let reports = self.validators.validate_auxiliary(&without_checks(&rendered.files), now);
+        let reports = self.validators.validate_auxiliary(files, now);
         timing.auxiliary += started.elapsed();
         self.verdict(Phase::Auxiliary, &reports, rendered)
     }
 
-    fn external(&self, rendered: &Rendered, now: Now, timing: &mut PipelineTiming) -> Result<Vec<Finding>, Rejection> {
+    fn external(
+        &self,
+        files: &FileSet,
+        rendered: &Rendered,
+        now: Now,
+        timing: &mut PipelineTiming,
+    ) -> Result<Vec<Finding>, Rejection> {
         let started = Instant::now();
-        let reports = self.validators.validate_output(&without_checks(&rendered.files), now);
+        let reports = self.validators.validate_output(files, now);
         timing.external += started.elapsed();
         self.verdict(Phase::External, &reports, rendered)
     }

@@ -20,8 +20,11 @@ pub fn has_checks(files: &FileSet) -> bool {
     check_files(files).next().is_some()
 }
 
-/// Returns the modules that the checks among `files` use. It parses every check.
+/// Returns the modules that the checks among `files` use. It parses every check if there is any module.
 pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules {
+    if modules.is_empty() {
+        return modules.clone();
+    }
     let module = |file: &File| {
         let CheckKind::Plugin(plugin) = serde_json::from_slice::<CheckSpec>(&file.content).ok()?.kind else {
             return None;

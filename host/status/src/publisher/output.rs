@@ -75,7 +75,7 @@ impl Output {
                 Ok(kind) => {
                     output.files.push(PublishedFile::new(kind, owner, path.as_str(), &file.digest.to_string()));
                 }
-                Err(reason) => output.withhold(path.as_str(), reason),
+                Err(reason) => output.withheld.push(WithheldFile { path: path.to_string(), reason }),
             }
         }
         kinds.0.retain(|path, _| render.output.rendered.files.contains_key(path));
@@ -117,8 +117,8 @@ impl Output {
 
 impl KindCache {
     fn of(&mut self, file: &File) -> Result<Kind, WithheldReason> {
-        // The mark can change while the digest does not, so it is never cached.
-        if file.sensitive {
+        // These need no scan, and the mark can change while the digest does not.
+        if file.sensitive || file.kind == FileKind::Cert {
             return kind_of(file);
         }
         match self.0.get(&file.path) {

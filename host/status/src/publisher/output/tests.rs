@@ -50,7 +50,9 @@ fn private_keys_are_withheld_in_every_kind_of_file() {
         ("lists/a.list", FileKind::CrtList, b"certs/a.pem a.example\n"),
         ("maps/a.map", FileKind::Map, key),
     ]);
-    let output = Output::of(&render, &owner("shop"), &mut KindCache::default());
+    let mut cache = KindCache::default();
+    let output = Output::of(&render, &owner("shop"), &mut cache);
+    assert!(!cache.0.contains_key("certs/a.pem"), "certificates take no memory in the cache");
     let kinds: Vec<_> = output.files.iter().map(|file| (file.key.kind.name, &*file.path)).collect();
     assert_eq!(kinds, [("HAProxyGeneralFile", "general/ca.pem"), ("HAProxyCRTListFile", "lists/a.list")]);
     let withheld: Vec<_> = output.withheld.iter().map(|file| (&*file.path, file.reason)).collect();
