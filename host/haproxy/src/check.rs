@@ -10,6 +10,7 @@ mod fallback;
 mod jail;
 mod loader;
 mod output;
+mod prelude;
 mod progress;
 mod resolvers;
 mod sandbox;

@@ -33,7 +33,7 @@ use seccompiler::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::check::{CheckLimits, CheckMode, fallback};
+use crate::check::{CheckLimits, CheckMode, fallback, prelude};
 
 /// The isolation applied to one check. Landlock, seccomp and resource limits are the baseline and need no privileges.
 /// Namespaces are added where possible.
@@ -103,7 +103,7 @@ fn command(binary: &Path, tree: &Path, mode: CheckMode, parent: Parent) -> Comma
         command.arg("-dr");
     }
     command
-        .args(["-f", GATE, "-f", "./haproxy.cfg"])
+        .args(["-f", GATE, "-f", prelude::FILE_NAME, "-f", "./haproxy.cfg"])
         .current_dir(tree)
         .env_clear()
         .env(fallback::VARIABLE, fallback::bind_arguments(tree))

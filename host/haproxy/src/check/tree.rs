@@ -10,7 +10,7 @@ use haptic_model::{CONFIG_PATH, FileSet};
 use rustix::fs::{Access, AtFlags, CWD};
 use tempfile::TempDir;
 
-use crate::check::{CheckError, fallback, resolvers};
+use crate::check::{CheckError, fallback, prelude, resolvers};
 
 /// A temporary directory that is removed recursively on drop.
 pub(super) struct Tree(TempDir);
@@ -54,9 +54,11 @@ impl Tree {
             let content = replaced.as_deref().unwrap_or(&file.content);
             fs::write(&path, content).map_err(|source| failed(&path, source))?;
         }
-        let path = root.join(fallback::FILE_NAME);
         let certificate = fallback::certificate().map_err(CheckError::FallbackCertificate)?;
-        fs::write(&path, certificate).map_err(|source| failed(&path, source))?;
+        for (name, content) in [(fallback::FILE_NAME, certificate), (prelude::FILE_NAME, &prelude::text(root))] {
+            let path = root.join(name);
+            fs::write(&path, content).map_err(|source| failed(&path, source))?;
+        }
         Ok(Self(directory))
     }
 
