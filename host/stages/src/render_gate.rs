@@ -5,9 +5,12 @@
 //! Reconciler triggers a render without it. Otherwise the scheduler holds later renders until one passes. Verdicts are
 //! specific to a plan's content and an HAProxy minor version.
 //!
+//! A large output is checked in full only after a pause (`pace`). Until then, the gate checks the scope of each change.
+//!
 //! The gate also quarantines the units whose ports a pod cannot bind (`busy_ports`).
 
 mod busy_ports;
+mod pace;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,15 +18,16 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::{Finding, MinorVersion, Reason, ReasonCode};
+use haptic_model::{FileSet, Finding, MinorVersion, Reason, ReasonCode};
 use haptic_pipeline::{
+    admission::scope,
     attribution::{HAProxyRejection, rejection},
     check::{Cancellation, CheckRequest, CheckResult, ConfigCheck, NameResolution},
     clock::sleep_until_due,
     compiled::{ActiveConfig, CompiledConfig, fingerprint},
     quarantine::Quarantine,
 };
-use tokio::time::Instant;
+use tokio::{task::JoinError, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -31,7 +35,7 @@ use crate::{
     events::{Cause, Correlation, Event, EventKind, GateOutcome, GateVerdict, Render, Trigger},
     latch::Latch,
     pod::Pod,
-    render_gate::busy_ports::BusyPorts,
+    render_gate::{busy_ports::BusyPorts, pace::Pause},
 };
 
 /// Delay before retrying a check that produced no verdict.
@@ -56,6 +60,8 @@ pub struct RenderGate {
     last_check: Option<Instant>,
     /// When to retry a check that did not finish.
     retry_at: Option<Instant>,
+    /// `None` unless the output is large and its last full check passed.
+    pause: Option<Pause>,
     busy_ports: BusyPorts,
 }
 
@@ -93,6 +99,7 @@ impl RenderGate {
             latch: Latch::closed(),
             last_check: None,
             retry_at: None,
+            pause: None,
             busy_ports: BusyPorts::default(),
         }
     }
@@ -114,7 +121,7 @@ impl RenderGate {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::BecameLeader { .. } => self.latch = Latch::closed(),
+            Event::BecameLeader { .. } => (self.latch, self.pause) = (Latch::closed(), None),
             Event::TemplateRendered { render, .. } => {
                 self.latch.admit(render.plan());
                 self.newest = Some(render);
@@ -122,8 +129,10 @@ impl RenderGate {
             }
             Event::HAProxyPodsDiscovered { pods, .. } => {
                 let versions: BTreeSet<_> = pods.iter().filter_map(|pod: &Pod| pod.haproxy).collect();
-                // A new HAProxy version in the fleet must also check the newest render.
-                self.needs_check |= self.newest.is_some() && !versions.is_subset(&self.versions);
+                // A new HAProxy version in the fleet must also check the newest render, and all of it.
+                if self.newest.is_some() && !versions.is_subset(&self.versions) {
+                    (self.needs_check, self.pause) = (true, None);
+                }
                 self.versions = versions;
             }
             Event::DeploymentCompleted { correlation, reports, .. } => {
@@ -152,7 +161,8 @@ impl RenderGate {
 
     fn due(&self) -> Option<Instant> {
         if !self.needs_check {
-            return self.retry_at;
+            let unverified = self.pause.as_ref().filter(|pause| pause.unverified.is_some());
+            return self.retry_at.or(unverified.map(|pause| pause.end));
         }
         let paced = self.last_check.filter(|_| !self.latch.is_closed());
         Some(paced.map_or_else(Instant::now, |started| started + self.compiled.get().settings.gate_interval))
@@ -161,14 +171,97 @@ impl RenderGate {
     async fn check_newest(&mut self) {
         let Some(render) = self.newest.clone() else { return };
         self.needs_check = false;
-        let started = Instant::now();
+        self.last_check = Some(Instant::now());
+        let checked = match self.check_change(&render).await {
+            Some(scoped) if scoped.is_rejected() => scoped,
+            Some(_) => {
+                // Nothing is published, because only a full check may promote a render.
+                if let Some(pause) = &mut self.pause {
+                    pause.unverified = Some(render);
+                }
+                return;
+            }
+            None => self.check_all(render).await,
+        };
+        // Pods revert to the last render that passed a full check. Verify the one before the error first, so that they
+        // keep the changes of the whole pause.
+        let unverified = self.pause.take().and_then(|pause| pause.unverified);
+        if let Some(earlier) = unverified.filter(|it| checked.is_rejected() && it.plan() != checked.render.plan()) {
+            let earlier = self.check_all(earlier).await;
+            if earlier.is_rejected() {
+                self.needs_check = true;
+                return self.publish(earlier);
+            }
+            self.publish(earlier);
+        }
+        self.publish(checked);
+    }
+
+    /// Runs a scoped check. Returns `None` if a full check is due, or if only a full check can decide.
+    async fn check_change(&self, render: &Arc<Render>) -> Option<CheckedRender> {
         let compiled = self.compiled.get();
-        let results = if compiled.settings.gate_enabled { self.run_checks(&render).await } else { BTreeMap::new() };
+        let pause = self.pause.as_ref().filter(|_| compiled.settings.gate_enabled && !self.latch.is_closed())?;
+        let (before, after, started) = (pause.baseline()?.clone(), render.clone(), Instant::now());
+        let mut results = BTreeMap::new();
+        if before.plan() != after.plan() {
+            let renderer = compiled.pipeline.renderer.clone();
+            let scoped = self.run_checks(move |check| {
+                scope::check_change(&before.output.rendered, &after.output.rendered, &renderer, check)
+            });
+            let scoped = scoped.await.ok()?.into_iter();
+            results = scoped.map(|(version, result)| Some((version, result?))).collect::<Option<_>>()?;
+        }
+        let checked = CheckedRender { render: render.clone(), results, duration: started.elapsed() };
+        let (correlation, duration, rejected) = (render.correlation, checked.duration, checked.is_rejected());
+        tracing::debug!(%correlation, ?duration, rejected, "checked the scope of a change");
+        Some(checked)
+    }
+
+    async fn check_all(&self, render: Arc<Render>) -> CheckedRender {
+        let (files, started) = (render.output.rendered.files.clone(), Instant::now());
+        let mut results = BTreeMap::new();
+        if self.compiled.get().settings.gate_enabled {
+            results = self.run_checks(move |check| check(&files)).await.unwrap_or_else(|error| {
+                let reason = Reason::new(ReasonCode::Note, format!("the render check stopped unexpectedly: {error}"));
+                BTreeMap::from([(self.fallback, CheckResult::Unfinished { reason })])
+            });
+        }
+        CheckedRender { render, results, duration: started.elapsed() }
+    }
+
+    /// Calls `run` on a blocking thread with the `haproxy -c` of each version in the fleet.
+    async fn run_checks<T: Send + 'static>(
+        &self,
+        run: impl Fn(&dyn Fn(&FileSet) -> CheckResult) -> T + Send + 'static,
+    ) -> Result<BTreeMap<MinorVersion, T>, JoinError> {
+        let mut versions = self.versions.clone();
+        if versions.is_empty() {
+            versions.insert(self.fallback);
+        }
+        let cancellation = Cancellation::new();
+        let (check, cancelled) = (self.check.clone(), cancellation.clone());
+        let budget = self.compiled.get().settings.check;
+        let mut task = tokio::task::spawn_blocking(move || {
+            let request = |haproxy| CheckRequest { haproxy, names: NameResolution::Tolerated, budget };
+            let result = |version| run(&|files| check.check(files, request(version), &cancelled));
+            versions.into_iter().map(|version| (version, result(version))).collect()
+        });
+        tokio::select! {
+            results = &mut task => results,
+            () = self.cancelled.cancelled() => {
+                cancellation.cancel();
+                task.await
+            }
+        }
+    }
+
+    fn publish(&mut self, checked: CheckedRender) {
         if self.cancelled.is_cancelled() {
             return;
         }
-        self.last_check = Some(started);
-        let combined = CombinedVerdict::from_results(&results, &render, &compiled);
+        let CheckedRender { render, results, duration } = checked;
+        let combined = CombinedVerdict::from_results(&results, &render, &self.compiled.get());
+        self.pause = if combined.verdict == GateVerdict::Passed { Pause::after(&render, duration) } else { None };
         self.retry_at =
             matches!(combined.verdict, GateVerdict::Unfinished { .. }).then(|| Instant::now() + RETRY_DELAY);
         let quarantined = match &combined.rejection {
@@ -183,7 +276,7 @@ impl RenderGate {
             verdict: combined.verdict,
             passed_by: combined.passed_by,
             checked_by: combined.checked_by,
-            duration: started.elapsed(),
+            duration,
             quarantined,
         });
         let correlation = render.correlation;
@@ -195,36 +288,18 @@ impl RenderGate {
         }
         self.latch.record_verdict(outcome.plan, &outcome.verdict);
     }
+}
 
-    async fn run_checks(&self, render: &Arc<Render>) -> BTreeMap<MinorVersion, CheckResult> {
-        let mut versions = self.versions.clone();
-        if versions.is_empty() {
-            versions.insert(self.fallback);
-        }
-        let cancellation = Cancellation::new();
-        let (check, render, cancelled) = (self.check.clone(), render.clone(), cancellation.clone());
-        let budget = self.compiled.get().settings.check;
-        let run = move || {
-            let files = &render.output.rendered.files;
-            let request = |haproxy| CheckRequest { haproxy, names: NameResolution::Tolerated, budget };
-            let result = |version| check.check(files, request(version), &cancelled);
-            versions.into_iter().map(|version| (version, result(version))).collect()
-        };
-        let mut task = tokio::task::spawn_blocking(run);
-        let results = tokio::select! {
-            results = &mut task => results,
-            () = self.cancelled.cancelled() => {
-                cancellation.cancel();
-                task.await
-            }
-        };
-        match results {
-            Ok(results) => results,
-            Err(error) => {
-                let reason = Reason::new(ReasonCode::Note, format!("the render check stopped unexpectedly: {error}"));
-                BTreeMap::from([(self.fallback, CheckResult::Unfinished { reason })])
-            }
-        }
+/// A render and the result of each HAProxy version.
+struct CheckedRender {
+    render: Arc<Render>,
+    results: BTreeMap<MinorVersion, CheckResult>,
+    duration: Duration,
+}
+
+impl CheckedRender {
+    fn is_rejected(&self) -> bool {
+        self.results.values().any(|result| matches!(result, CheckResult::Rejected { .. }))
     }
 }
 
@@ -283,5 +358,7 @@ fn distinct(findings: &[Finding]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod file_tests;
+#[cfg(test)]
+mod pace_tests;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,10 @@
-//! Reduces a large output to the part that a write affects, so that `haproxy -c` fits into the webhook's timeout.
+//! Reduces a large output to the part that a change affects, so that `haproxy -c` is cheap enough to run for each
+//! write in the webhook and each second in the render gate.
 //!
 //! A scope has the core sections, the profiles, everything that differs from the other state, and whatever those refer
 //! to. Its size follows the change. Locating backends in the text is a byte search, which is linear but negligible.
 
+mod change;
 mod lists;
 mod messages;
 mod references;
@@ -16,10 +18,11 @@ use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered
 use imbl::ordmap::DiffItem;
 use memchr::{memchr_iter, memmem};
 
+pub use change::check_change;
 use references::{Reference, mentions, references};
 
 /// The longest estimated duration of a full check. It leaves 50 ms of 300 ms for the start of HAProxy.
-pub(super) const FULL_CHECK_LIMIT: Duration = Duration::from_millis(250);
+pub const FULL_CHECK_LIMIT: Duration = Duration::from_millis(250);
 
 /// Estimates of the time that `haproxy -c` needs, including the time to write the files.
 const TIME_PER_CERTIFICATE: Duration = Duration::from_millis(1);
@@ -62,7 +65,7 @@ struct Changes<'a> {
 }
 
 /// Returns whether the estimated duration of a full check exceeds `limit`.
-pub(super) fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
+pub fn exceeds(rendered: &Rendered, limit: Duration) -> bool {
     let mut time = TIME_PER_BACKEND * saturated(rendered.plan.backends.len());
     rendered.files.values().any(|file| {
         time += if file.kind == FileKind::Cert { TIME_PER_CERTIFICATE } else { TIME_PER_FILE };

@@ -127,7 +127,7 @@ fn put(compiled: &CompiledConfig, objects: &[Value]) {
     compiled.store.lock().sync(&changes);
 }
 
-fn real_checker(version: &str) -> (Checkers, MinorVersion) {
+pub(super) fn real_checker(version: &str) -> (Checkers, MinorVersion) {
     let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
     let directory =
         std::env::var_os("HAPTIC_HAPROXY_DIR").map_or_else(|| home.join(".cache/haptic/haproxy/bin"), PathBuf::from);

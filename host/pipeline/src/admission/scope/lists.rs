@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashSet},
+    mem,
     ops::Range,
 };
 
@@ -42,20 +43,35 @@ fn select<T: Clone + PartialEq>(
     entries: &Vector<T>,
     old: Option<&Vector<T>>,
     context: impl Iterator<Item = usize>,
-    line: fn(&T) -> String,
+    line: impl Fn(&T) -> String,
 ) -> (String, Vec<KeptLine>) {
     let changed: BTreeSet<usize> = match old {
         None => (0..entries.len()).collect(),
         Some(old) => {
             let (prefix, suffix) = common_prefix_suffix(old, entries, T::eq);
-            let middle = |list: &Vector<T>| -> Range<usize> { prefix..list.len() - suffix };
-            let known: HashSet<String> = middle(old).map(|index| line(&old[index])).collect();
-            middle(entries).filter(|index| !known.contains(&line(&entries[*index]))).collect()
+            let known: HashSet<_> =
+                unshared(old, entries, prefix..old.len() - suffix).map(|(_, it)| line(it)).collect();
+            let candidates = unshared(entries, old, prefix..entries.len() - suffix);
+            candidates.filter(|(_, entry)| !known.contains(&line(entry))).map(|(index, _)| index).collect()
         }
     };
     let kept: BTreeSet<usize> = context.filter(|index| *index < entries.len()).chain(changed.iter().copied()).collect();
     let kept_line = |index: &usize| KeptLine { number: saturated(index + 1), is_context: !changed.contains(index) };
     (kept.iter().map(|index| line(&entries[*index])).collect(), kept.iter().map(kept_line).collect())
+}
+
+/// Returns the entries in `range` with their indexes, except those in the chunks that `list` shares with `other`.
+fn unshared<'a, T>(
+    list: &'a Vector<T>,
+    other: &Vector<T>,
+    range: Range<usize>,
+) -> impl Iterator<Item = (usize, &'a T)> {
+    let shared: HashSet<_> = other.leaves().map(<[T]>::as_ptr_range).collect();
+    let chunks = list.leaves().scan(0, |next, leaf| Some((mem::replace(next, *next + leaf.len()), leaf)));
+    chunks
+        .filter(move |(_, leaf)| !shared.contains(&leaf.as_ptr_range()))
+        .flat_map(|(first, leaf)| (first..).zip(leaf))
+        .filter(move |(index, _)| range.contains(index))
 }
 
 fn map_line(entry: &MapEntry) -> String {
@@ -66,4 +82,26 @@ fn crt_list_line(entry: &CrtListEntry) -> String {
     let options = if entry.options.is_empty() { String::new() } else { format!(" [{}]", entry.options) };
     let names: String = entry.sni.iter().map(|name| format!(" {name}")).collect();
     format!("{}{options}{names}\n", entry.certificate)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn skips_the_entries_between_two_distant_changes() {
+        let old: Vector<u32> = (0..20_000).collect();
+        let new = old.update(100, 30_000).update(19_000, 30_001);
+        let written = Cell::new(0);
+        let line = |entry: &u32| {
+            written.set(written.get() + 1);
+            format!("{entry}\n")
+        };
+        let (text, lines) = select(&new, Some(&old), 0..1, line);
+        assert_eq!(text, "0\n30000\n30001\n");
+        assert_eq!(lines.iter().map(|line| line.number).collect::<Vec<_>>(), [1, 101, 19_001]);
+        assert!(written.get() < 1_000, "{written:?}");
+    }
 }

@@ -43,8 +43,9 @@
     - name: haptic_last_full_sync_timestamp_seconds
       note: 0 means never.
     - name: haptic_haproxy_checks_total
-      note: The verdicts of `haproxy -c` are `passed`, `refused`, `unknown` and `unfinished`.
+      note: The verdicts of `haproxy -c` are `passed`, `refused`, `unknown` and `unfinished`. A [scoped check](../operations/recovery.md#the-render-gate-with-a-large-configuration) counts only if it rejects the render.
     - name: haptic_haproxy_check_duration_seconds
+      note: It covers the checks that `haptic_haproxy_checks_total` counts.
     - name: haptic_haproxy_pods
       note: The states are `admitted`, `silent` and `rejected`.
     - name: haptic_haproxy_pods_rejected_total

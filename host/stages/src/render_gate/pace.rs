@@ -1,0 +1,40 @@
+//! Paces the full checks of a large output by their cost.
+
+use std::{sync::Arc, time::Duration};
+
+use haptic_pipeline::admission::scope;
+use tokio::time::Instant;
+
+use crate::events::Render;
+
+/// The pause after a full check, as a multiple of its duration.
+const PAUSE_FACTOR: u32 = 20;
+/// The longest pause. It limits how far the pods' last known good sets fall behind.
+const MAX_PAUSE: Duration = Duration::from_secs(30);
+
+/// The pause between two full checks, in which renders get scoped checks.
+pub(super) struct Pause {
+    pub(super) end: Instant,
+    /// The render whose full check started the pause.
+    verified: Arc<Render>,
+    /// The newest render that has passed a scoped check since then.
+    pub(super) unverified: Option<Arc<Render>>,
+}
+
+// === impl Pause ===
+
+impl Pause {
+    /// Starts the pause after `render` has passed a full check. A small output has none.
+    pub(super) fn after(render: &Arc<Render>, duration: Duration) -> Option<Self> {
+        scope::exceeds(&render.output.rendered, scope::FULL_CHECK_LIMIT).then(|| Self {
+            end: Instant::now() + (duration * PAUSE_FACTOR).min(MAX_PAUSE),
+            verified: render.clone(),
+            unverified: None,
+        })
+    }
+
+    /// Returns the render with which the next scoped check compares, or `None` if the pause is over.
+    pub(super) fn baseline(&self) -> Option<&Arc<Render>> {
+        (Instant::now() < self.end).then(|| self.unverified.as_ref().unwrap_or(&self.verified))
+    }
+}

@@ -1,0 +1,260 @@
+//! Counts the checks of a large output. HAProxy is real, but on the paused clock a full check takes a fixed time.
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::{sync::Arc, time::Duration};
+
+use haptic_model::{CONFIG_PATH, FileSet, MinorVersion};
+use haptic_pipeline::{
+    check::{Cancellation, CheckRequest, CheckResult, Checkers, ConfigCheck},
+    clock::WallClock,
+    compiled::ActiveConfig,
+    config::ConfigObjects,
+    quarantine::Quarantine,
+    testing::{compile_candidate, raw},
+};
+use haptic_store::RawChange;
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::{
+    runtime::Handle,
+    time::{Instant, advance, sleep},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::file_tests::real_checker;
+use crate::{
+    bus::{EventBus, Subscription},
+    coordinator::render_once,
+    events::{Correlation, Event, EventKind, GateOutcome, GateVerdict},
+    pod::Pod,
+    render_gate::RenderGate,
+    testing::{next, pod, trigger},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const SITES: usize = 40;
+/// The number of files that make an output large.
+const LARGE: usize = 250;
+
+const TEMPLATE: &str = "defaults base
+  mode http
+  timeout connect 1s
+  timeout client 1s
+  timeout server 1s
+frontend entry from base
+  {{ bind('entry', 18080, address='127.0.0.1') }}
+{{ render_each('site', resources.services.list()) }}
+";
+
+const SITE: &str = r"{% for index in range(item.spec.certificates) %}
+{% set _ = certificate(index ~ '.pem', item.spec.crt, item.spec.key) %}
+{% endfor %}
+{% call backend(item.metadata.name, from='base') %}
+  description keeps the rules out of the profile
+  {% if item.spec.keyword == 'peer' %}
+  http-request deny if { nbsrv(site-3\x30) eq 0 }
+  {% else %}
+  {{ item.spec.keyword }} {{ item.spec.value }}
+  {% endif %}
+{% endcall %}
+";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    Full,
+    Scoped,
+}
+
+struct CountingChecker {
+    haproxy: Checkers,
+    full_duration: Duration,
+    checks: Mutex<Vec<Check>>,
+}
+
+struct Fixture {
+    bus: Arc<EventBus>,
+    verdicts: Subscription,
+    compiled: ActiveConfig,
+    quarantine: Arc<Quarantine>,
+    checker: Arc<CountingChecker>,
+    haproxy: MinorVersion,
+    seq: u64,
+}
+
+#[tokio::test(start_paused = true)]
+async fn checks_changes_each_second_and_promotes_only_after_the_pause() {
+    let mut fixture = Fixture::new(LARGE, SECOND / 4).await;
+    // Five changes a second, through two pauses of 5 s.
+    for round in 0..70 {
+        fixture.change("site-10", "retries", &round.to_string());
+        sleep(SECOND / 5).await;
+    }
+    let checks = fixture.checks();
+    let count = |kind| checks.iter().filter(|check| **check == kind).count();
+    assert!(count(Check::Full) == 2 && (10..=13).contains(&count(Check::Scoped)), "{checks:?}");
+    for _ in 0..2 {
+        assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
+    }
+    assert!(fixture.verdicts.try_next().is_none(), "a scoped check has no verdict");
+
+    let last = fixture.verdict().await;
+    assert_eq!((last.seq, &last.verdict), (fixture.seq, &GateVerdict::Passed));
+    assert_eq!(fixture.checks().last(), Some(&Check::Full));
+    sleep(SECOND * 100).await;
+    assert_eq!(fixture.checks(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pause_ends_after_30_seconds() {
+    let mut fixture = Fixture::new(LARGE, SECOND * 10).await;
+    let started = Instant::now();
+    fixture.change("site-10", "retries", "2");
+    assert_eq!(fixture.verdict().await.seq, 2);
+    assert_eq!(started.elapsed().as_secs(), 30 + 10);
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Full]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_output_always_gets_a_full_check() {
+    let mut fixture = Fixture::new(1, SECOND).await;
+    fixture.change("site-10", "retries", "2");
+    assert_eq!(fixture.verdict().await.seq, 2);
+    assert_eq!(fixture.checks(), [Check::Full]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scoped_rejection_quarantines_after_promoting_the_render_before_it() {
+    let mut fixture = Fixture::new(LARGE, SECOND).await;
+    fixture.change("site-10", "retries", "2");
+    sleep(SECOND * 2).await;
+    assert_eq!(fixture.checks(), [Check::Scoped]);
+
+    let started = Instant::now();
+    fixture.change("site-20", "http-request", "nonsense");
+    let (good, bad) = (fixture.verdict().await, fixture.verdict().await);
+    assert_eq!((good.seq, &good.verdict), (2, &GateVerdict::Passed));
+    assert_eq!((bad.seq, bad.quarantined, started.elapsed().as_secs()), (3, 1, 1));
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped, Check::Full]);
+    let mut full = Fixture::new(1, SECOND).await;
+    full.change("site-20", "http-request", "nonsense");
+    assert_eq!(bad.verdict, full.verdict().await.verdict);
+
+    // Only a full check opens the latch.
+    fixture.render();
+    assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
+    assert_eq!(fixture.checks(), [Check::Full]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn error_that_the_scope_causes_rejects_nothing() {
+    let mut fixture = Fixture::new(LARGE, SECOND).await;
+    // An escape sequence hides the reference to `site-30` from the scope.
+    fixture.change("site-10", "peer", "");
+    assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Full]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
+    let mut fixture = Fixture::new(LARGE, SECOND).await;
+    for name in ["site-10", "site-20"] {
+        fixture.change(name, "id", "1000");
+        sleep(SECOND * 2).await;
+    }
+    let outcome = fixture.verdict().await;
+    assert_eq!((outcome.seq, outcome.quarantined), (3, 1), "{outcome:?}");
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped, Check::Full]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_haproxy_version_ends_the_pause() {
+    let mut fixture = Fixture::new(LARGE, SECOND).await;
+    let pods = [Pod { haproxy: Some(MinorVersion::new(3, 0)), ..pod("b") }].into();
+    fixture.bus.publish(Event::HAProxyPodsDiscovered { correlation: Correlation(0), pods });
+    let started = Instant::now();
+    fixture.verdict().await;
+    assert_eq!((fixture.checks(), started.elapsed().as_secs()), (vec![Check::Full], 1));
+}
+
+impl ConfigCheck for CountingChecker {
+    fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
+        let is_full = String::from_utf8_lossy(&files[CONFIG_PATH].content).matches("\nbackend ").count() >= SITES;
+        let result = self.haproxy.check(files, request, cancelled);
+        self.checks.lock().push(if is_full { Check::Full } else { Check::Scoped });
+        if is_full {
+            Handle::current().block_on(advance(self.full_duration));
+        }
+        result
+    }
+}
+
+// === impl Fixture ===
+
+impl Fixture {
+    /// Starts a gate and waits until the first render has passed.
+    async fn new(certificates: usize, full_duration: Duration) -> Self {
+        let config = json!({
+            "apiVersion": "haptic.rs/v1alpha1",
+            "kind": "HAProxyTemplateConfig",
+            "metadata": { "namespace": "default", "name": "test" },
+            "spec": {
+                "watchedResources": { "services": { "apiVersion": "v1", "resources": "services" } },
+                "haproxyConfig": { "template": TEMPLATE },
+                "templateSnippets": { "site": { "template": SITE } },
+            },
+        });
+        let compiled = compile_candidate(&ConfigObjects::select([raw(&config)]).candidate().unwrap());
+        let (bus, compiled) = (EventBus::new(), ActiveConfig::new(Arc::new(compiled)));
+        let (checkers, haproxy) = real_checker("3.4");
+        let checker = Arc::new(CountingChecker { haproxy: checkers, full_duration, checks: Mutex::default() });
+        let (quarantine, stop) = (Arc::new(Quarantine::default()), CancellationToken::new());
+        let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
+        tokio::spawn(RenderGate::new(&bus, compiled.clone(), checker.clone(), quarantine.clone(), haproxy, stop).run());
+        bus.start();
+        let mut fixture = Self { bus, verdicts, compiled, quarantine, checker, haproxy, seq: 0 };
+
+        let issued = rcgen::generate_simple_self_signed(["site.example".to_owned()]).unwrap();
+        let (crt, key) = (issued.cert.pem(), issued.signing_key.serialize_pem());
+        fixture.put(
+            "tls",
+            &json!({ "certificates": certificates, "crt": crt, "key": key, "keyword": "retries", "value": "1" }),
+        );
+        for number in 0..SITES {
+            fixture.put(&format!("site-{number}"), &json!({ "certificates": 0, "keyword": "retries", "value": "1" }));
+        }
+        fixture.render();
+        assert_eq!(fixture.verdict().await.verdict, GateVerdict::Passed);
+        assert_eq!(fixture.checks(), [Check::Full]);
+        fixture
+    }
+
+    fn put(&self, name: &str, spec: &serde_json::Value) {
+        let metadata = json!({ "namespace": "shop", "name": name });
+        let service = raw(&json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec }));
+        self.compiled.get().store.lock().sync(&[RawChange::Upsert(service)]);
+    }
+
+    /// Sets one line of a site's backend and renders.
+    fn change(&mut self, name: &str, keyword: &str, value: &str) {
+        self.put(name, &json!({ "certificates": 0, "keyword": keyword, "value": value }));
+        self.render();
+    }
+
+    fn render(&mut self) {
+        self.seq += 1;
+        let (compiled, quarantine, correlation) = (self.compiled.get(), self.quarantine.clone(), Correlation(self.seq));
+        let clock = WallClock::fixed(0);
+        let render = render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger());
+        self.bus.publish(Event::TemplateRendered { correlation, render: Arc::new(render().unwrap()) });
+    }
+
+    async fn verdict(&mut self) -> Arc<GateOutcome> {
+        let Event::RenderGateCompleted { outcome, .. } = next(&mut self.verdicts).await else { panic!() };
+        outcome
+    }
+
+    /// Returns the checks since the last call.
+    fn checks(&self) -> Vec<Check> {
+        std::mem::take(&mut self.checker.checks.lock())
+    }
+}
