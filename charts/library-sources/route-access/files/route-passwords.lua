@@ -78,6 +78,22 @@ local function ask_agent(request, attempt, namespace, hash, password)
   attempt.valid = result == "valid"
 end
 
+-- Sets `attempt.valid` for a password that is not in the cache.
+local function verify(request, attempt, namespace, hash, password)
+  local start, budget = milliseconds(), budgets(namespace)
+  local slow_hash = AGENT and credentials:lookup("crypt|" .. hash:sub(("%7BCRYPT%7D"):len() + 1))
+  if slow_hash then ask_agent(request, attempt, namespace, slow_hash, password) end
+  while attempt.valid == nil and budget.busy_until > milliseconds() do
+    if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
+    core.msleep(budget.busy_until - milliseconds())
+  end
+  if attempt.valid ~= nil then return end
+  local before, header = os.clock(), not request.authorization and request.txn.sf:req_fhdr("authorization")
+  attempt.valid = is_password(request.txn, Request.decode(hash), password)
+  budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
+  request:set_header("authorization", header)
+end
+
 -- Returns whether the request has a valid user name and password of the Secret.
 package.loaded["haptic.passwords"] = function(request, secret)
   local txn = request.txn
@@ -86,20 +102,8 @@ package.loaded["haptic.passwords"] = function(request, secret)
   local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
   local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
   if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
-  local attempt, start = attempts(txn.sc:sha2(hash .. "|" .. password)), milliseconds()
-  local namespace = secret:match("^[^/]*")
-  local budget, slow_hash = budgets(namespace), credentials:lookup("crypt|" .. hash:sub(("%7BCRYPT%7D"):len() + 1))
-  if AGENT and slow_hash then ask_agent(request, attempt, namespace, slow_hash, password) end
-  while attempt.valid == nil and budget.busy_until > milliseconds() do
-    if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
-    core.msleep(budget.busy_until - milliseconds())
-  end
-  if attempt.valid == nil then
-    local before = os.clock()
-    attempt.valid = is_password(txn, Request.decode(hash), password)
-    budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
-    request:set_header("authorization", not request.authorization and header)
-  end
+  local attempt = attempts(txn.sc:sha2(hash .. "|" .. password))
+  if attempt.valid == nil then verify(request, attempt, secret:match("^[^/]*"), hash, password) end
   request.user = attempt.valid and user or nil
   return attempt.valid
 end

@@ -10,6 +10,7 @@ local MAX_AFFINITIES = 8
 local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
 local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
 local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
+local NONE = {}
 
 local function redirect_to_https(request)
   local status = tonumber(request:filter("https")) or 0
@@ -30,7 +31,7 @@ end
 -- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
 local function find_levels(request)
   local levels, policy = {}, request.policy
-  for index = 1, rawlen(policy.guards or {}) + 1 do
+  for index = 1, rawlen(policy.guards or NONE) + 1 do
     local guard = policy.guards and policy.guards[index]
     local header = (guard or policy).address_header
     local address = header and read_client_address(request, header)
@@ -45,8 +46,9 @@ end
 
 -- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
 local function hide_password(request)
+  if not request.policy.guards then return end
   local header = request.txn.sf:req_fhdr("authorization")
-  for index, guard in ipairs(request.policy.guards or {}) do
+  for index, guard in ipairs(request.policy.guards) do
     if guard.basic and header:lower():find("^basic ") then
       request.authorization = header
       for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
@@ -87,11 +89,14 @@ local function check_limits(request)
   end
 end
 
-core.register_action("start_policy", { "http-req" }, function(txn)
+local function start_policy(txn)
   local request = Request.new(txn)
   local policy = request.policy
-  txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
-  if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+  -- Only subrequests and copies need the loop guards.
+  if policy.auth or policy.guards or policy.errors or request:filter("mirror") then
+    txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
+    if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+  end
   if policy.silent then txn:set_loglevel(-1) end
   request.levels = find_levels(request)
   hide_password(request)
@@ -114,7 +119,10 @@ core.register_action("start_policy", { "http-req" }, function(txn)
   if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
   start_limits(request)
   request.started = true
-end)
+  return request
+end
+
+core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
 -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
 -- It continues after the levels that an earlier call has checked.
@@ -179,6 +187,7 @@ end
 -- that share it, the latest first, and a canary's has a suffix.
 local function select_backend(request)
   local txn, policy = request.txn, request.policy
+  if not (policy.affinity or policy.canary or policy.hash) then return end
   local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?%x*)$")
   local canary = policy.canary
   if canary and suffix ~= ".c" then suffix = suffix and "" end
@@ -200,7 +209,7 @@ end
 local function edit_request(request)
   local txn, policy, headers = request.txn, request.policy, {}
   for _, block in ipairs(request.blocks) do
-    for _, header in ipairs(block.request or {}) do table.insert(headers, { header[1], request:expand(header[2]) }) end
+    for _, header in ipairs(block.request or NONE) do table.insert(headers, { header[1], request:expand(header[2]) }) end
   end
   if policy.mirror then
     local host, path, remote = request:locate(policy.mirror)
@@ -208,25 +217,24 @@ local function edit_request(request)
   end
   if policy.basic and not policy.basic.forward then request:set_header("authorization") end
   for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
+  if not request.rewritten and not policy.replace_path then return end
   local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
-  for _, replacement in ipairs(policy.replace_path or {}) do
+  for _, replacement in ipairs(policy.replace_path or NONE) do
     local groups = Request.match(replacement[1], path, request.budget)
     path = groups and Request.encode(request:expand(replacement[2], nil, groups), "[\0- #\127-\255]") or path
     if groups and policy.replace_once then break end
   end
-  if request.rewritten or policy.replace_path then
-    local query = Request.encode(request.query, "[\0- #\127-\255]")
-    if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
-    if path:len() > MAX_TARGET_BYTES then request:reply(414) end
-    txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
-  end
+  local query = Request.encode(request.query, "[\0- #\127-\255]")
+  if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
+  if path:len() > MAX_TARGET_BYTES then request:reply(414) end
+  txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
 end
 
 -- The request's headers are gone by the time of the response.
 local function remember_request(request)
   local policy = request.policy
-  request.variables_of_request = {}
-  for _, name in ipairs(policy.replace and policy.replace.variables or {}) do
+  request.variables_of_request = policy.replace and {}
+  for _, name in ipairs(policy.replace and policy.replace.variables or NONE) do
     request.variables_of_request[name] = request:variable(name)
   end
   if not policy.errors then return end
@@ -243,10 +251,11 @@ local function remember_request(request)
   end
 end
 
-core.register_action("finish_policy", { "http-req" }, function(txn)
-  local request = Request.resume(txn)
-  local policy = request.policy
+local function finish_policy(request)
+  local txn, policy = request.txn, request.policy
   if request.replied or not request.started then return end
+  -- After an error, a second call must not admit the request.
+  request.started = false
   check_access(request, rawlen(request.levels))
   if policy.guards then txn:set_var("txn.guards_passed", 1) end
   -- Conditions see only the resolved path, but the backend may not resolve it.
@@ -260,6 +269,15 @@ core.register_action("finish_policy", { "http-req" }, function(txn)
   if policy.bandwidth and not request:header("upgrade") then txn:set_var("txn.bandwidth", policy.bandwidth) end
   edit_request(request)
   txn:set_var("txn.admitted", 1)
+end
+
+core.register_action("finish_policy", { "http-req" }, function(txn) finish_policy(Request.resume(txn)) end)
+
+-- Starts the policy, and also finishes it unless a limit, a check or the HTTPS redirect has rules that must run first.
+core.register_action("apply_policy", { "http-req" }, function(txn)
+  local request = start_policy(txn)
+  local may_redirect = request:filter("https") and txn:get_var("txn.scheme") ~= "https"
+  if not (request.limits[1] or request:filter("checks") or may_redirect) then finish_policy(request) end
 end)
 
 core.register_action("replace_error", { "http-res" }, function(txn)

@@ -2,6 +2,7 @@
 local checks = require("haptic.checks")
 
 local SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+local SUBREQUEST_SOCKET = SOCKET:gsub("mirror", "subrequests")
 local ERROR_PAGES = "{{ error_pages | join(' ') }}"
 local MAX_CACHED_BYTES = 1024 * 1024
 local MAX_EXPANDED_BYTES = 512 * 1024
@@ -11,6 +12,8 @@ local ADDRESS_CACHE_SECONDS = 10
 -- the connections.
 local SUBREQUEST_SHARE = 8
 
+local NONE = {}
+
 local Request = {}
 Request.__index = Request
 Request.HOP_HEADERS = {
@@ -19,12 +22,15 @@ Request.HOP_HEADERS = {
 }
 package.loaded["haptic.request"] = Request
 
+local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
+local function encode_byte(character) return ("%%%02X"):format(character:byte()) end
+
 function Request.decode(text)
-  return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
+  return text:find("%", 1, true) and text:gsub("%%(%x%x)", decode_byte) or text
 end
 
 function Request.encode(text, characters)
-  return (text:gsub(characters, function(character) return ("%%%02X"):format(character:byte()) end))
+  return (text:gsub(characters, encode_byte))
 end
 
 -- Returns a function that remembers the results of `compute` by their text.
@@ -144,6 +150,7 @@ end
 
 -- Merges slashes and resolves dot segments.
 function Request.normalize(path)
+  if path:find("^/") and not path:find("//", 1, true) and not path:find("/.", 1, true) then return path end
   local segments, last = {}, nil
   for segment in path:gmatch("/([^/]*)") do
     last = segment
@@ -154,16 +161,19 @@ function Request.normalize(path)
   return "/" .. table.concat(segments, "/")
 end
 
+local find_namespace = Request.cached(checks.tenant)
+
 function Request.new(txn)
-  local request = setmetatable({ txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {} }, Request)
+  local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
+  local request = setmetatable({
+    txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {}, target = fetches:pathq(), query = fetches:query(),
+    filters = "&" .. txn:get_var("txn.filters") .. "&", path = Request.normalize(Request.decode(fetches:path())),
+    client = fetches:src():gsub("^::ffff:(%d+%.)", "%1"), namespace = namespace, budget = checks.budget(namespace),
+  }, Request)
   local policy = request:filter("policy")
   request.policy = policy and Request.parse_policy(policy) or {}
-  request.target, request.query = txn.sf:pathq(), txn.sf:query()
   request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
-  for _, item in ipairs(request.policy.variables or {}) do request.variables[item[1]] = item[2] end
-  request.path = Request.normalize(Request.decode(txn.sf:path()))
-  request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")
-  request.budget = checks.budget(checks.tenant(txn:get_var("txn.route")))
+  for _, item in ipairs(request.policy.variables or NONE) do request.variables[item[1]] = item[2] end
   txn:set_priv(request)
   return request
 end
@@ -175,7 +185,8 @@ function Request.resume(txn)
 end
 
 function Request:filter(name)
-  return ("&" .. self.txn:get_var("txn.filters")):match("&" .. name .. "=([^&]*)")
+  local _, equals = self.filters:find("&" .. name .. "=", 1, true)
+  return equals and self.filters:sub(equals + 1, self.filters:find("&", equals, true) - 1)
 end
 
 local function fetch(name, ...)
@@ -220,7 +231,7 @@ function VARIABLES.args(request) return request.query end
 function VARIABLES.is_args(request) return request.query ~= "" and "?" end
 function VARIABLES.remote_addr(request) return request.client end
 function VARIABLES.remote_user(request) return request.user end
-function VARIABLES.namespace(request) return checks.tenant(request.txn:get_var("txn.route")) end
+function VARIABLES.namespace(request) return request.namespace end
 function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
 function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
 -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
@@ -247,16 +258,24 @@ local function find_pair(text, pattern, name)
   end
 end
 
+-- Returns whether a header's name has `_`. Only then does a script need the table of all headers, which is expensive.
+local function has_spellings(txn)
+  return txn.f:req_hdr_names():find("_", 1, true)
+end
+
 -- Returns a header that is spelt with `_`, which CGI-style servers read as `-`.
 local function find_spelling(request, name)
-  for other, values in pairs(request.txn.http:req_get_headers()) do
+  for other, values in pairs(has_spellings(request.txn) and request.txn.http:req_get_headers() or NONE) do
     if other:gsub("-", "_") == name then return table.concat(values, ", ", 0) end
   end
 end
 
 function Request:header(name)
-  local values = self.txn.http:req_get_headers()[name:lower()]
-  return values and table.concat(values, name:lower() == "cookie" and "; " or ", ", 0)
+  local fetches = self.txn.f
+  local first = name ~= "" and fetches:req_fhdr(name, 1) or nil
+  if not first or fetches:req_fhdr_cnt(name) == 1 then return first end
+  name = name:lower()
+  return table.concat(self.txn.http:req_get_headers()[name], name == "cookie" and "; " or ", ", 0)
 end
 
 function Request:cookie(name)
@@ -278,38 +297,51 @@ function Request:variable(name)
     or ""
 end
 
--- Expands the variables of a text. In groups, it percent-encodes the `encoded` characters.
-function Request:expand(text, encoded, groups)
+-- Splits a text into literal parts, with the name of a variable or the number of a group between them.
+local split_variables = Request.cached(function(text)
   local parts, position = {}, 1
   while true do
     local dollar = text:find("$", position, true)
     table.insert(parts, text:sub(position, dollar and dollar - 1))
-    if not dollar then return table.concat(parts) end
-    local name, value
+    if not dollar then return parts end
+    local name
     for _, pattern in ipairs({ "^([$%d])()", "^([%w_]+)()", "^[{]([%w_]+)}()", "^(.?)()" }) do
       name, position = text:match(pattern, dollar + 1)
       if name then break end
     end
-    if tonumber(name) then
-      value = (groups or self.groups)[tonumber(name) + 1] or ""
+    table.insert(parts, tonumber(name) or name:lower())
+  end
+end)
+
+-- Expands the variables of a text. In groups, it percent-encodes the `encoded` characters.
+function Request:expand(text, encoded, groups)
+  if not text:find("$", 1, true) then return text end
+  local parts = split_variables(text)
+  local pieces = { table.unpack(parts) }
+  for index = 2, rawlen(parts), 2 do
+    local name, value = parts[index], nil
+    if type(name) == "number" then
+      value = (groups or self.groups)[name + 1] or ""
       if encoded then value = Request.encode(value, encoded) end
     end
-    value = value or name == "$" and "$" or self:variable(name:lower())
+    value = value or name == "$" and "$" or self:variable(name)
     self.expanded = (self.expanded or 0) + value:len()
     assert(self.expanded < MAX_EXPANDED_BYTES, "a route's variables expand to too much text")
-    table.insert(parts, value)
+    pieces[index] = value
   end
+  return table.concat(pieces)
 end
 
 -- Decoded paths and arguments may contain line breaks, which must not end a header.
 function Request.header_value(text)
-  return Request.encode(text, "[\0-\8\10-\31\127]")
+  return text:find("^[ -~]*$") and text or Request.encode(text, "[\0-\8\10-\31\127]")
 end
 
 -- Replaces a request header, or removes it if the value is empty. CGI-style servers treat `_` as `-`.
 function Request:set_header(name, value)
   local http, wanted = self.txn.http, name:lower():gsub("_", "-")
-  for other in pairs(http:req_get_headers()) do
+  if wanted ~= "host" then http:req_del_header(wanted) end
+  for other in pairs(wanted:find("-", 1, true) and has_spellings(self.txn) and http:req_get_headers() or NONE) do
     if other ~= "host" and other:gsub("_", "-") == wanted then http:req_del_header(other) end
   end
   if not value or value == "" then return end
@@ -319,21 +351,23 @@ function Request:set_header(name, value)
   assert(self.txn.sf:req_fhdr("host") == value, "a route's Host header does not fit into the buffer")
 end
 
+local EDIT_ORDER = { "hide", "add", "set" }
+
 -- Expands the response headers while the request is still there. As in nginx, `add` and `hide` lines replace those of
 -- outer blocks.
 function Request:prepare_response()
   local edits, inherited = {}, {}
   for _, block in ipairs(self.blocks) do
-    local own = {}
-    for _, edit in ipairs(block.response or {}) do
+    local own = block.response and {}
+    for _, edit in ipairs(block.response or NONE) do
       local kind = edit[1] == "always" and "add" or edit[1]
       own[kind] = own[kind] or (kind == "set" and inherited.set or {})
       inherited[kind] = own[kind]
       table.insert(own[kind], { edit[1], edit[2], Request.header_value(self:expand(edit[3])) })
     end
   end
-  for _, kind in ipairs({ "hide", "add", "set" }) do
-    for _, edit in ipairs(inherited[kind] or {}) do table.insert(edits, edit) end
+  for _, kind in ipairs(next(inherited) and EDIT_ORDER or NONE) do
+    for _, edit in ipairs(inherited[kind] or NONE) do table.insert(edits, edit) end
   end
   for _, cookie in ipairs(self.cookies) do table.insert(edits, { self.cookie_edit or "add", "set-cookie", cookie }) end
   self.response_edits = edits
@@ -364,11 +398,15 @@ function Request:redirect(status, location)
   self:reply(status, { location = { Request.encode(location, "[\0- \127-\255]") } })
 end
 
--- Returns the request's headers for a subrequest.
+-- Returns the request's headers for a subrequest. HAProxy's lists start at 0, and it would send that value last.
 function Request:forwardable_headers()
-  local headers = {}
-  for name, values in pairs(self.txn.http:req_get_headers()) do
-    headers[name] = not Request.HOP_HEADERS[name] and table.move(values, 0, rawlen(values), 1, {}) or nil
+  local headers, is_hop = self.txn.http:req_get_headers(), Request.HOP_HEADERS
+  for name, values in pairs(headers) do
+    if is_hop[name] then
+      headers[name] = nil
+    elseif values[1] then
+      headers[name] = table.move(values, 0, rawlen(values), 1, {})
+    end
   end
   return headers
 end
@@ -395,14 +433,14 @@ function Request:subrequest(destination, method, headers, page)
   local host, path, remote, unresolved = self:locate(destination)
   local token = self.txn:get_var("proc.mirror_token")
   headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
-  max_subrequests = max_subrequests or math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE)
-  headers["x-haptic-internal"] = { table.concat({
-    token, destination.backend, method, page and "page=1" or "-", self:variable("namespace") .. "/", max_subrequests,
-  }, "|") }
+  max_subrequests = max_subrequests or tostring(math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE))
+  headers["x-haptic-internal"] = {
+    token .. "|" .. destination.backend .. "|" .. method .. (page and "|page=1|" or "|-|") .. self.namespace .. "/|"
+      .. max_subrequests,
+  }
   if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
   local response = core.httpclient():get({
-    url = "http://127.0.0.1" .. path, dst = SOCKET:gsub("mirror", "subrequests"), headers = headers,
-    timeout = SUBREQUEST_TIMEOUT_MS,
+    url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
   })
   local result = response and response.status == 200 and response.headers["x-haptic-result"]
   if not result then return nil end
@@ -410,8 +448,7 @@ function Request:subrequest(destination, method, headers, page)
   if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
   local fields, text = {}, Request.decode(response.body)
   for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
-    fields[name] = fields[name] or {}
-    table.insert(fields[name], value)
+    if fields[name] then table.insert(fields[name], value) else fields[name] = { value } end
   end
   return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
 end
