@@ -9,6 +9,7 @@ mod frozen;
 mod layers;
 mod locate;
 mod merge;
+mod native;
 mod own_keys;
 mod requirements;
 mod settings;

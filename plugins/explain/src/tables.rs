@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, iter::repeat};
 
-use route_model::{CLOSED_BACKEND, Fragments, Restrictions, Target, Winner, text};
+use route_model::{CLOSED_BACKEND, DERIVED_PARAMETERS, Fragments, Restrictions, Target, Winner, text};
 use serde::Serialize;
 
 use crate::{
@@ -204,7 +204,7 @@ impl WeightedTarget {
             weight,
             filters: parameters
                 .filter_map(|parameter| parameter.split_once('='))
-                .filter(|(name, _)| !name.starts_with("check"))
+                .filter(|(name, _)| !name.starts_with("check") && !DERIVED_PARAMETERS.contains(name))
                 .map(describe)
                 .collect(),
             policies: words::of_access(&target),

@@ -9,6 +9,7 @@ mod filters;
 mod fragments;
 mod headers;
 mod matching;
+mod native;
 pub mod pattern;
 mod policy;
 mod prefixes;
@@ -25,6 +26,7 @@ pub use filters::Filters;
 pub use fragments::Fragments;
 pub use headers::{Header, HeaderNames, Headers};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
+pub use native::DERIVED_PARAMETERS;
 pub use policy::{
     Access, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Guard,
     Limits, Policy, Replacement, Replacements,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Filters, Fragments, Policy, policy::is_default, text};
+use crate::{Check, DERIVED_PARAMETERS, Filters, Fragments, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -124,6 +124,7 @@ impl Target {
             match parameter.split_once('=')? {
                 ("policy", json) => target.policy = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("guard", "1") => target.guard = true,
+                (name, _) if DERIVED_PARAMETERS.contains(&name) => {}
                 (name, value) if name.starts_with("check") || name == Check::FIREWALL => {
                     target.set_check_parameter(name, value)?;
                 }

@@ -17,6 +17,7 @@ use crate::{
         AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
         TemplateSources,
         layers::{Layers, setting_path, value_at},
+        native,
         own_keys::OwnKeys,
         unused::Uses,
         write_access::write_access,
@@ -131,6 +132,7 @@ pub(super) fn candidate(
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
+    native::remove_if_customized(&mut merged.snippets, &merged.files);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);
     for error in settings::check(&schemas, &merged.extra_context) {

@@ -1,4 +1,4 @@
-//! The filters and the policy of one path. A route without a policy calls no Lua, so filters are preferred.
+//! The filters and the policy of one path. Most policies call Lua, so filters are preferred.
 
 use route_model::{
     Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Match, Policy, Replacements, Target,

@@ -1,0 +1,38 @@
+//! Removes the rules that replace a script if a configuration depends on that script running.
+//!
+//! These rules skip the scripts and the hook `filters`, so they must not hide an override or an older copy of either.
+
+use std::collections::BTreeMap;
+
+use haptic_render::{FileTemplate, Template};
+
+use super::bundled::{BUNDLED_LIBRARIES, BundledLibrary};
+
+const NATIVE_SNIPPETS: [&str; 4] =
+    ["filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
+/// The starts of the names of the snippets whose rules the native ones can skip.
+const SKIPPED_SNIPPETS: [&str; 3] = ["filters/", "routed/60-filters", "routed/00-select-target"];
+const LIBRARIES_WITH_SCRIPTS: [&str; 4] = ["routing", "route-policies", "route-access", "route-rules"];
+
+pub(super) fn remove_if_customized(snippets: &mut BTreeMap<String, Template>, files: &BTreeMap<String, FileTemplate>) {
+    let is_bundled = |name: &str, template: &Template| {
+        let original = BUNDLED_LIBRARIES.iter().find_map(|library| library.spec().template_snippets.get(name));
+        original.is_some_and(|original| original.template == *template.source)
+    };
+    let has_own_script = |library: &BundledLibrary| {
+        let spec = library.spec();
+        let mut loaders = spec.template_snippets.iter().filter(|(_, it)| it.template.contains("lua-load"));
+        loaders.any(|(name, original)| snippets.get(name).is_some_and(|it| original.template != *it.source))
+            || spec
+                .files
+                .iter()
+                .any(|(name, original)| files.get(name).is_some_and(|file| original.template != *file.template.source))
+    };
+    let is_skipped = |name: &str| SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
+    if NATIVE_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
+        && (snippets.iter().any(|(name, template)| is_skipped(name) && !is_bundled(name, template))
+            || LIBRARIES_WITH_SCRIPTS.into_iter().filter_map(BundledLibrary::find).any(has_own_script))
+    {
+        snippets.retain(|name, template| !(NATIVE_SNIPPETS.contains(&name.as_str()) && is_bundled(name, template)));
+    }
+}
