@@ -149,6 +149,8 @@ cases:
           auth: {method: GET, path: "/verify?host=<host>", body: 0, headers: {x-original-url: "~^http://<host>.*/a\\?x=1$", x-original-method: POST}}
       - {scheme: https, http2: true, body: 200000, chunked: true, headers: *session, expect: {saw: {body: 200000}}}
       - {headers: {Cookie: session=anonymous, X-User: root}, expect: {saw: {headers: {x-user: null}}}}
+      - headers: {Cookie: session=anonymous, X_User: root, X_Original-URL: "http://forged/", X-List: [a, b, c]}
+        expect: {saw: {headers: {x_user: null}}, auth: {headers: {x_original-url: null, x-list: "a, b, c"}}}
       - {headers: {Cookie: session=banned}, expect: 403}
       - {headers: {Cookie: session=moved}, expect: &failed {status: 500, backend: none}}
       - {headers: {Cookie: session=broken}, expect: *failed}

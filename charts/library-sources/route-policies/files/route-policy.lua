@@ -112,7 +112,7 @@ local function start_policy(txn)
     -- An encoded slash can make the decoded path leave the route.
     request.groups = Request.match(policy.pattern, request.path, request.budget) or request:reply(400)
   end
-  if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
+  if (policy.rules or policy.server or policy.location) and request.path:find("\0", 1, true) then request:reply(400) end
   rules.apply(request)
   if request.result and not policy.guards then rules.respond(request) end
   request.pending_result, request.result = request.result, nil

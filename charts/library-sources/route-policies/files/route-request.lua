@@ -163,14 +163,20 @@ end
 
 local find_namespace = Request.cached(checks.tenant)
 
+local parse_filters = Request.cached(function(text)
+  local filters = {}
+  for name, value in text:gmatch("([^&=]*)=?([^&]*)") do filters[name] = filters[name] or value end
+  return filters
+end)
+
 function Request.new(txn)
   local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
   local request = setmetatable({
     txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {}, target = fetches:pathq(), query = fetches:query(),
-    filters = "&" .. txn:get_var("txn.filters") .. "&", path = Request.normalize(Request.decode(fetches:path())),
+    filters = parse_filters(txn:get_var("txn.filters")), path = Request.normalize(Request.decode(fetches:path())),
     client = fetches:src():gsub("^::ffff:(%d+%.)", "%1"), namespace = namespace, budget = checks.budget(namespace),
   }, Request)
-  local policy = request:filter("policy")
+  local policy = request.filters.policy
   request.policy = policy and Request.parse_policy(policy) or {}
   request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
   for _, item in ipairs(request.policy.variables or NONE) do request.variables[item[1]] = item[2] end
@@ -185,8 +191,7 @@ function Request.resume(txn)
 end
 
 function Request:filter(name)
-  local _, equals = self.filters:find("&" .. name .. "=", 1, true)
-  return equals and self.filters:sub(equals + 1, self.filters:find("&", equals, true) - 1)
+  return self.filters[name]
 end
 
 local function fetch(name, ...)
