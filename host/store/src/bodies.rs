@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use thiserror::Error;
 
-use crate::{Object, WatchedResource, shape::Interner};
+use crate::{Interner, Object, WatchedResource};
 
 /// A blocking reader of complete objects. Renders run on blocking threads.
 pub trait BodyReader: Send + Sync + fmt::Debug {
@@ -68,10 +68,10 @@ impl BodyCache {
         let version = value.pointer("/metadata/resourceVersion").and_then(Value::as_str);
         let is_same_version = version == metadata.partial_version();
         spec.prune(&mut value);
-        let Value::Object(fields) = value else {
+        if !value.is_object() {
             return Err(UnreadableBody("the response is not a JSON object".to_owned()));
-        };
-        let fields = Interner::default().shaped(fields);
+        }
+        let fields = Interner::default().pack(&value);
         let object = Arc::new(Object::new(metadata.reference().clone(), metadata.serial(), None, fields));
         if is_same_version {
             self.cache.lock().put(metadata.serial(), Arc::clone(&object));

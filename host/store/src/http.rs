@@ -187,8 +187,9 @@ impl HttpContents {
     pub(crate) fn keys_changed_since(&self, earlier: &Self) -> Option<Vec<Key>> {
         let added = self.entries.keys().filter(|key| earlier.serial(key).is_none());
         let changed = earlier.entries.keys().filter(|key| earlier.serial(key) != self.serial(key));
-        let key = |key: &Arc<str>| Key { components: [Arc::clone(key)].into(), namespace: "".into(), name: "".into() };
-        let keys: Vec<_> = added.chain(changed).take(MAX_CHANGED_KEYS + 1).map(key).collect();
+        let key = |key: &Arc<str>| Key::new([Arc::clone(key)], "".into(), "".into());
+        let mut keys: Vec<_> = added.chain(changed).take(MAX_CHANGED_KEYS + 1).map(key).collect();
+        keys.sort();
         (keys.len() <= MAX_CHANGED_KEYS).then_some(keys)
     }
 }

@@ -3,13 +3,10 @@
 use std::sync::Arc;
 
 use haptic_model::{ObjectRef, SourceLocation};
-use minijinja::{
-    Value,
-    value::{Enumerator, ObjectExt as _},
-};
+use minijinja::{Value, value::Enumerator};
 use parking_lot::RwLock;
 
-use crate::shape::Shaped;
+use crate::{Packed, packed::Node};
 
 /// An immutable, pruned object. Templates see it as a map.
 #[derive(Debug)]
@@ -17,10 +14,8 @@ pub struct Object {
     reference: ObjectRef,
     serial: u64,
     /// The location in a file. It is the only field that changes when a manifest merely moves.
-    source: RwLock<Option<SourceLocation>>,
-    fields: Shaped,
-    /// The memory use in bytes.
-    bytes: usize,
+    source: RwLock<Option<Box<SourceLocation>>>,
+    fields: Arc<Packed>,
     /// The object's resource version, if only its metadata is stored.
     partial: Option<Box<str>>,
 }
@@ -35,13 +30,12 @@ impl PartialEq for Object {
 // === impl Object ===
 
 impl Object {
-    pub(crate) fn new(reference: ObjectRef, serial: u64, source: Option<SourceLocation>, fields: Shaped) -> Self {
-        let bytes = size_of::<Self>() + fields.bytes();
-        Self { reference, serial, source: RwLock::new(source), fields, bytes, partial: None }
+    pub(crate) fn new(reference: ObjectRef, serial: u64, source: Option<SourceLocation>, fields: Arc<Packed>) -> Self {
+        Self { reference, serial, source: RwLock::new(source.map(Box::new)), fields, partial: None }
     }
 
     /// Creates a metadata-only object.
-    pub(crate) fn partial(reference: ObjectRef, serial: u64, version: &str, fields: Shaped) -> Self {
+    pub(crate) fn partial(reference: ObjectRef, serial: u64, version: &str, fields: Arc<Packed>) -> Self {
         Self { partial: Some(version.into()), ..Self::new(reference, serial, None, fields) }
     }
 
@@ -64,24 +58,19 @@ impl Object {
         self.serial
     }
 
-    /// Returns the memory use as if no values were shared, excluding field names and allocator overhead.
+    /// Returns the memory use, excluding field names and allocator overhead.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        size_of::<Self>() + self.fields.bytes()
     }
 
     /// Returns the object's location, if it came from a file.
     pub fn source(&self) -> Option<SourceLocation> {
-        self.source.read().clone()
+        self.source.read().as_deref().cloned()
     }
 
     /// Returns the value at a path of field names.
-    pub fn at(&self, path: &[&str]) -> Option<&Value> {
-        let (last, parents) = path.split_last()?;
-        let mut fields = &self.fields;
-        for name in parents {
-            fields = fields.get(name)?.downcast_object_ref::<Shaped>()?;
-        }
-        fields.get(last)
+    pub fn at(&self, path: &[&str]) -> Option<Value> {
+        self.fields.at(path).filter(|_| !path.is_empty())
     }
 
     /// Returns the object as a template value.
@@ -99,29 +88,30 @@ impl Object {
         value.downcast_object::<Self>()
     }
 
-    pub(crate) fn same_content(&self, fields: &Shaped) -> bool {
-        self.fields.same(fields)
+    pub(crate) fn same_content(&self, fields: &Packed) -> bool {
+        *self.fields == *fields
     }
 
     pub(crate) fn moved_to(&self, source: Option<SourceLocation>) {
-        *self.source.write() = source;
+        *self.source.write() = source.map(Box::new);
     }
 }
 
 impl minijinja::value::Object for Object {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        self.fields.get(key.as_str()?).cloned()
+        self.fields.at(&[key.as_str()?])
     }
 
     fn get_value_by_str(self: &Arc<Self>, key: &str) -> Option<Value> {
-        self.fields.get(key).cloned()
+        self.fields.at(&[key])
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.mapped_key_value_enumerator(|this| Box::new(this.fields.pairs()))
+        let pairs = |root: Node| Enumerator::KeyValueIter(Box::new(root.pairs()));
+        self.fields.root().map_or(Enumerator::Empty, pairs)
     }
 
     fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        Some(self.fields.names().len())
+        self.fields.root().map(|root| root.len())
     }
 }

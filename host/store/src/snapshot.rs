@@ -1,16 +1,13 @@
 //! Immutable snapshots of the store, and the reads that templates make.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, OnceLock},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::ObjectRef;
 use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::Value;
 use thiserror::Error;
 
-use crate::{HttpContents, Object, bodies::BodyCache, http};
+use crate::{HttpContents, Object, Objects, bodies::BodyCache, http};
 
 /// An immutable state of all watched resources. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +33,7 @@ pub struct Stamp(StampKind);
 /// The differences between two snapshots.
 #[derive(Clone, Debug)]
 pub struct Changes {
-    /// The changed keys of each resource that differs, or `None` if there are too many to track.
+    /// The sorted changed keys of each resource that differs, or `None` if there are too many to track.
     resources: BTreeMap<Arc<str>, Option<Vec<Key>>>,
 }
 
@@ -48,7 +45,7 @@ pub struct Selection {
     path: Box<[Box<str>]>,
     wanted: Vec<Value>,
     presence: Vec<Presence>,
-    selected: OrdMap<Key, Arc<Object>>,
+    selected: Objects,
 }
 
 /// A further condition of a [`Selection`].
@@ -60,7 +57,7 @@ pub enum Presence {
 }
 
 /// With more changed keys than this, the whole resource counts as changed.
-pub(crate) const MAX_CHANGED_KEYS: usize = 64;
+pub(crate) const MAX_CHANGED_KEYS: usize = 1024;
 
 /// A failed read, which is never treated as an empty result.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -82,11 +79,7 @@ pub enum ReadError {
 /// The sort key of an object: its index values, then its namespace and name. Components are compared individually, so a
 /// value that contains a separator cannot be mistaken for two.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) components: Box<[Arc<str>]>,
-    pub(crate) namespace: Arc<str>,
-    pub(crate) name: Arc<str>,
-}
+pub(crate) struct Key(Arc<[Arc<str>]>);
 
 /// An immutable state of one resource.
 #[derive(Clone, Debug)]
@@ -97,8 +90,6 @@ pub(crate) struct ResourceState {
     /// A process-wide unique number that changes whenever an object is added, changed or removed.
     pub(crate) revision: u64,
     pub(crate) objects: OrdMap<Key, Arc<Object>>,
-    /// All objects in order, cached by the first `list` of this revision.
-    pub(crate) list: OnceLock<Arc<[Arc<Object>]>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -125,7 +116,10 @@ impl Changes {
         match (self.resources.get(read.resource()), read) {
             (None, _) => false,
             (Some(None), _) | (Some(Some(_)), Read::List { .. }) => true,
-            (Some(Some(changed)), Read::Fetch { keys, .. }) => changed.iter().any(|key| key.starts_with(keys)),
+            (Some(Some(changed)), Read::Fetch { keys, .. }) => {
+                let first = changed.partition_point(|key| *key.0 < **keys);
+                changed.get(first).is_some_and(|key| key.starts_with(keys))
+            }
         }
     }
 
@@ -137,7 +131,7 @@ impl Changes {
     /// Returns each changed resource with the keys of its changed objects, or `None` if there are too many to track.
     pub fn by_resource(&self) -> impl Iterator<Item = (&Arc<str>, Option<impl Iterator<Item = &[Arc<str>]>>)> {
         self.resources.iter().map(|(resource, keys)| {
-            let components = keys.as_ref().map(|keys| keys.iter().map(|key| &*key.components));
+            let components = keys.as_ref().map(|keys| keys.iter().map(Key::components));
             (resource, components)
         })
     }
@@ -158,16 +152,8 @@ impl Read {
 
 impl Selection {
     /// Returns the objects in the order of [`Snapshot::list`].
-    pub fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.selected.values()
-    }
-
-    pub fn len(&self) -> usize {
-        self.selected.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.selected.is_empty()
+    pub fn objects(&self) -> &Objects {
+        &self.selected
     }
 
     fn is_same_query(&self, path: &[&str], wanted: &[Value]) -> bool {
@@ -179,13 +165,13 @@ impl Selection {
         let holds = |presence: &Presence| {
             let (Presence::Set(path) | Presence::Unset(path)) = presence;
             let path: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
-            object.at(&path).is_some_and(Value::is_true) == matches!(presence, Presence::Set(_))
+            object.at(&path).is_some_and(|value| value.is_true()) == matches!(presence, Presence::Set(_))
         };
         // `none` selects the objects that lack the field.
-        if self.wanted.contains(object.at(path).unwrap_or(&Value::from(()))) && self.presence.iter().all(holds) {
-            self.selected.insert(key.clone(), Arc::clone(object));
+        if self.wanted.contains(&object.at(path).unwrap_or(Value::from(()))) && self.presence.iter().all(holds) {
+            self.selected.0.insert(key.clone(), Arc::clone(object));
         } else {
-            self.selected.remove(key);
+            self.selected.0.remove(key);
         }
     }
 }
@@ -280,12 +266,20 @@ impl Snapshot {
 
     /// Returns all objects, sorted by index key, namespace and name.
     pub fn list(&self, resource: &str) -> Result<Arc<[Arc<Object>]>, ReadError> {
+        Ok(self.objects(resource)?.iter().cloned().collect())
+    }
+
+    /// Returns all objects, without visiting them unless they are fetched on demand.
+    pub fn objects(&self, resource: &str) -> Result<Objects, ReadError> {
         let state = self.state(resource)?;
-        let list = state.list.get_or_init(|| state.objects.values().cloned().collect());
         if !state.on_demand {
-            return Ok(Arc::clone(list));
+            return Ok(Objects(state.objects.clone()));
         }
-        list.iter().filter_map(|object| self.full_object(resource, object).transpose()).collect()
+        let mut objects = OrdMap::new();
+        for (key, object) in &state.objects {
+            objects.extend(self.full_object(resource, object)?.map(|object| (key.clone(), object)));
+        }
+        Ok(Objects(objects))
     }
 
     /// Selects the objects that have one of the `wanted` values at `path`. If `earlier` is a previous result of the
@@ -322,7 +316,7 @@ impl Snapshot {
                     DiffItem::Add(key, object) | DiffItem::Update { new: (key, object), .. } => {
                         selection.evaluate(path, key, object);
                     }
-                    DiffItem::Remove(key, _) => drop(selection.selected.remove(key)),
+                    DiffItem::Remove(key, _) => drop(selection.selected.0.remove(key)),
                 }
             }
         }
@@ -402,7 +396,7 @@ impl Snapshot {
 
 impl ResourceState {
     pub(crate) fn new(arity: usize, on_demand: bool, revision: u64) -> Self {
-        Self { arity, on_demand, revision, objects: OrdMap::new(), list: OnceLock::new() }
+        Self { arity, on_demand, revision, objects: OrdMap::new() }
     }
 
     fn keys_changed_since(&self, before: &Self) -> Option<Vec<Key>> {
@@ -419,9 +413,7 @@ impl ResourceState {
     }
 
     fn find<'s, K: AsRef<str>>(&'s self, keys: &'s [K]) -> impl Iterator<Item = &'s Arc<Object>> + 's {
-        let empty: Arc<str> = "".into();
-        let components = keys.iter().map(|key| key.as_ref().into()).collect();
-        let from = Key { components, namespace: Arc::clone(&empty), name: empty };
+        let from = Key(keys.iter().map(|key| key.as_ref().into()).collect());
         self.objects.range(from..).take_while(move |(key, _)| key.starts_with(keys)).map(|(_, object)| object)
     }
 }
@@ -429,7 +421,15 @@ impl ResourceState {
 // === impl Key ===
 
 impl Key {
+    pub(crate) fn new(components: impl IntoIterator<Item = Arc<str>>, namespace: Arc<str>, name: Arc<str>) -> Self {
+        Self(components.into_iter().chain([namespace, name]).collect())
+    }
+
+    fn components(&self) -> &[Arc<str>] {
+        &self.0[..self.0.len() - 2]
+    }
+
     fn starts_with<K: AsRef<str>>(&self, keys: &[K]) -> bool {
-        keys.len() <= self.components.len() && self.components.iter().zip(keys).all(|(a, b)| **a == *b.as_ref())
+        keys.len() <= self.components().len() && self.0.iter().zip(keys).all(|(a, b)| **a == *b.as_ref())
     }
 }

@@ -6,7 +6,7 @@ mod versions;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{
-        Arc, OnceLock,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use thiserror::Error;
 
 use crate::{
-    BodyReader, Extent, FieldLines, HttpContents, Object, RawChange, RawKey, RawObject, Snapshot, WatchedResource,
+    BodyReader, Extent, FieldLines, HttpContents, Interner, Object, Packed, RawChange, RawKey, RawObject, Snapshot,
+    WatchedResource,
     bodies::BodyCache,
-    shape::{Interner, Shaped},
     snapshot::{Key, ResourceState},
 };
 
@@ -94,7 +94,7 @@ enum Shaping {
         key: Key,
         reference: ObjectRef,
         source: Option<SourceLocation>,
-        fields: Shaped,
+        fields: Arc<Packed>,
     },
 }
 
@@ -316,7 +316,6 @@ impl Store {
             let name = &resource.spec.name;
             if changed.resources.contains(name) || !snapshot.resources.contains_key(name) {
                 resource.state.revision = next();
-                resource.state.list = OnceLock::new();
                 snapshot.resources.insert(Arc::clone(name), Arc::new(resource.state.clone()));
             }
         }
@@ -352,7 +351,7 @@ impl Resource {
     }
 
     fn upsert(&mut self, raw: &RawObject, interner: &mut Interner, changed: &mut Changed) {
-        let identity = NamespacedName::of(raw);
+        let identity = NamespacedName { namespace: interner.name(&raw.namespace), name: Arc::clone(&raw.name) };
         if self.entries.get(&identity).is_some_and(|entry| entry.raw == raw.serial()) {
             return;
         }
@@ -424,8 +423,10 @@ impl Resource {
             }
         };
         self.spec.prune(&mut value);
-        let Value::Object(fields) = value else { return Shaping::NotSelected };
-        let fields = interner.shaped(fields);
+        if !value.is_object() {
+            return Shaping::NotSelected;
+        }
+        let fields = interner.pack(&value);
         let source = Some(raw.source.clone()).filter(|source| !source.file.is_empty());
         Shaping::Object { key, reference, source, fields }
     }
@@ -466,7 +467,7 @@ impl Resource {
         if object.is_none() && existing.is_none() {
             return None;
         }
-        let mut proposed = ResourceState { revision: next(), list: OnceLock::new(), ..state.clone() };
+        let mut proposed = ResourceState { revision: next(), ..state.clone() };
         if let Some(existing) = existing {
             proposed.objects.remove(&existing.key);
         }
@@ -489,8 +490,7 @@ impl Resource {
     fn key(&self, reference: &ObjectRef, value: &Value) -> Result<Key, String> {
         let (namespace, name) = (Arc::clone(&reference.namespace), Arc::clone(&reference.name));
         if self.spec.index_by.is_empty() {
-            let components = [Arc::clone(&namespace), Arc::clone(&name)].into();
-            return Ok(Key { components, namespace, name });
+            return Ok(Key::new([Arc::clone(&namespace), Arc::clone(&name)], namespace, name));
         }
         let mut components = Vec::with_capacity(self.spec.index_by.len());
         for path in &self.spec.index_by {
@@ -514,7 +514,7 @@ impl Resource {
             };
             components.push(component);
         }
-        Ok(Key { components: components.into(), namespace, name })
+        Ok(Key::new(components, namespace, name))
     }
 }
 

@@ -266,10 +266,7 @@ fn templates_read_objects_as_maps_with_sorted_fields() {
         "ports": [{ "port": 80.0 }, { "port": 443, "weight": 1.5 }], "flag": true, "none": null,
     })))]);
     let object = store.snapshot().list("slices").unwrap()[0].clone();
-    assert_eq!(
-        object.at(&["metadata", "creationTimestamp"]).and_then(|time| time.as_str()),
-        Some("2026-01-02T03:04:05Z")
-    );
+    assert_eq!(object.at(&["metadata", "creationTimestamp"]), Some("2026-01-02T03:04:05Z".into()));
     let render = |template: &str| {
         let environment = Environment::new();
         let text = environment.render_str(template, context! { o => object.as_value() });
