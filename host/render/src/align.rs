@@ -2,12 +2,11 @@
 
 use std::collections::HashSet;
 
-use haptic_model::common_prefix_suffix;
-use imbl::Vector;
+use haptic_model::SharedList;
 
 /// The number of values after a difference among which the old key is searched first.
 const WINDOW: usize = 16;
-/// With more differences than this, hashing all keys is faster than searching the window.
+/// With more additions and removals than this, hashing all keys is faster than searching the window.
 const MAX_NEARBY_STEPS: usize = 128;
 
 /// One difference between the old and the new list.
@@ -49,105 +48,90 @@ impl UnitChange {
 
 /// Returns the differences between two lists in list order, or `None` if the common keys were reordered. Keys must be
 /// unique within each list. `is_same` is a cheap test for an unchanged value.
-pub(crate) fn align<'a, T: Clone>(
-    old: &'a Vector<T>,
-    new: &'a Vector<T>,
+pub(crate) fn align<'a, T>(
+    old: &'a SharedList<T>,
+    new: &'a SharedList<T>,
     is_same: impl Fn(&T, &T) -> bool,
     key: impl Fn(&'a T) -> &'a str,
 ) -> Option<Vec<UnitChange>> {
-    let same = |(old, new): &(&'a T, &'a T)| is_same(old, new) || key(old) == key(new);
-    let mut steps = Vec::new();
-    let (mut front, mut back) = common_prefix_suffix(old, new, &is_same);
-    let middle = |list: &'a Vector<T>, front, back: usize| list.focus().narrow(front..list.len() - back).into_iter();
-    for (index, (before, now)) in (front..).zip(middle(old, front, back).zip(middle(new, front, back)).take_while(same))
-    {
-        front = index + 1;
-        if !is_same(before, now) {
-            steps.push(UnitChange::Changed(index, index));
-        }
-    }
-    let mut changed_back = Vec::new();
-    for (before, now) in middle(old, front, back).rev().zip(middle(new, front, back).rev()).take_while(same) {
-        back += 1;
-        if !is_same(before, now) {
-            changed_back.push(UnitChange::Changed(old.len() - back, new.len() - back));
-        }
-    }
-
-    let (old, new): (Vec<&T>, Vec<&T>) = (middle(old, front, back).collect(), middle(new, front, back).collect());
-    let middle = Middle { old: &old, new: &new, offset: front };
-    steps.extend(middle.align_nearby(&is_same, &key).or_else(|| middle.align_all(&is_same, &key))?);
-    steps.extend(changed_back.into_iter().rev());
-    Some(steps)
+    let lists = Lists { old, new };
+    lists.align_nearby(&is_same, &key).or_else(|| lists.align_all(&is_same, &key))
 }
 
-/// The parts of two lists between their first and last added or removed key.
-struct Middle<'a, 'm, T> {
-    old: &'m [&'a T],
-    new: &'m [&'a T],
-    /// The index of their first elements in the whole lists.
-    offset: usize,
+struct Lists<'a, T> {
+    old: &'a SharedList<T>,
+    new: &'a SharedList<T>,
 }
 
-// === impl Middle ===
+// === impl Lists ===
 
-impl<'a, T> Middle<'a, '_, T> {
+impl<'a, T> Lists<'a, T> {
     /// Aligns lists with few, scattered differences, without reading the keys of the unchanged values between them.
     fn align_nearby(
         &self,
         is_same: impl Fn(&T, &T) -> bool,
         key: impl Fn(&'a T) -> &'a str,
     ) -> Option<Vec<UnitChange>> {
-        let is_removed = |old: &str, rest: &[&'a T]| !rest.iter().take(WINDOW).any(|new| key(new) == old);
+        let is_removed = |old: &str, next| !(next..self.new.len()).take(WINDOW).any(|new| key(&self.new[new]) == old);
         let steps = self.walk(is_same, &key, is_removed, MAX_NEARBY_STEPS)?;
         // A key that is both removed and added has moved, or was outside of the window.
         let mut seen = HashSet::new();
         let is_distinct = |step: &UnitChange| match *step {
             UnitChange::Changed(..) => true,
-            UnitChange::Removed(index) => seen.insert(key(self.old[index - self.offset])),
-            UnitChange::Added { index, .. } => seen.insert(key(self.new[index - self.offset])),
+            UnitChange::Removed(index) => seen.insert(key(&self.old[index])),
+            UnitChange::Added { index, .. } => seen.insert(key(&self.new[index])),
         };
         steps.iter().all(is_distinct).then_some(steps)
     }
 
     fn align_all(&self, is_same: impl Fn(&T, &T) -> bool, key: impl Fn(&'a T) -> &'a str) -> Option<Vec<UnitChange>> {
-        let new_keys: HashSet<&str> = self.new.iter().map(|new| key(new)).collect();
+        let new_keys: HashSet<&str> = self.new.iter().map(&key).collect();
         let steps = self.walk(is_same, &key, |old, _| !new_keys.contains(old), usize::MAX)?;
         // After a reordering, the walk runs out of new values before it has matched every common key.
-        let is_moved = |step: &UnitChange| matches!(step, UnitChange::Removed(index) if new_keys.contains(key(self.old[index - self.offset])));
+        let is_moved =
+            |step: &UnitChange| matches!(step, UnitChange::Removed(index) if new_keys.contains(key(&self.old[*index])));
         (!steps.iter().any(is_moved)).then_some(steps)
     }
 
-    /// Walks both lists. Where the keys differ, `is_removed` decides from the old key and the remaining new values
-    /// whether the old one was removed or the new one was added. Returns `None` after `limit` differences.
+    /// Walks both lists, and skips the runs that they share. Where the keys differ, `is_removed` decides from the old
+    /// key and the next new index whether the old value was removed or the new one was added. Returns `None` after
+    /// `limit` of those.
     fn walk(
         &self,
         is_same: impl Fn(&T, &T) -> bool,
         key: impl Fn(&'a T) -> &'a str,
-        is_removed: impl Fn(&str, &[&'a T]) -> bool,
-        limit: usize,
+        is_removed: impl Fn(&str, usize) -> bool,
+        mut limit: usize,
     ) -> Option<Vec<UnitChange>> {
         let mut steps = Vec::new();
         let (mut old, mut new) = (0, 0);
-        while steps.len() < limit {
+        loop {
+            loop {
+                let (a, b) = (self.old.run_from(old), self.new.run_from(new));
+                let same = || a.iter().zip(b).take_while(|(a, b)| is_same(a, b)).count();
+                match if std::ptr::eq(a, b) { a.len() } else { same() } {
+                    0 => break,
+                    count => (old, new) = (old + count, new + count),
+                }
+            }
             match (self.old.get(old), self.new.get(new)) {
                 (None, None) => return Some(steps),
-                (Some(before), Some(now)) if is_same(before, now) => (old, new) = (old + 1, new + 1),
                 (Some(before), Some(now)) if key(before) == key(now) => {
-                    steps.push(UnitChange::Changed(self.offset + old, self.offset + new));
+                    steps.push(UnitChange::Changed(old, new));
                     (old, new) = (old + 1, new + 1);
+                    continue;
                 }
-                (Some(before), now) if now.is_none() || is_removed(key(before), &self.new[new..]) => {
-                    steps.push(UnitChange::Removed(self.offset + old));
+                (Some(before), now) if now.is_none() || is_removed(key(before), new) => {
+                    steps.push(UnitChange::Removed(old));
                     old += 1;
                 }
                 _ => {
-                    steps.push(UnitChange::Added { index: self.offset + new, after: self.offset + old });
+                    steps.push(UnitChange::Added { index: new, after: old });
                     new += 1;
                 }
             }
+            limit = limit.checked_sub(1)?;
         }
-        None
     }
 }
 
@@ -160,7 +144,7 @@ mod tests {
     /// Diffs two lists in which a capital letter is a different value of the same key.
     fn steps(old: &[&'static str], new: &[&'static str]) -> Option<Vec<UnitChange>> {
         let lower = |text: &&'static str| text.to_lowercase();
-        let list = |texts: &[&'static str]| -> Vector<(String, &'static str)> {
+        let list = |texts: &[&'static str]| -> SharedList<(String, &'static str)> {
             texts.iter().map(|text| (lower(text), *text)).collect()
         };
         let (old, new) = (list(old), list(new));
@@ -196,6 +180,22 @@ mod tests {
         let now: Vec<_> = added.chain(["a", "y"]).collect();
         let expected = (0..20).map(|index| new(index, 0)).chain([Removed(1), new(21, 2)]);
         assert_eq!(steps(&["a", "x"], &now), Some(expected.collect()));
+    }
+
+    #[test]
+    fn skips_the_shared_values_between_scattered_differences() {
+        let old: SharedList<String> = (0..20_000).map(|number| number.to_string()).collect();
+        let mut now = old.clone();
+        now.remove(19_000);
+        now[9_000] = "9000".to_owned();
+        now.insert(500, "new".to_owned());
+        let compared = std::cell::Cell::new(0);
+        let is_same = |a: &String, b: &String| {
+            compared.set(compared.get() + 1);
+            a == b
+        };
+        assert_eq!(align(&old, &now, is_same, String::as_str), Some(vec![new(500, 500), Removed(19_000)]));
+        assert!(compared.get() < 1_000, "{compared:?}");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::{
     failure::Cause,
     records::{BackendSection, ProfileSection},
     session::{safe, try_with, with},
-    sink,
+    sink, strings,
 };
 
 /// The keywords of lines that apply to every server of a backend.
@@ -57,10 +57,10 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let profile = profile_section(&options, profile_lines)?;
     let profile = with(|session| session.memo.profiles.intern(profile))?;
     let record = BackendRecord {
-        name: name.into(),
+        name: strings::shared(name),
         profile: Arc::clone(&profile.record.name),
         mode: options.mode,
-        body: own_lines.iter().fold(String::new(), |text, line| text + "  " + line + "\n").into(),
+        body: strings::shared(&own_lines.iter().fold(String::new(), |text, line| text + "  " + line + "\n")),
         servers: open.servers,
     };
     let text: Arc<str> = backend_text(&record)?.into();
@@ -169,12 +169,14 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
         }
         match value.kind() {
             ValueKind::Undefined | ValueKind::None => {}
-            ValueKind::Bool if value.is_true() => keywords.push(Keyword::flag(&keyword)),
+            ValueKind::Bool if value.is_true() => {
+                keywords.push(Keyword { name: strings::shared(&keyword), value: None })
+            }
             ValueKind::Bool => {}
             ValueKind::Number | ValueKind::String => {
                 let text = value.to_string();
                 sink::literal(&text).map_err(Cause::unsafe_value)?;
-                keywords.push(Keyword::with(&keyword, &text));
+                keywords.push(Keyword { name: strings::shared(&keyword), value: Some(strings::shared(&text)) });
             }
             kind => {
                 return Err(Cause::usage(format!("`{name}` takes a string, a number or a boolean, not {kind}")).into());

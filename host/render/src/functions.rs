@@ -15,7 +15,7 @@ use crate::{
     part,
     records::MapDeclaration,
     session::{safe, try_with, with},
-    snippet, tls, unit, url_path, values,
+    snippet, tls, unit_list, url_path, values,
 };
 
 /// The maximum length of a template's message, in characters.
@@ -126,7 +126,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("backend", blocks::backend);
     env.add_function("profile", blocks::profile);
     env.add_function("server", blocks::server);
-    env.add_function("render_each", unit::render_each);
+    env.add_function("render_each", unit_list::render_each);
     env.add_function("hook", snippet::hook);
     env.add_function("emit", values::emit);
     env.add_function("emitted_anywhere", values::emitted_anywhere);

@@ -73,6 +73,10 @@ impl History {
         versions.truncate(VERSIONS);
     }
 
+    pub(crate) fn remove_unit(&mut self, key: &str) {
+        self.units.remove(key);
+    }
+
     pub(crate) fn retain_units(&mut self, exists: impl Fn(&str) -> bool) {
         let gone: Vec<_> = self.units.keys().filter(|key| !exists(key)).cloned().collect();
         for key in gone {

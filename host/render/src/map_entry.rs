@@ -9,7 +9,7 @@ use crate::{
     failure::Cause,
     functions::{path, words},
     session::{safe, try_with},
-    sink,
+    sink, strings,
     values::{Part, sort_key},
 };
 
@@ -63,7 +63,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         return Err(Cause::unsafe_value(message).hint("encode the value, or join with another character").into());
     }
     let map = path("maps", map)?;
-    let backends = backend_names(backends.into_iter().map(Arc::from));
+    let backends = backend_names(backends.iter().map(|name| strings::shared(name)));
     try_with(|session| {
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
@@ -103,6 +103,7 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
     let mut names: Vec<_> = names.collect();
     names.sort_unstable();
     names.dedup();
+    names.shrink_to_fit();
     (!names.is_empty()).then(|| Arc::new(names))
 }
 

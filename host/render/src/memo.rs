@@ -1,14 +1,14 @@
 //! Memoizes the output of every unit and every hook snippet, together with the reads that it depends on.
 //!
-//! A snippet whose own reads are unchanged is not run again. Its text, records and units are reused, and only the units
-//! whose reads changed are looked up by key and re-evaluated. The cost of a render is therefore proportional to the
-//! change.
+//! A snippet whose own reads are unchanged is not run again. If it is, its lists of units are edited. In both cases only
+//! the units whose item or reads changed are visited, so the cost of a render is proportional to the change.
 
 use std::{
     collections::{HashMap, HashSet},
     sync::Arc,
 };
 
+use foldhash::quality::RandomState;
 use haptic_model::{MinorVersion, ObjectRef};
 use haptic_store::{Changes, HttpContents, HttpRequest, Presence, Read, ReadError, Selection, Snapshot, Stamp};
 use minijinja::Value;
@@ -19,18 +19,14 @@ use crate::{
     history::History,
     http::HttpCalls,
     profiles::ProfileInterner,
-    readers::number,
-    records::UnitOutput,
-    snippet::{PreviousResult, SnippetResult},
-    unit::{Evaluation, UnitInput},
-    values::{Collections, Emission, UnitValues},
+    snippet::SnippetResult,
+    unit::Unit,
+    unit_list::{ListId, UnitList},
+    values::{Collections, Emission},
 };
 
-/// The reads that a unit made, each with the stamp of its result.
-pub(crate) type UnitReads = Arc<[(Read, Stamp)]>;
-
 /// The cache that a [`crate::Renderer`] reuses between renders. It affects the output only when a failing unit or
-/// certificate is replaced by an earlier version. A clone shares the unit outputs but is otherwise independent.
+/// certificate is replaced by an earlier version. A clone shares the units but is otherwise independent.
 #[derive(Clone, Default)]
 pub struct Memo {
     renderer: u64,
@@ -38,15 +34,18 @@ pub struct Memo {
     quarantined: Quarantined,
     /// Whether the quarantine is unchanged since the last render.
     same_quarantine: bool,
-    units: HashMap<Arc<str>, CachedUnit>,
-    /// The snippet and render that last emitted each unit. A unit may be emitted only once per render.
-    owners: Owners,
+    units: HashMap<Arc<str>, CachedUnit, RandomState>,
     /// The result of each hook snippet. The next render takes it out of this map.
-    snippet_results: HashMap<Arc<str>, SnippetResult>,
-    /// The snippets of this render whose units were reused as a whole, without being registered individually.
-    replayed: HashSet<Arc<str>, foldhash::fast::RandomState>,
-    /// The snippets that lost a unit to another snippet in this render.
-    lost_units: HashSet<Arc<str>>,
+    snippet_results: HashMap<Arc<str>, Box<SnippetResult>, RandomState>,
+    /// The lists of units outside of hook snippets.
+    pub(crate) top_level_lists: Vec<UnitList>,
+    last_list: ListId,
+    /// The lists that are part of this render. A unit may be in only one of them.
+    present: HashSet<ListId, RandomState>,
+    /// The lists of the last render that lost a unit to another list in this one.
+    incomplete: HashSet<ListId, RandomState>,
+    /// The units that were removed from their list in this render.
+    released: Vec<Arc<str>>,
     /// The last result of `select`, by resource, path and conditions.
     selections: HashMap<(Arc<str>, FieldPath, Vec<Presence>), Selection>,
     /// The sequence number of the current render.
@@ -62,6 +61,7 @@ pub struct Memo {
     pub(crate) http: HttpCalls,
     hits: u64,
     misses: u64,
+    pub(crate) visited: u64,
 }
 
 type FieldPath = Vec<Arc<str>>;
@@ -71,40 +71,13 @@ const MAX_SELECTIONS: usize = 64;
 
 #[derive(Clone)]
 struct CachedUnit {
-    item: u64,
-    depends_on_quarantine: bool,
-    reads: UnitReads,
-    values: Option<UnitValues>,
-    output: Arc<UnitOutput>,
-}
-
-#[derive(Clone)]
-struct Owner {
-    /// A unique ID, which detects reuse of a slot.
-    id: u64,
-    snippet: Arc<str>,
-    render: u64,
-}
-
-/// A handle to a unit's entry in [`Owners`].
-#[derive(Clone, Copy)]
-pub(crate) struct OwnerHandle {
+    unit: Arc<Unit>,
+    /// The list that last had the unit, and its slot there.
+    list: ListId,
     slot: u32,
-    id: u64,
 }
 
-/// A slab of unit owners. A handle gives direct access without a hash lookup.
-#[derive(Clone, Default)]
-struct Owners {
-    slots: HashMap<Arc<str>, u32>,
-    list: Vec<Owner>,
-    free: Vec<u32>,
-    /// The ID of the newest owner.
-    last_id: u64,
-}
-
-/// The ID that marks a free slot.
-const FREE: u64 = 0;
+const NO_LIST: ListId = 0;
 
 // === impl Memo ===
 
@@ -126,12 +99,18 @@ impl Memo {
         (self.hits, self.misses)
     }
 
+    /// Returns the number of units that the last render checked or rendered.
+    pub fn visited_units(&self) -> u64 {
+        self.visited
+    }
+
     /// Returns the full-key lookups by an object's units that found nothing in the last render.
     pub fn missed_lookups(&self, object: &ObjectRef) -> Vec<Read> {
         let suffix = format!("/{}/{}/{}", object.kind, object.namespace, object.name);
         let Some(snapshot) = &self.snapshot else { return Vec::new() };
         let mut reads: Vec<Read> = Vec::new();
-        for (_, unit) in self.units.iter().filter(|(key, _)| key.ends_with(&suffix)) {
+        let lists = self.snippet_results.values().flat_map(|snippet| &snippet.lists).chain(&self.top_level_lists);
+        for CachedUnit { unit, .. } in lists.filter_map(|list| self.units.get(&*format!("{}{suffix}", list.snippet))) {
             let has_full_key = |read: &&Read| matches!(read, Read::Fetch { resource, keys } if snapshot.arity(resource) == Some(keys.len()));
             let is_empty = |read: &&Read| snapshot.stamp(read).is_empty_result();
             reads.extend(unit.reads.iter().map(|(read, _)| read).filter(has_full_key).filter(is_empty).cloned());
@@ -150,8 +129,8 @@ impl Memo {
     /// visits every unit.
     pub fn unread_http(&self) -> Option<(&HttpContents, Vec<Arc<str>>)> {
         let contents = self.snapshot.as_ref()?.http();
-        let of_units = self.units.values().flat_map(|unit| unit.reads.iter());
-        let of_snippets = self.snippet_results.values().flat_map(|snippet| &snippet.reads);
+        let of_units = self.units.values().flat_map(|cached| cached.unit.reads.iter());
+        let of_snippets = self.snippet_results.values().flat_map(|snippet| snippet.reads.iter().flatten());
         let tracked = of_units.chain(of_snippets).filter_map(|(read, _)| read.http_key());
         let read: HashSet<_> = tracked.chain(&self.http.keys).collect();
         let keys = contents.entries().map(|entry| entry.request.key());
@@ -168,18 +147,18 @@ impl Memo {
         self.values.begin();
         self.render += 1;
         self.http.keys.clear();
-        self.replayed.clear();
-        self.lost_units.clear();
+        self.present.clear();
+        self.incomplete.clear();
         self.same_quarantine = self.quarantined == inputs.quarantined;
         if !self.same_quarantine {
             let now = &inputs.quarantined;
-            self.units.retain(|key, unit| {
+            self.units.retain(|key, CachedUnit { unit, .. }| {
                 let named = now.units.contains(key) || now.outputs.contains_key(key);
                 !(named || unit.depends_on_quarantine || now.contains_any(&unit.output.claims))
             });
             self.quarantined.clone_from(now);
         }
-        (self.hits, self.misses) = (0, 0);
+        (self.hits, self.misses, self.visited) = (0, 0, 0);
         self.changes = self.snapshot.as_ref().map(|earlier| inputs.snapshot.changes_since(earlier));
     }
 
@@ -187,18 +166,21 @@ impl Memo {
     ///
     /// Every remaining entry must have been checked against this render's snapshot, because the next render considers
     /// only later changes.
-    pub(crate) fn end(&mut self, inputs: &Inputs) {
-        let render = self.render;
-        self.snippet_results.retain(|_, snippet_results| snippet_results.render == render);
-        // Every snippet unit has an owner, so equal counts mean that there are no other owners to evict.
-        if self.owners.slots.len()
-            != self.snippet_results.values().map(|snippet_results| snippet_results.units.len()).sum::<usize>()
-        {
-            let Self { owners, replayed, units, history, .. } = self;
-            owners.retain(|owner| owner.render == render || replayed.contains(&owner.snippet));
-            units.retain(|key, _| owners.slots.contains_key(key));
-            history.retain_units(|key| owners.slots.contains_key(key));
+    pub(crate) fn end(&mut self, inputs: &Inputs, unit_count: usize) {
+        let Self { render, snippet_results, units, present, released, history, .. } = self;
+        snippet_results.retain(|_, snippet| snippet.render == *render);
+        for key in std::mem::take(released) {
+            if units.get(&key).is_some_and(|cached| cached.list == NO_LIST) {
+                units.remove(&key);
+                history.remove_unit(&key);
+            }
         }
+        // Every unit of the render has an entry, so equal counts mean that there are no others.
+        if units.len() != unit_count || !self.same_quarantine || self.changes.is_none() {
+            units.retain(|_, cached| present.contains(&cached.list));
+            history.retain_units(|key| units.contains_key(key));
+        }
+        self.hits = (unit_count as u64).saturating_sub(self.misses);
         self.snapshot = Some(Arc::clone(&inputs.snapshot));
     }
 
@@ -208,66 +190,73 @@ impl Memo {
         self.snapshot = None;
     }
 
-    /// Registers `unit` as emitted by `snippet` in this render. Returns `None` if it is already registered.
-    pub(crate) fn register(&mut self, unit: &Arc<str>, snippet: &Arc<str>) -> Option<OwnerHandle> {
-        match self.owners.of(unit) {
-            None => Some(self.owners.add(unit, Owner { id: FREE, snippet: Arc::clone(snippet), render: self.render })),
-            Some(owner_handle) => self.assign(owner_handle, snippet).then_some(owner_handle),
-        }
+    /// Starts a list that is part of this render.
+    pub(crate) fn new_list(&mut self) -> ListId {
+        self.last_list += 1;
+        self.count_present(self.last_list);
+        self.last_list
     }
 
-    /// Registers a unit like [`Self::register`], but by its earlier handle, which avoids touching the unit's memory.
-    pub(crate) fn register_by_handle(
-        &mut self,
-        owner_handle: OwnerHandle,
-        unit: &UnitInput,
-        snippet: &Arc<str>,
-    ) -> Option<OwnerHandle> {
-        if !self.owners.is_valid(owner_handle) {
-            return self.register(&unit.key, snippet);
-        }
-        self.assign(owner_handle, snippet).then_some(owner_handle)
+    /// Makes the units of a list part of this render.
+    pub(crate) fn count_present(&mut self, list: ListId) {
+        self.present.insert(list);
     }
 
-    /// Assigns the entry to `snippet`. Returns false if the unit is already part of this render.
-    fn assign(&mut self, owner_handle: OwnerHandle, snippet: &Arc<str>) -> bool {
-        let owner = &mut self.owners.list[owner_handle.slot as usize];
-        if owner.render == self.render || self.replayed.contains(&owner.snippet) {
+    /// Returns what changed since the last render, or `None` if its list cannot be edited.
+    pub(crate) fn changes_for(&self, list: ListId) -> Option<&Changes> {
+        let is_intact = self.same_quarantine && !self.present.contains(&list) && !self.incomplete.contains(&list);
+        self.changes.as_ref().filter(|_| is_intact)
+    }
+
+    /// Assigns an evaluated unit to a list. Returns false if that list or this render already has it.
+    pub(crate) fn register(&mut self, unit: &str, list: ListId, slot: u32) -> bool {
+        let cached = self.units.get_mut(unit).expect("an evaluated unit is cached");
+        if cached.list == list || self.present.contains(&cached.list) {
             return false;
         }
-        owner.render = self.render;
-        if !Arc::ptr_eq(&owner.snippet, snippet) {
-            let earlier = std::mem::replace(&mut owner.snippet, Arc::clone(snippet));
-            if earlier != *snippet {
-                self.lost_units.insert(earlier);
-            }
-        }
+        self.incomplete.insert(std::mem::replace(&mut cached.list, list));
+        cached.slot = slot;
         true
     }
 
-    /// Returns the unit's cached output if its item and all of its reads are unchanged.
-    pub(crate) fn recall(&mut self, unit: &Arc<str>, item: u64, snapshot: &Snapshot) -> Option<Arc<UnitOutput>> {
-        let cached = self.units.get(unit)?;
-        if cached.item == item && unchanged(self.changes.as_ref(), &cached.reads, snapshot) {
-            self.hits += 1;
-            return Some(Arc::clone(&cached.output));
+    /// Takes a unit out of its list. It stays cached until the render ends, because a list may get it again.
+    pub(crate) fn release(&mut self, unit: &Arc<str>) {
+        if let Some(cached) = self.units.get_mut(unit) {
+            cached.list = NO_LIST;
+            self.released.push(Arc::clone(unit));
         }
-        None
     }
 
-    /// Caches a new output. Parts that equal the previous output keep their pointers.
-    pub(crate) fn remember(&mut self, unit: &Arc<str>, item: u64, evaluation: Evaluation) -> Arc<UnitOutput> {
-        let Evaluation { output, reads, values, depends_on_quarantine } = evaluation;
+    /// Removes the emissions of a unit that is in no list.
+    pub(crate) fn withdraw_if_released(&mut self, unit: &str) {
+        if self.slot(unit, NO_LIST).is_some() {
+            self.values.remove(unit);
+        }
+    }
+
+    pub(crate) fn slot(&self, unit: &str, list: ListId) -> Option<u32> {
+        self.units.get(unit).filter(|cached| cached.list == list).map(|cached| cached.slot)
+    }
+
+    /// Returns the cached version of a unit, which may be outdated.
+    pub(crate) fn visit(&mut self, unit: &str) -> Option<Arc<Unit>> {
+        self.visited += 1;
+        self.units.get(unit).map(|cached| Arc::clone(&cached.unit))
+    }
+
+    /// Returns true if every read would have the same result in `snapshot`.
+    pub(crate) fn is_unchanged(&self, reads: &[(Read, Stamp)], snapshot: &Snapshot) -> bool {
+        let unaffected = |read: &Read| self.changes.as_ref().is_some_and(|changes| !changes.may_affect(read));
+        reads.iter().all(|(read, stamp)| unaffected(read) || snapshot.stamp(read) == *stamp)
+    }
+
+    /// Caches a rendered unit.
+    pub(crate) fn remember(&mut self, unit: Unit) -> Arc<Unit> {
         self.misses += 1;
-        let output = match self.units.get(unit) {
-            Some(earlier) => Arc::new(output.share_with(&earlier.output)),
-            None => Arc::new(output),
-        };
-        self.units.insert(
-            Arc::clone(unit),
-            CachedUnit { item, depends_on_quarantine, reads: reads.into(), values, output: Arc::clone(&output) },
-        );
-        output
+        let unit = Arc::new(unit);
+        let new = || CachedUnit { unit: Arc::clone(&unit), list: NO_LIST, slot: 0 };
+        self.units.entry(Arc::clone(unit.key())).or_insert_with(new).unit = Arc::clone(&unit);
+        unit
     }
 
     /// Selects the objects of a resource whose value at `path` is one of `wanted`.
@@ -289,116 +278,29 @@ impl Memo {
         Ok(selection)
     }
 
-    /// Returns the reads of `unit`, which are empty if it is not cached.
-    pub(crate) fn reads(&self, unit: &str) -> UnitReads {
-        self.units.get(unit).map(|unit| Arc::clone(&unit.reads)).unwrap_or_default()
-    }
-
-    /// Returns the use of collections by `unit`, if it is cached and uses any.
-    pub(crate) fn unit_values(&self, unit: &str) -> Option<UnitValues> {
-        if self.values.is_unused() { None } else { self.units.get(unit)?.values.clone() }
-    }
-
-    /// Reduces a collection to what the registered units and `top_level` emit.
+    /// Reduces a collection to what the units of this render and `top_level` emit.
     pub(crate) fn settle<'a>(&mut self, collection: usize, top_level: impl Iterator<Item = &'a Emission> + Clone) {
-        let Self { values, owners, replayed, render, .. } = self;
-        values.settle(collection, top_level, |handle| {
-            let owner = &owners.list[handle.slot as usize];
-            owner.render == *render || replayed.contains(&owner.snippet)
+        let Self { values, units, present, visited, .. } = self;
+        values.settle(collection, top_level, |unit| {
+            *visited += 1;
+            units.get(unit).is_some_and(|cached| present.contains(&cached.list))
         });
     }
 
-    /// Returns a result from [`Self::replayable`] that could not be replayed after all.
-    pub(crate) fn put_back(&mut self, snippet: &Arc<str>, result: SnippetResult) {
-        self.snippet_results.insert(Arc::clone(snippet), result);
+    pub(crate) fn take_snippet(&mut self, snippet: &str) -> Option<Box<SnippetResult>> {
+        self.snippet_results.remove(snippet)
     }
 
-    /// Takes a snippet's previous result if the snippet does not need to run again. Also returns the indexes of the
-    /// units whose reads may have changed.
-    pub(crate) fn replayable(&mut self, snippet: &str, snapshot: &Snapshot) -> Option<(SnippetResult, Vec<usize>)> {
-        let changes = self.changes.as_ref().filter(|_| self.same_quarantine)?;
-        let snippet_results = self.snippet_results.get(snippet)?;
-        if snippet_results.render == self.render || self.lost_units.contains(snippet) {
-            return None;
-        }
-        if !unchanged(Some(changes), &snippet_results.reads, snapshot) {
-            return None;
-        }
-        let snippet_results = self.snippet_results.remove(snippet)?;
-        let touched = snippet_results.readers.affected(changes);
-        Some((snippet_results, touched))
+    /// Returns true if the objects that a snippet has read outside of its units are unchanged.
+    pub(crate) fn is_replayable(&self, snippet: &SnippetResult, snapshot: &Snapshot) -> bool {
+        self.changes.is_some()
+            && self.same_quarantine
+            && snippet.render != self.render
+            && snippet.reads.as_ref().is_some_and(|reads| self.is_unchanged(reads, snapshot))
     }
 
-    /// Caches a snippet's result. `reused` means that the snippet did not run.
-    pub(crate) fn store_snippet(&mut self, snippet: &Arc<str>, mut snippet_results: SnippetResult, reused: bool) {
-        snippet_results.render = self.render;
-        if reused {
-            self.hits += (snippet_results.units.len() as u64).saturating_sub(snippet_results.reevaluated);
-            self.replayed.insert(Arc::clone(snippet));
-        }
-        self.snippet_results.insert(Arc::clone(snippet), snippet_results);
+    pub(crate) fn store_snippet(&mut self, name: &Arc<str>, mut snippet: Box<SnippetResult>) {
+        snippet.render = self.render;
+        self.snippet_results.insert(Arc::clone(name), snippet);
     }
-
-    /// Takes a snippet's previous result, so that its units can be reused while it runs again.
-    pub(crate) fn earlier(&mut self, snippet: &str) -> Option<PreviousResult> {
-        let snippet_results = self.snippet_results.remove(snippet)?;
-        let touched = self.changes.as_ref().map(|changes| snippet_results.readers.affected(changes));
-        let unchanged = touched.filter(|_| self.same_quarantine);
-        Some(PreviousResult::new(snippet_results, unchanged))
-    }
-
-    /// Counts a reused unit.
-    pub(crate) fn count_hit(&mut self) {
-        self.hits += 1;
-    }
-}
-
-// === impl Owners ===
-
-impl Owners {
-    fn of(&self, unit: &str) -> Option<OwnerHandle> {
-        let slot = *self.slots.get(unit)?;
-        Some(OwnerHandle { slot, id: self.list[slot as usize].id })
-    }
-
-    fn is_valid(&self, owner_handle: OwnerHandle) -> bool {
-        self.list.get(owner_handle.slot as usize).is_some_and(|owner| owner.id == owner_handle.id)
-    }
-
-    fn add(&mut self, unit: &Arc<str>, owner: Owner) -> OwnerHandle {
-        self.last_id += 1;
-        let owner = Owner { id: self.last_id, ..owner };
-        let owner_handle = |slot| OwnerHandle { slot, id: self.last_id };
-        let slot = match self.free.pop() {
-            Some(slot) => {
-                self.list[slot as usize] = owner;
-                slot
-            }
-            None => {
-                self.list.push(owner);
-                number(self.list.len() - 1)
-            }
-        };
-        self.slots.insert(Arc::clone(unit), slot);
-        owner_handle(slot)
-    }
-
-    fn retain(&mut self, stays: impl Fn(&Owner) -> bool) {
-        let Self { slots, list, free, .. } = self;
-        slots.retain(|_, slot| {
-            let owner = &mut list[*slot as usize];
-            let stays = stays(owner);
-            if !stays {
-                owner.id = FREE;
-                free.push(*slot);
-            }
-            stays
-        });
-    }
-}
-
-/// Returns true if every read would have the same result in `snapshot`.
-fn unchanged(changes: Option<&Changes>, reads: &[(Read, Stamp)], snapshot: &Snapshot) -> bool {
-    let unaffected = |read: &Read| changes.is_some_and(|changes| !changes.may_affect(read));
-    reads.iter().all(|(read, stamp)| unaffected(read) || snapshot.stamp(read) == *stamp)
 }

@@ -11,7 +11,7 @@ use haptic_model::{
 use minijinja::Value;
 
 use crate::{
-    bind::BindLine, certificates::KeyAlgorithm, declare::Declared, failure::Cause, map_entry::MapClaim,
+    bind::BindLine, certificates::KeyAlgorithm, declare::Declared, failure::Cause, map_entry::MapClaim, strings,
     values::Emission,
 };
 
@@ -228,7 +228,7 @@ impl Precedence {
             .get_attr("metadata")
             .and_then(|metadata| metadata.get_attr("creationTimestamp"))
             .ok()
-            .and_then(|value| value.to_str());
+            .and_then(|value| value.as_str().map(strings::shared));
         Self {
             without_time: created.is_none(),
             created: created.unwrap_or_default(),
@@ -250,8 +250,17 @@ impl UnitOutput {
             items.shrink_to_fit();
             items
         }
+        static NO_CLAIMS: LazyLock<Arc<Claims>> = LazyLock::new(Arc::default);
+        static NO_FINDINGS: LazyLock<Arc<Vec<Finding>>> = LazyLock::new(Arc::default);
+        let claims = Claims {
+            maps: shrunk(records.maps),
+            map_entries: shrunk(records.map_entries),
+            crt_lists: shrunk(records.crt_lists),
+            crt_list_entries: shrunk(records.crt_list_entries),
+            files: shrunk(records.files),
+        };
         Self {
-            text: text.into(),
+            text: if text.trim().is_empty() { strings::shared(&text) } else { text.into() },
             origin,
             precedence,
             profiles: shared(records.profiles),
@@ -259,17 +268,21 @@ impl UnitOutput {
             binds: shared(records.binds),
             emissions: shared(records.emissions),
             fallback: shared(records.fallback),
-            claims: Arc::new(Claims {
-                maps: shrunk(records.maps),
-                map_entries: shrunk(records.map_entries),
-                crt_lists: shrunk(records.crt_lists),
-                crt_list_entries: shrunk(records.crt_list_entries),
-                files: shrunk(records.files),
-            }),
-            findings: Arc::new(records.findings),
+            claims: if claims == **NO_CLAIMS { Arc::clone(&NO_CLAIMS) } else { Arc::new(claims) },
+            findings: if records.findings.is_empty() { Arc::clone(&NO_FINDINGS) } else { Arc::new(records.findings) },
             declared: records.declared.shared(),
             failed: false,
         }
+    }
+
+    /// Returns true if the text is more than whitespace.
+    pub(crate) fn prints(&self) -> bool {
+        !self.text.trim().is_empty()
+    }
+
+    /// Returns true if both versions of a unit print the same.
+    pub(crate) fn prints_like(&self, other: &Self) -> bool {
+        self.text == other.text || !(self.prints() || other.prints())
     }
 
     /// Creates an empty output with a single finding, and those of the `declared` statuses that apply to a failure.
@@ -330,6 +343,7 @@ impl UnitOutput {
                 *new = Arc::clone(old);
             }
         }
+        keep(&mut self.origin, &earlier.origin);
         keep(&mut self.text, &earlier.text);
         keep(&mut self.profiles, &earlier.profiles);
         keep(&mut self.binds, &earlier.binds);

@@ -1,15 +1,15 @@
 //! `resources.<name>.list()`, `.select(path, values)`, `.fetch(key…)`, `.get_single(key…)`: tracked reads of the snapshot.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use haptic_model::{FindingCode, MinorVersion};
-use haptic_store::{Presence, Read, ReadError, Selection};
+use haptic_store::{Objects, Presence, Read, ReadError};
 use minijinja::{
     Error, ErrorKind, State, Value,
     value::{Enumerator, Kwargs, Object, ObjectExt as _, ObjectRepr, from_args},
 };
 
-use crate::{failure::Cause, session::with};
+use crate::{failure::Cause, session::with, strings};
 
 /// The global `resources`.
 #[derive(Debug)]
@@ -24,9 +24,12 @@ struct Resource {
     name: Arc<str>,
 }
 
-/// The result of `select`. It has its own type, so that `render_each` can recognize it and take a fast path.
+/// The result of `list` and `select`. It has its own type, so that `render_each` can recognize it and take a fast path.
 #[derive(Debug)]
-pub(crate) struct Selected(pub(crate) Selection);
+pub(crate) struct Selected {
+    pub(crate) objects: Objects,
+    by_index: OnceLock<Vec<Value>>,
+}
 
 /// Returns true for `resources` and `resources.NAME`, which look like maps but cannot be listed.
 pub(crate) fn is_handle(value: &Value) -> bool {
@@ -46,7 +49,7 @@ impl Object for Resources {
     }
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let name = key.to_str()?;
+        let name = strings::shared(key.as_str()?);
         let known = with(|session| session.inputs.snapshot.arity(&name).is_some()).unwrap_or(false);
         known.then(|| Value::from_object(Resource { name }))
     }
@@ -67,7 +70,7 @@ impl Object for Resource {
                     return Err(Cause::usage(format!("`resources.{resource}.list()` takes no argument")).into());
                 }
                 let snapshot = with(|session| session.read(Read::List { resource: Arc::clone(&resource) }))?;
-                snapshot.list(&resource).map(|objects| values(&objects)).map_err(|error| system(&error))
+                snapshot.objects(&resource).map(Selected::value).map_err(|error| system(&error))
             }
             // Equivalent to `list() | selectattr(path, "in", values)`, but avoids an engine value per path segment.
             "select" => {
@@ -90,7 +93,7 @@ impl Object for Resource {
                     let snapshot = session.read(Read::List { resource: Arc::clone(&resource) });
                     session.memo.select(&snapshot, &resource, &path, &wanted, &presence)
                 })?;
-                selection.map(|selection| Value::from_object(Selected(selection))).map_err(|error| system(&error))
+                selection.map(|selection| Selected::value(selection.objects().clone())).map_err(|error| system(&error))
             }
             "fetch" | "get_single" => {
                 let keys = keys(&resource, method, args)?;
@@ -110,21 +113,32 @@ impl Object for Resource {
 
 // === impl Selected ===
 
+impl Selected {
+    fn value(objects: Objects) -> Value {
+        Value::from_object(Self { objects, by_index: OnceLock::new() })
+    }
+
+    fn values(&self) -> impl Iterator<Item = Value> {
+        self.objects.iter().map(haptic_store::Object::as_value)
+    }
+}
+
 impl Object for Selected {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
         ObjectRepr::Seq
     }
 
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        self.0.objects().nth(key.as_usize()?).map(haptic_store::Object::as_value)
+        let index = key.as_usize()?;
+        self.by_index.get_or_init(|| self.values().collect()).get(index).cloned()
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.mapped_enumerator(|this| Box::new(this.0.objects().map(haptic_store::Object::as_value)))
+        self.mapped_enumerator(|this| Box::new(this.values()))
     }
 
     fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        Some(self.0.len())
+        Some(self.objects.len())
     }
 }
 
@@ -154,13 +168,16 @@ fn presence(options: &Kwargs) -> Result<Vec<Presence>, Error> {
 fn keys(resource: &str, method: &str, args: &[Value]) -> Result<Box<[Arc<str>]>, Error> {
     args.iter()
         .map(|arg| {
-            arg.to_str().or_else(|| arg.as_i64().map(|number| number.to_string().into())).ok_or_else(|| {
-                Cause::data(
-                    FindingCode::InvalidValue,
-                    format!("a key in `resources.{resource}.{method}(…)` must be a string, not {}", arg.kind()),
-                )
-                .into()
-            })
+            arg.as_str()
+                .map(strings::shared)
+                .or_else(|| arg.as_i64().map(|number| number.to_string().into()))
+                .ok_or_else(|| {
+                    Cause::data(
+                        FindingCode::InvalidValue,
+                        format!("a key in `resources.{resource}.{method}(…)` must be a string, not {}", arg.kind()),
+                    )
+                    .into()
+                })
         })
         .collect()
 }

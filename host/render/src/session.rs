@@ -1,14 +1,13 @@
 //! The state of one render. Template functions reach it through a thread-local, because an engine state lives for only
 //! one template and macros cannot see context that they do not name. A render never leaves its thread.
 
-use std::{cell::RefCell, sync::Arc};
+use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 
 use haptic_model::{
-    FilePath, Finding, FindingCode, ObjectRef,
+    FilePath, Finding, FindingCode, ObjectRef, SharedList,
     ports::{FilterCall, FilterError, FilterSession, PluginFailureKind},
 };
 use haptic_store::{Read, Snapshot, Stamp};
-use imbl::Vector;
 use minijinja::{Error, Value};
 
 use crate::{
@@ -17,9 +16,8 @@ use crate::{
     compile::{Compiled, FileSource, Names},
     failure::{self, Cause, Fault},
     filter_cache::FilterCache,
-    readers::number,
     records::{MapDeclaration, Records, UnitOutput},
-    snippet::{PreviousResult, SnippetUnit},
+    unit_list::UnitList,
     values::ValueUse,
 };
 
@@ -33,11 +31,8 @@ pub(crate) struct Session {
     pub(crate) raw_text: RawText,
     pub(crate) unit_failure: UnitFailure,
     pub(crate) names: Arc<Names>,
-    /// The units in the order in which they were emitted, excluding those of the running snippet. The markers in the
-    /// text refer to these indexes.
-    pub(crate) units: Vector<Arc<UnitOutput>>,
-    /// The number of units emitted so far.
-    pub(crate) unit_count: usize,
+    /// The units in the order in which they were emitted. The markers in the text refer to these indexes.
+    pub(crate) units: SharedList<Arc<UnitOutput>>,
     filters: Box<dyn FilterSession>,
     pub(crate) filter_cache: FilterCache,
     /// The frame stack. The bottom frame is for the templates outside of units, and the top one for the running unit.
@@ -52,14 +47,11 @@ pub(crate) struct Frame {
     pub(crate) values: ValueUse,
     pub(crate) object: Option<ObjectRef>,
     pub(crate) is_unit: bool,
-    /// The running hook snippet, if this is a snippet's frame.
-    pub(crate) snippet: Option<Arc<str>>,
-    /// The units that the snippet has emitted so far.
-    pub(crate) emitted: Vec<SnippetUnit>,
-    /// The position and output of each unit that was not reused from the last render.
-    pub(crate) fresh: Vec<(u32, Arc<UnitOutput>)>,
-    /// The units that the snippet emitted in the last render.
-    pub(crate) earlier: Option<PreviousResult>,
+    pub(crate) is_snippet: bool,
+    /// The lists of units that `render_each` has emitted so far.
+    pub(crate) lists: Vec<UnitList>,
+    /// The lists of the last render that no call has taken yet.
+    pub(crate) earlier: VecDeque<UnitList>,
     pub(crate) backend: Option<OpenBackend>,
     /// The number of enclosing `try_part` blocks.
     pub(crate) open_parts: usize,
@@ -88,7 +80,7 @@ pub(crate) struct SessionOutput {
     pub(crate) files: Vec<(FileSource, String)>,
     /// The records declared outside of units.
     pub(crate) records: Records,
-    pub(crate) units: Vector<Arc<UnitOutput>>,
+    pub(crate) units: SharedList<Arc<UnitOutput>>,
 }
 
 /// Renders the main template and every file template, and again if `emitted_anywhere` gave a wrong answer.
@@ -113,17 +105,17 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
     let mut taken = std::mem::take(memo);
     taken.begin(compiled.id, inputs);
     let records = Records { emissions: taken.values.assumed.clone(), ..Records::default() };
+    let earlier = std::mem::take(&mut taken.top_level_lists).into();
     let session = Session {
         inputs: inputs.clone(),
         memo: taken,
         raw_text: compiled.raw_text,
         unit_failure: compiled.unit_failure,
         names: Arc::clone(&compiled.names),
-        units: Vector::new(),
-        unit_count: 0,
+        units: SharedList::new(),
         filters: compiled.filters.session(),
         filter_cache: FilterCache::default(),
-        frames: vec![Frame { records, ..Frame::default() }],
+        frames: vec![Frame { records, earlier, ..Frame::default() }],
     };
     CURRENT.with_borrow_mut(|current| *current = Some(session));
     let rendered = render_templates(compiled);
@@ -134,7 +126,8 @@ fn run_once(compiled: &Compiled, inputs: &Inputs, memo: &mut Memo) -> Result<Ses
     for id in memo.values.ids() {
         memo.settle(id, bottom.records.emissions.iter());
     }
-    memo.end(inputs);
+    memo.top_level_lists = bottom.lists;
+    memo.end(inputs, session.units.len());
     Ok(SessionOutput { core, files, records: bottom.records, units: session.units })
 }
 
@@ -200,7 +193,7 @@ impl Session {
     pub(crate) fn read(&mut self, read: Read) -> Arc<Snapshot> {
         let snapshot = Arc::clone(&self.inputs.snapshot);
         let frame = self.frame();
-        if frame.is_unit || frame.snippet.is_some() {
+        if frame.is_unit || frame.is_snippet {
             let limit = if frame.is_unit { usize::MAX } else { MAX_SNIPPET_READS };
             frame.reads.add(read, &snapshot, limit);
         }
@@ -260,15 +253,8 @@ impl Frame {
         Self { object, is_unit: true, ..Self::default() }
     }
 
-    pub(crate) fn of_snippet(snippet: &Arc<str>, earlier: Option<PreviousResult>) -> Self {
-        let emitted = Vec::with_capacity(earlier.as_ref().map_or(0, PreviousResult::expected_units));
-        Self { snippet: Some(Arc::clone(snippet)), earlier, emitted, ..Self::default() }
-    }
-
-    /// Adds a unit that was not reused.
-    pub(crate) fn push_unit(&mut self, unit: SnippetUnit, output: Arc<UnitOutput>) {
-        self.fresh.push((number(self.emitted.len()), output));
-        self.emitted.push(unit);
+    pub(crate) fn of_snippet(earlier: Vec<UnitList>) -> Self {
+        Self { is_snippet: true, earlier: earlier.into(), ..Self::default() }
     }
 }
 

@@ -1,5 +1,4 @@
-//! `render_each`, which renders one isolated unit per item. A failing unit is skipped and reported without affecting
-//! the others.
+//! Renders one isolated unit. A failing unit is skipped and reported without affecting the others.
 
 use std::sync::Arc;
 
@@ -15,11 +14,9 @@ use crate::{
     failure::{self, Cause},
     history::GoodUnit,
     records::{Precedence, UnitOutput},
-    resources::Selected,
-    session::{self, Frame, safe, with},
-    sink::{self, MARK},
-    snippet::{ItemRef, SharedItem, SnippetUnit},
-    values::{CollectedKeys, Key, UnitValues, ValueUse},
+    session::{self, Frame, with},
+    sink, strings,
+    values::{AccessId, Key, UnitValues, ValueUse},
 };
 
 /// The root context of a unit. It holds only `item`, because everything else is a global.
@@ -41,9 +38,12 @@ pub(crate) struct UnitInput {
 }
 
 /// The output of a unit, with the inputs that it depends on.
-pub(crate) struct Evaluation {
-    pub(crate) output: UnitOutput,
-    pub(crate) reads: Vec<(Read, Stamp)>,
+pub(crate) struct Unit {
+    pub(crate) output: Arc<UnitOutput>,
+    pub(crate) item: Value,
+    pub(crate) fingerprint: u64,
+    /// The reads, each with the stamp of its result.
+    pub(crate) reads: Box<[(Read, Stamp)]>,
     pub(crate) values: Option<UnitValues>,
     pub(crate) depends_on_quarantine: bool,
 }
@@ -57,113 +57,22 @@ struct Attempts<'a> {
     depends_on_quarantine: bool,
 }
 
-/// Renders `snippet` once for each of `items`, with the item as `item`.
-pub(crate) fn render_each(state: &mut State, snippet: &str, items: &Value) -> Result<Value, Error> {
-    if with(|session| session.in_unit() || session.frame().open_parts > 0)? {
-        return Err(Cause::usage("`render_each` may not be used inside a unit or a `try_part`").into());
-    }
-    let snippet: Arc<str> = snippet.into();
-    let mut text = String::new();
-    if let Some(Selected(selection)) = items.downcast_object_ref() {
-        for object in selection.objects() {
-            if !reuse(&snippet, ItemRef::Object(object), &mut text)? {
-                emit_unit(state, &snippet, object.as_value(), &mut text)?;
-            }
-        }
-        return Ok(safe(text));
-    }
-    if let Some(collected) = items.downcast_object_ref::<CollectedKeys>() {
-        for key in collected.keys() {
-            if !reuse(&snippet, ItemRef::Key(key), &mut text)? {
-                emit_unit(state, &snippet, Value::from_dyn_object(Arc::clone(key)), &mut text)?;
-            }
-        }
-        return Ok(safe(text));
-    }
-    for item in items.try_iter()? {
-        let reused = SharedItem::of(&item).map_or(Ok(false), |item| reuse(&snippet, item.borrowed(), &mut text))?;
-        if !reused {
-            emit_unit(state, &snippet, item, &mut text)?;
-        }
-    }
-    Ok(safe(text))
-}
-
-/// Emits the previous render's unit for this item if it is still valid. Returns false otherwise.
-fn reuse(snippet: &Arc<str>, item: ItemRef<'_>, text: &mut String) -> Result<bool, Error> {
-    session::try_with(|session| {
-        let found = session.frame().earlier.as_mut().and_then(|earlier| earlier.find(snippet, item));
-        let Some((found, access)) = found else { return Ok(false) };
-        if access.is_some_and(|access| !session.values_allow_reuse(access)) {
-            return Ok(false);
-        }
-        let Frame { earlier, emitted, .. } = session.frame();
-        let taken = earlier.as_mut().and_then(|earlier| earlier.take(found, emitted.len()));
-        let Some((mut unit, printed)) = taken else { return Ok(false) };
-        let outer = session.frame().snippet.clone().unwrap_or_default();
-        unit.owner_handle = session
-            .memo
-            .register_by_handle(unit.owner_handle, &unit.input, &outer)
-            .ok_or_else(|| duplicate_unit(&unit.input))?;
-        session.memo.count_hit();
-        if let Some(access) = access {
-            session.count_values(access);
-        }
-        if let Some(output) = printed {
-            text.push_str(&marked(session.unit_count, &output.text));
-        }
-        session.unit_count += 1;
-        session.frame().emitted.push(unit);
-        Ok(true)
-    })
-}
-
-/// Emits the unit for an item, from the memo or by rendering it.
-fn emit_unit(state: &mut State, snippet: &Arc<str>, item: Value, text: &mut String) -> Result<(), Error> {
-    let shared = SharedItem::of(&item);
-    let input = Arc::new(UnitInput::new(snippet, item)?);
-    // The unit is registered afterwards, so that it cannot read what its previous version emitted.
-    let output = evaluate(state, &input)?;
-    session::try_with(|session| {
-        let outer = session.frame().snippet.clone().unwrap_or_default();
-        let owner_handle = session.memo.register(&input.key, &outer).ok_or_else(|| duplicate_unit(&input))?;
-        let values = session.memo.unit_values(&input.key);
-        session.add_values(&output, values.as_ref(), owner_handle)?;
-        let prints = !output.text.trim().is_empty();
-        if prints {
-            text.push_str(&marked(session.unit_count, &output.text));
-        }
-        session.unit_count += 1;
-        if session.frame().snippet.is_none() {
-            session.units.push_back(output);
-            return Ok(());
-        }
-        let (reads, snippet) = (session.memo.reads(&input.key), Arc::clone(snippet));
-        let unit = SnippetUnit { input, snippet, item: shared, reads, values, owner_handle, prints };
-        session.frame().push_unit(unit, output);
-        Ok(())
-    })
-}
-
-fn marked(index: usize, text: &str) -> String {
-    format!("{MARK}{index}{MARK}{text}{MARK}{MARK}")
-}
-
-fn duplicate_unit(input: &UnitInput) -> Cause {
-    Cause::usage(format!("`render_each` was given `{}` twice", input.key))
-        .hint("pass each object only once, for example from a single list")
-}
-
-/// Returns a unit's output, from the memo or by rendering it.
-pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<UnitOutput>, Error> {
-    let (recalled, on_failure) = with(|session| {
-        let snapshot = Arc::clone(&session.inputs.snapshot);
-        let allowed = session.values_allow_recall(&input.key);
-        let recalled = allowed.then(|| session.memo.recall(&input.key, input.fingerprint, &snapshot));
-        (recalled.flatten(), session.unit_failure)
+/// Returns a unit from the memo, or renders it.
+pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>, Error> {
+    let (cached, is_valid, on_failure) = with(|session| {
+        let cached = session.memo.visit(&input.key);
+        let is_valid = cached.as_ref().is_some_and(|unit| {
+            session.values_allow_recall(unit)
+                && unit.fingerprint == input.fingerprint
+                && session.memo.is_unchanged(&unit.reads, &session.inputs.snapshot)
+        });
+        (cached, is_valid, session.unit_failure)
     })?;
-    if let Some(output) = recalled {
-        return Ok(output);
+    if let Some(unit) = cached.as_ref().filter(|_| is_valid) {
+        return Ok(Arc::clone(unit));
+    }
+    if let Some(object) = &input.object {
+        [&object.namespace, &object.name].into_iter().for_each(strings::offer);
     }
     let mut attempts = Attempts { input, values: ValueUse::default(), reads: Vec::new(), depends_on_quarantine: false };
     let output = match attempts.render(state, &input.item, input.fingerprint)? {
@@ -174,9 +83,23 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<UnitO
     let Attempts { reads, values, depends_on_quarantine, .. } = attempts;
     with(|session| {
         let values = values.into_unit(&output, &mut session.memo.values);
-        let evaluation = Evaluation { output, reads, values, depends_on_quarantine };
-        session.memo.remember(&input.key, input.fingerprint, evaluation)
+        // Parts that equal the previous output keep their pointers.
+        let output = Arc::new(if let Some(earlier) = &cached { output.share_with(&earlier.output) } else { output });
+        let (item, fingerprint) = (input.item.clone(), input.fingerprint);
+        session.memo.remember(Unit { output, item, fingerprint, reads: reads.into(), values, depends_on_quarantine })
     })
+}
+
+// === impl Unit ===
+
+impl Unit {
+    pub(crate) fn key(&self) -> &Arc<str> {
+        self.output.origin.unit.as_ref().expect("the origin of a unit has its key")
+    }
+
+    pub(crate) fn access(&self) -> Option<AccessId> {
+        self.values.as_ref().map(UnitValues::access)
+    }
 }
 
 // === impl Attempts ===
@@ -287,7 +210,7 @@ impl Attempts<'_> {
 // === impl UnitInput ===
 
 impl UnitInput {
-    fn new(snippet: &Arc<str>, item: Value) -> Result<Self, Error> {
+    pub(crate) fn new(snippet: &Arc<str>, item: Value) -> Result<Self, Error> {
         let snippet = Arc::clone(snippet);
         if let Some(object) = Object::from_value(&item) {
             let reference = object.reference();

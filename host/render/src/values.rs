@@ -20,7 +20,7 @@ use minijinja::{
 };
 
 pub(crate) use anywhere::emitted_anywhere;
-pub(crate) use collections::{Collections, Emission};
+pub(crate) use collections::{AccessId, Collections, Emission};
 pub(crate) use key::{Key, Part, sort_key};
 pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};
 pub(crate) use views::CollectedKeys;
@@ -30,6 +30,7 @@ use crate::{
     session::{safe, try_with},
 };
 use data::Data;
+use key::Prefix;
 use tracking::View;
 use views::Collected;
 
@@ -45,6 +46,7 @@ pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error>
         if session.memo.values.is_sealed(id) || session.frame().values.has_read(id) {
             return Err(emitted_after_read(&collection));
         }
+        let collection = Arc::clone(&session.memo.values.get(id).name);
         let frame = session.frame();
         frame.values.write(id, tentative);
         frame.records.emissions.push(Emission { collection, key: Arc::new(Key(key)), data });
@@ -64,7 +66,7 @@ pub(crate) fn collected_keys(collection: Arc<str>, prefix: Rest<Value>) -> Resul
 }
 
 fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
-    let prefix = key::parts(prefix)?;
+    let prefix = Key(key::parts(prefix)?);
     try_with(|session| {
         let id = session.memo.values.id(name);
         if session.frame().values.is_tentative(id) {
@@ -73,12 +75,12 @@ fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
         }
         session.open_for_reading(id)?;
         let collection = session.memo.values.get(id);
+        let read = ValueRead { collection: id, view, prefix: Prefix::of(&prefix.0) };
+        let (version, length) = (collection.version(&read), collection.length(&read));
         let value = match view {
-            View::Values => Value::from_object(Collected::new(collection, &prefix)),
-            View::Keys => Value::from_object(CollectedKeys::new(collection, &prefix)),
+            View::Values => Value::from_object(Collected::new(collection, prefix, length)),
+            View::Keys => Value::from_object(CollectedKeys::new(collection, prefix, length)),
         };
-        let read = ValueRead { collection: id, view, prefix };
-        let version = collection.version(&read);
         session.frame().values.read(read, version);
         Ok(value)
     })

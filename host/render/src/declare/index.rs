@@ -6,9 +6,9 @@ use std::{
 };
 
 use haptic_model::{
-    Declarations, DeclaredObject, DeclaredStatus, Finding, FindingCode, ObjectKey, ObjectRef, StatusPhase,
+    Declarations, DeclaredObject, DeclaredStatus, Finding, FindingCode, ObjectKey, ObjectRef, SharedList, StatusPhase,
 };
-use imbl::{OrdMap, OrdSet, Vector};
+use imbl::{OrdMap, OrdSet};
 
 use super::{Declared, status::with_default_message};
 use crate::{
@@ -28,7 +28,7 @@ type Claimants = OrdMap<ObjectKey, OrdSet<Arc<str>>>;
 #[derive(Clone, Default)]
 pub(crate) struct DeclarationIndex {
     /// The units that the index describes.
-    units: Vector<Arc<UnitOutput>>,
+    units: SharedList<Arc<UnitOutput>>,
     by_unit: OrdMap<Arc<str>, Claimant>,
     status_claimants: Claimants,
     object_claimants: Claimants,

@@ -7,7 +7,7 @@ use std::{
 
 use imbl::OrdMap;
 
-use super::{Emission, Key, Part, ValueRead, data::Data, tracking::View};
+use super::{Emission, Key, ValueRead, data::Data, key::Prefix, tracking::View};
 use crate::records::Precedence;
 
 /// The index of a collection in [`super::Collections`].
@@ -35,7 +35,7 @@ pub(super) struct Collection {
     edited_keys: BTreeMap<Arc<Key>, isize>,
     /// The emissions from outside of units.
     top_level: Vec<Emission>,
-    summaries: HashMap<Box<[Part]>, Summary>,
+    summaries: HashMap<Prefix, Summary, foldhash::fast::RandomState>,
     last_version: u64,
 }
 
@@ -88,16 +88,16 @@ impl Collection {
     }
 
     pub(super) fn version(&self, read: &ValueRead) -> u64 {
-        self.extent(read.view, &read.prefix).version
+        self.extent(read).version
     }
 
-    pub(super) fn length(&self, view: View, prefix: &[Part]) -> usize {
-        self.extent(view, prefix).length
+    pub(super) fn length(&self, read: &ValueRead) -> usize {
+        self.extent(read).length
     }
 
-    fn extent(&self, view: View, prefix: &[Part]) -> Extent {
-        let summary = self.summaries.get(prefix).copied().unwrap_or_default();
-        match view {
+    fn extent(&self, read: &ValueRead) -> Extent {
+        let summary = self.summaries.get(&read.prefix).copied().unwrap_or_default();
+        match read.view {
             View::Values => summary.values,
             View::Keys => summary.keys,
         }
@@ -158,11 +158,11 @@ impl Collection {
 
     /// Updates the summary of every prefix of a key whose values changed.
     fn summarize(&mut self, id: CollectionId, key: &Key, value_growth: isize, key_growth: isize) {
-        for prefix in (0..=key.0.len()).map(|length| &key.0[..length]) {
-            let summary = self.summaries.entry(prefix.into()).or_default();
+        for prefix in (0..=key.0.len()).map(|length| Prefix::of(&key.0[..length])) {
+            let summary = self.summaries.entry(prefix).or_default();
             let mut update = |extent: &mut Extent, view, growth| {
                 if extent.version != self.last_version {
-                    self.changed.push(ValueRead { collection: id, view, prefix: prefix.into() });
+                    self.changed.push(ValueRead { collection: id, view, prefix });
                 }
                 *extent = Extent { length: extent.length.saturating_add_signed(growth), version: self.last_version };
             };
@@ -171,7 +171,7 @@ impl Collection {
                 update(&mut summary.keys, View::Keys, key_growth);
             }
             if summary.values.length == 0 {
-                self.summaries.remove(prefix);
+                self.summaries.remove(&prefix);
             }
         }
     }

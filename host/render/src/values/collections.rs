@@ -1,13 +1,16 @@
 //! All collections of a memo, and the units that write to them.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use super::{
-    Key,
+    Key, ValueRead,
     collection::{Collection, CollectionId, Emitter, Phase},
     data::Data,
 };
-use crate::{memo::OwnerHandle, records::UnitOutput};
+use crate::unit::Unit;
 
 /// The number of unused collections above which the memo starts over. Only names that are built from data add up.
 const MAX_UNUSED: usize = 1024;
@@ -20,7 +23,7 @@ pub(crate) struct Collections {
     accesses: Vec<Arc<Access>>,
     /// The units whose emissions are in the collections, by key.
     writers: HashMap<Arc<str>, Writer>,
-    /// Set while units of a cached snippet are evaluated without running the snippet.
+    /// Set while only the changed units of a cached snippet or list are evaluated.
     pub(super) replay: Option<Replay>,
     /// The emissions with which the next render starts, for `emitted_anywhere`.
     pub(crate) assumed: Vec<Emission>,
@@ -43,12 +46,13 @@ pub(super) struct Access {
 }
 
 /// The index of an [`Access`].
-pub(super) type AccessId = usize;
+pub(crate) type AccessId = usize;
 
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Replay {
-    /// The collections that the snippet writes. Their content depends on the position within the snippet.
-    pub(super) writes: Vec<CollectionId>,
+    /// The collections that the units write. Their content depends on the position among the units.
+    pub(super) writes: BTreeSet<CollectionId>,
+    pub(super) reads: BTreeSet<CollectionId>,
     /// Whether a unit tried to read one of them.
     pub(super) interrupted: bool,
 }
@@ -58,17 +62,11 @@ struct Writer {
     emitter: Arc<Emitter>,
     access: Arc<Access>,
     emissions: Arc<[Emission]>,
-    owner: OwnerHandle,
 }
 
 // === impl Collections ===
 
 impl Collections {
-    /// Returns true if no template has used a collection.
-    pub(crate) fn is_unused(&self) -> bool {
-        self.list.is_empty()
-    }
-
     /// Returns true if the last render left so many collections unused that they should be discarded.
     pub(crate) fn is_bloated(&self) -> bool {
         let is_unused = |it: &&Collection| it.phase != Phase::Sealed && it.writers == 0 && it.values.is_empty();
@@ -127,16 +125,29 @@ impl Collections {
         }
     }
 
-    /// Replaces the emissions of a unit with those of `output`.
-    pub(super) fn update(&mut self, output: &UnitOutput, access: Option<AccessId>, owner: OwnerHandle) {
-        let Some(unit) = &output.origin.unit else { return };
+    /// Returns the reads whose result has changed in this render, of the collections that these accesses read.
+    pub(crate) fn changed_for(&self, accesses: impl Iterator<Item = AccessId>) -> Vec<&[ValueRead]> {
+        let ids: BTreeSet<_> = accesses.flat_map(|access| &self.accesses[access].reads).collect();
+        ids.into_iter().map(|id| self.list[*id].changed.as_slice()).collect()
+    }
+
+    /// Removes the emissions of a unit.
+    pub(crate) fn remove(&mut self, unit: &str) {
+        if let Some(writer) = self.writers.remove(unit) {
+            writer.withdraw(&mut self.list, None);
+        }
+    }
+
+    /// Replaces the emissions of a unit with those of this version.
+    pub(crate) fn update(&mut self, version: &Unit) {
+        let (unit, output) = (version.key(), &version.output);
         let before = self.writers.remove(unit);
-        let access = access.map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
+        let access = version.access().map(|id| &self.accesses[id]).filter(|access| !access.writes.is_empty());
         let now = access.map(|access| {
             let emitter = before.as_ref().map(|it| &it.emitter).filter(|it| it.precedence == output.precedence);
             let new = || Arc::new(Emitter { precedence: output.precedence.clone(), unit: Arc::clone(unit) });
             let (access, emissions) = (Arc::clone(access), Arc::clone(&output.emissions));
-            Writer { emitter: emitter.map_or_else(new, Arc::clone), access, emissions, owner }
+            Writer { emitter: emitter.map_or_else(new, Arc::clone), access, emissions }
         });
         if let Some(before) = &before {
             before.withdraw(&mut self.list, now.as_ref());
@@ -152,15 +163,15 @@ impl Collections {
         &mut self,
         id: CollectionId,
         top_level: impl Iterator<Item = &'a Emission> + Clone,
-        is_present: impl Fn(OwnerHandle) -> bool,
+        mut is_present: impl FnMut(&str) -> bool,
     ) {
         let Self { list, writers, .. } = self;
         if list[id].phase == Phase::Sealed {
             return;
         }
         if list[id].present != list[id].writers {
-            writers.retain(|_, writer| {
-                let stays = !writer.access.writes.contains(&id) || is_present(writer.owner);
+            writers.retain(|unit, writer| {
+                let stays = !writer.access.writes.contains(&id) || is_present(unit);
                 if !stays {
                     writer.withdraw(list, None);
                 }
@@ -173,6 +184,20 @@ impl Collections {
         collection.set_top_level(top_level.filter(|emission| emission.collection == name));
         collection.commit(id);
         collection.phase = Phase::Settled;
+    }
+}
+
+// === impl Replay ===
+
+impl Replay {
+    pub(super) fn add(&mut self, access: &Access) {
+        self.reads.extend(&access.reads);
+        self.writes.extend(&access.writes);
+    }
+
+    /// Returns true if no unit reads what another one emits, and the emissions of the last render are still in place.
+    pub(super) fn is_order_irrelevant(&self, collections: &Collections) -> bool {
+        self.writes.iter().all(|id| collections.get(*id).phase == Phase::Open && !self.reads.contains(id))
     }
 }
 

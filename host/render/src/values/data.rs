@@ -1,8 +1,12 @@
 //! Immutable copies of emitted values. A template value may be lazy or mutable, so it cannot outlive its unit as it is.
 
+use std::sync::{Arc, LazyLock, Weak};
+
 use haptic_model::{Digest, FindingCode, Framer};
-use haptic_store::Object;
+use haptic_store::{Interner, Object, Packed};
 use minijinja::{Error, Value, value::ValueKind};
+use parking_lot::Mutex;
+use serde_json::Value as Json;
 
 use crate::{failure::Cause, sink::MARK};
 
@@ -11,10 +15,15 @@ const MAX_ELEMENTS: usize = 1_000_000;
 
 /// An emitted value. Two are equal only if no template can distinguish them, so `1`, `1.0` and `true` all differ.
 #[derive(Clone, Debug)]
-pub(super) struct Data {
-    pub(super) value: Value,
-    digest: Digest,
+pub(super) enum Data {
+    /// A value that JSON can represent exactly. It takes a fifth of the memory.
+    Packed(Arc<Packed>),
+    Other(Arc<(Value, Digest)>),
 }
+
+static INTERNER: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
+/// Recent values by the first byte of their digest, because many units emit the same few.
+static RECENT: Mutex<[Weak<Packed>; 256]> = Mutex::new([const { Weak::new() }; 256]);
 
 #[derive(Default)]
 struct Copier {
@@ -28,13 +37,46 @@ impl Data {
     pub(super) fn copy(value: &Value) -> Result<Self, Error> {
         let mut copier = Copier::default();
         let value = copier.copy(value, 0)?;
-        Ok(Self { value, digest: copier.framer.finish() })
+        let digest = copier.framer.finish();
+        let Some(json) = exact_json(&value) else { return Ok(Self::Other(Arc::new((value, digest)))) };
+        let packed = INTERNER.lock().pack(&json);
+        let recent = &mut RECENT.lock()[usize::from(digest.as_bytes()[0])];
+        let packed = recent.upgrade().filter(|known| *known == packed).unwrap_or(packed);
+        *recent = Arc::downgrade(&packed);
+        Ok(Self::Packed(packed))
+    }
+
+    pub(super) fn value(&self) -> Value {
+        match self {
+            Self::Packed(packed) => packed.value(),
+            Self::Other(other) => other.0.clone(),
+        }
     }
 }
 
 impl PartialEq for Data {
     fn eq(&self, other: &Self) -> bool {
-        self.digest == other.digest
+        match (self, other) {
+            (Self::Packed(a), Self::Packed(b)) => a == b,
+            (Self::Other(a), Self::Other(b)) => a.1 == b.1,
+            _ => false,
+        }
+    }
+}
+
+/// Converts a copy, unless it contains a watched object, a safe string, a float or a name that is not a string.
+fn exact_json(value: &Value) -> Option<Json> {
+    let text = |value: &Value| value.as_str().filter(|_| !value.is_safe()).map(str::to_owned);
+    match value.kind() {
+        ValueKind::None => Some(Json::Null),
+        ValueKind::Bool => Some(value.is_true().into()),
+        ValueKind::Number if value.is_integer() => value.as_i64().map(Json::from),
+        ValueKind::String => text(value).map(Json::from),
+        ValueKind::Seq => value.try_iter().ok()?.map(|element| exact_json(&element)).collect(),
+        ValueKind::Map if Object::from_value(value).is_none() => {
+            value.try_iter().ok()?.map(|name| Some((text(&name)?, exact_json(&value.get_item(&name).ok()?)?))).collect()
+        }
+        _ => None,
     }
 }
 

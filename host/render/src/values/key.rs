@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use haptic_model::FindingCode;
+use haptic_model::{FindingCode, Framer};
 use minijinja::{
     Error, Value,
     value::{Enumerator, Object, ObjectRepr, ValueKind},
 };
 
-use crate::failure::Cause;
+use crate::{failure::Cause, strings};
 
 /// The key of an emitted value. Templates see it as a list.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +20,10 @@ pub(crate) enum Part {
     Number(i64),
     Text(Arc<str>),
 }
+
+/// The first parts of a key, as 128 bits of their SHA-256 digest. Every unit keeps those that it has read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Prefix([u8; 16]);
 
 /// Converts arguments into the parts of a key. A list contributes each of its elements.
 pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
@@ -62,10 +66,29 @@ fn invalid(rule: &str, value: &Value) -> Error {
 impl Part {
     fn of(value: &Value) -> Option<Self> {
         match value.kind() {
-            ValueKind::String => value.to_str().map(Self::Text),
+            ValueKind::String => value.as_str().map(strings::shared).map(Self::Text),
             ValueKind::Number => value.as_i64().map(Self::Number),
             _ => None,
         }
+    }
+}
+
+// === impl Prefix ===
+
+impl Prefix {
+    pub(super) fn of(parts: &[Part]) -> Self {
+        let mut prefix = Self::default();
+        if !parts.is_empty() {
+            let mut framer = Framer::default();
+            for part in parts {
+                match part {
+                    Part::Number(number) => framer.field("").field(number.to_be_bytes()),
+                    Part::Text(text) => framer.field("t").field(&**text),
+                };
+            }
+            prefix.0.copy_from_slice(&framer.finish().as_bytes()[..16]);
+        }
+        prefix
     }
 }
 

@@ -4,25 +4,23 @@
 //! only settles, because the unit may no longer make those reads. An output that would emit into a sealed collection is
 //! never reused, so that `emit` reports the error with its template line.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Collections, Emission, Part,
+    Collections, Emission,
     collection::{CollectionId, Phase},
     collections::{Access, AccessId, Replay},
     emitted_after_read,
+    key::Prefix,
 };
-use crate::{failure::Cause, memo::OwnerHandle, readers::Readers, records::UnitOutput, session::Session};
+use crate::{failure::Cause, records::UnitOutput, session::Session, unit::Unit};
 
 /// A call of `collected` or `collected_keys`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ValueRead {
     pub(super) collection: CollectionId,
     pub(super) view: View,
-    pub(super) prefix: Box<[Part]>,
+    pub(super) prefix: Prefix,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,15 +39,12 @@ pub(crate) struct ValueUse {
     tentative: BTreeSet<CollectionId>,
     /// The number of the snippet's units with each access.
     units: BTreeMap<AccessId, usize>,
-    /// The number of each collection's changes that were applied to the snippet's previous units.
-    applied_changes: BTreeMap<CollectionId, usize>,
 }
 
 /// The use of collections by a cached unit.
-#[derive(Clone)]
 pub(crate) struct UnitValues {
     access: AccessId,
-    reads: Arc<Vec<(ValueRead, u64)>>,
+    reads: Box<[(ValueRead, u64)]>,
 }
 
 /// The use of collections by a cached snippet and its units.
@@ -77,7 +72,7 @@ impl ValueUse {
     }
 
     pub(super) fn has_read(&self, id: CollectionId) -> bool {
-        let first = ValueRead { collection: id, view: View::Values, prefix: Box::default() };
+        let first = ValueRead { collection: id, view: View::Values, prefix: Prefix::default() };
         self.reads.range(first..).next().is_some_and(|(read, _)| read.collection == id)
     }
 
@@ -105,7 +100,7 @@ impl ValueUse {
         let mut reads: Vec<_> = self.reads.keys().map(|read| read.collection).collect();
         reads.dedup();
         let access = collections.intern(Access { reads, writes: self.writes.into_iter().collect() });
-        Some(UnitValues { access, reads: Arc::new(self.reads.into_iter().collect()) })
+        Some(UnitValues { access, reads: self.reads.into_iter().collect() })
     }
 
     pub(crate) fn into_snippet(self, collections: &Collections) -> SnippetValues {
@@ -166,81 +161,62 @@ impl Session {
     }
 
     /// Returns true if the collections do not prevent the reuse of a unit's cached output.
-    pub(crate) fn values_allow_recall(&mut self, unit: &str) -> bool {
-        let Some(UnitValues { access, reads }) = self.memo.unit_values(unit) else { return true };
+    pub(crate) fn values_allow_recall(&mut self, unit: &Unit) -> bool {
+        let Some(UnitValues { access, reads }) = &unit.values else { return true };
         let values = &self.memo.values;
-        !values.access(access).writes.iter().any(|id| values.is_sealed(*id))
+        !values.access(*access).writes.iter().any(|id| values.is_sealed(*id))
             && reads.iter().all(|(read, version)| self.has_version(read, *version))
     }
 
-    /// Returns true if a unit with this access can be taken from the running snippet's previous result. Also marks the
-    /// previous units whose reads of those collections have changed.
-    pub(crate) fn values_allow_reuse(&mut self, access: AccessId) -> bool {
-        let values = &self.memo.values;
-        if values.access(access).writes.iter().any(|id| values.get(*id).phase != Phase::Open) {
-            return false;
-        }
-        for index in 0..values.access(access).reads.len() {
-            let id = self.memo.values.access(access).reads[index];
-            if !self.memo.values.is_sealed(id) {
-                self.settle(id);
-            }
-            let changed = &self.memo.values.get(id).changed;
-            let Some(frame) = self.frames.last_mut().filter(|_| !changed.is_empty()) else { continue };
-            let applied = frame.values.applied_changes.entry(id).or_default();
-            if let Some(earlier) = frame.earlier.as_mut().filter(|_| *applied < changed.len()) {
-                earlier.touch_readers(&changed[*applied..]);
-                *applied = changed.len();
-            }
-        }
-        true
-    }
-
-    /// Applies the effects of a unit whose emissions are already in the collections.
-    pub(crate) fn count_values(&mut self, access: AccessId) {
-        self.memo.values.count_present(access, 1);
-        *self.frame().values.units.entry(access).or_default() += 1;
+    /// Applies the effects of units whose emissions are already in the collections.
+    pub(crate) fn count_values(&mut self, access: AccessId, units: usize) {
+        self.memo.values.count_present(access, units);
+        *self.frame().values.units.entry(access).or_default() += units;
         for index in 0..self.memo.values.access(access).reads.len() {
             self.seal(self.memo.values.access(access).reads[index]);
         }
     }
 
     /// Applies the effects of a unit that was rendered or recalled.
-    pub(crate) fn add_values(
-        &mut self,
-        output: &UnitOutput,
-        values: Option<&UnitValues>,
-        owner: OwnerHandle,
-    ) -> Result<(), Cause> {
+    pub(crate) fn add_values(&mut self, unit: &Unit) -> Result<(), Cause> {
         let collections = &self.memo.values;
-        if let Some(access) = values.map(|values| collections.access(values.access))
+        if let Some(access) = unit.access().map(|access| collections.access(access))
             && let Some(id) = access.writes.iter().find(|id| collections.is_sealed(**id) || access.reads.contains(id))
         {
             return Err(emitted_after_read(&collections.get(*id).name));
         }
-        self.update_values(output, values, owner);
-        if let Some(values) = values {
-            self.count_values(values.access);
+        self.memo.values.update(unit);
+        if let Some(access) = unit.access() {
+            self.count_values(access, 1);
         }
         Ok(())
     }
 
-    /// Replaces a unit's emissions in the collections.
-    pub(crate) fn update_values(&mut self, output: &UnitOutput, values: Option<&UnitValues>, owner: OwnerHandle) {
-        if !self.memo.values.is_unused() {
-            self.memo.values.update(output, values.map(UnitValues::access), owner);
+    /// Starts a replay for the edit of a list whose units have these accesses, and settles what they read. Returns false
+    /// if the list cannot be edited.
+    pub(crate) fn begin_edit(&mut self, accesses: impl Iterator<Item = AccessId>) -> bool {
+        let mut replay = Replay::default();
+        accesses.for_each(|access| replay.add(self.memo.values.access(access)));
+        if !replay.is_order_irrelevant(&self.memo.values) {
+            return false;
         }
+        replay.reads.iter().for_each(|id| self.settle(*id));
+        self.memo.values.replay = Some(replay);
+        true
     }
 
-    /// Starts the replay of a snippet, or returns false if the snippet must run. `emissions` are those outside of its
-    /// units. Adds the units whose reads have changed to `touched`.
-    pub(crate) fn begin_replay(
-        &mut self,
-        snippet: &SnippetValues,
-        emissions: &[Emission],
-        readers: &Readers,
-        touched: &mut Vec<usize>,
-    ) -> bool {
+    /// Adds the access of an evaluated unit to an edit. Returns false if the list cannot be edited after all.
+    pub(crate) fn extend_replay(&mut self, access: Option<AccessId>) -> bool {
+        let values = &mut self.memo.values;
+        let Some(mut replay) = values.replay.take() else { return false };
+        access.into_iter().for_each(|access| replay.add(values.access(access)));
+        let continues = replay.is_order_irrelevant(values);
+        values.replay = Some(replay);
+        continues
+    }
+
+    /// Settles the collections that a cached snippet only reads. Returns false if the snippet must run.
+    pub(crate) fn settle_reads(&mut self, snippet: &SnippetValues) -> bool {
         if snippet.writes.iter().any(|id| self.memo.values.get(*id).phase != Phase::Open) {
             return false;
         }
@@ -248,16 +224,19 @@ impl Session {
         if !external.all(|(read, version)| self.has_version(read, *version)) {
             return false;
         }
-        for id in snippet.reads.difference(&snippet.writes) {
-            self.settle(*id);
-            readers.add_value_readers(&self.memo.values.get(*id).changed, touched);
-        }
+        snippet.reads.difference(&snippet.writes).for_each(|id| self.settle(*id));
+        true
+    }
+
+    /// Starts the replay of a snippet, or returns false if the snippet must run. `emissions` are those outside of its
+    /// units. `is_touched` means that the reads of a unit may have changed.
+    pub(crate) fn begin_replay(&mut self, snippet: &SnippetValues, emissions: &[Emission], is_touched: bool) -> bool {
         // A snippet that reads what it emits is replayed only if none of that can have changed.
         let mut internal = snippet.reads.intersection(&snippet.writes);
-        if !internal.all(|id| touched.is_empty() && self.stays_unchanged(*id, snippet, emissions)) {
+        if !internal.all(|id| !is_touched && self.stays_unchanged(*id, snippet, emissions)) {
             return false;
         }
-        self.memo.values.replay = Some(Replay { writes: snippet.writes.iter().copied().collect(), interrupted: false });
+        self.memo.values.replay = Some(Replay { writes: snippet.writes.clone(), ..Replay::default() });
         true
     }
 

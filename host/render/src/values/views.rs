@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use haptic_store::Difference;
+use imbl::{OrdMap, ordmap::DiffItem};
 use minijinja::{
     Value,
     value::{Enumerator, Object, ObjectExt as _, ObjectRepr},
 };
 
 use super::{
-    Key, Part,
+    Key,
     collection::{Collection, Values, starting_at},
-    tracking::View,
+    data::Data,
 };
 
 /// The result of `collected`.
@@ -38,13 +39,12 @@ fn exactly(length: usize, mut values: impl Iterator<Item = Value>) -> impl Itera
 // === impl Collected ===
 
 impl Collected {
-    pub(super) fn new(collection: &Collection, prefix: &[Part]) -> Self {
-        let length = collection.length(View::Values, prefix);
-        Self { values: collection.values.clone(), prefix: Arc::new(Key(prefix.into())), length }
+    pub(super) fn new(collection: &Collection, prefix: Key, length: usize) -> Self {
+        Self { values: collection.values.clone(), prefix: Arc::new(prefix), length }
     }
 
-    fn values(&self) -> impl Iterator<Item = &Value> {
-        starting_at(&self.values, &self.prefix).take(self.length).map(|data| &data.value)
+    fn values(&self) -> impl Iterator<Item = &Data> {
+        starting_at(&self.values, &self.prefix).take(self.length)
     }
 }
 
@@ -54,11 +54,11 @@ impl Object for Collected {
     }
 
     fn get_value(self: &Arc<Self>, index: &Value) -> Option<Value> {
-        self.values().nth(index.as_usize()?).cloned()
+        self.values().nth(index.as_usize()?).map(Data::value)
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.mapped_enumerator(|this| Box::new(exactly(this.length, this.values().cloned())))
+        self.mapped_enumerator(|this| Box::new(exactly(this.length, this.values().map(Data::value))))
     }
 
     fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
@@ -69,12 +69,31 @@ impl Object for Collected {
 // === impl CollectedKeys ===
 
 impl CollectedKeys {
-    pub(super) fn new(collection: &Collection, prefix: &[Part]) -> Self {
-        let length = collection.length(View::Keys, prefix);
-        Self { keys: collection.keys.clone(), prefix: Arc::new(Key(prefix.into())), length }
+    pub(super) fn new(collection: &Collection, prefix: Key, length: usize) -> Self {
+        Self { keys: collection.keys.clone(), prefix: Arc::new(prefix), length }
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
+    pub(crate) fn has_prefix_of(&self, other: &Self) -> bool {
+        self.prefix == other.prefix
+    }
+
+    /// Returns the differences from a result with the same prefix in order, or `None` if there are more than `limit`.
+    pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Arc<Key>>>> {
+        let is_listed = |key: &&Arc<Key>| key.0.starts_with(&self.prefix.0);
+        let differences = earlier.keys.diff(&self.keys).filter_map(|difference| match difference {
+            DiffItem::Add(key, _) if is_listed(&key) => {
+                let after = earlier.keys.get_prev(key).map(|(key, _)| key).filter(is_listed).cloned();
+                Some(Difference::Added { item: Arc::clone(key), after })
+            }
+            DiffItem::Remove(key, _) if is_listed(&key) => {
+                Some(Difference::Replaced { before: Arc::clone(key), now: None })
+            }
+            _ => None,
+        });
+        Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &Arc<Key>> {
         self.keys.range(Arc::clone(&self.prefix)..).take(self.length).map(|(key, _)| key)
     }
 }

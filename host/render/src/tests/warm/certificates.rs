@@ -92,7 +92,7 @@ fn a_change_rebuilds_the_same_files_at_any_size() {
 }
 
 #[test]
-fn a_renewal_hashes_the_records_of_other_certificates_but_not_their_content() {
+fn a_renewal_hashes_nothing_of_other_certificates() {
     let hashed = |size: usize| {
         let fixture = fixture();
         let (renderer, mut store, mut memo) =
@@ -107,11 +107,30 @@ fn a_renewal_hashes_the_records_of_other_certificates_but_not_their_content() {
         sites[3] = site(3, 3, 1, &[3], "");
         (unchanged, render(&sites))
     };
-    let (small, large) = (hashed(10), hashed(110));
-    assert_eq!(small.0, large.0, "a render without changes");
-    // The plan ID covers the path, size and digest of each file.
-    let per_file = (large.1 - small.1) / 100;
-    assert!((32..100).contains(&per_file), "{per_file} bytes for each unchanged certificate");
+    assert_eq!(hashed(110), hashed(220));
+}
+
+#[test]
+fn a_change_to_large_files_matches_a_cold_render_and_hashes_little_of_them() {
+    const UNIT: &str = "{% set name = item.metadata.name %}{% for number in range(100) %}\
+        {{ map_entry('m.map', key=name ~ '-' ~ number, value='v' * 200) }}{% endfor %}\
+        {% call backend(name) %}{{ server('s', '10.0.0.1', (item.options | length) + 1) }}{% endcall %}";
+    let core: String =
+        (0..20_000).map(|number| format!("# comment number {number} of a long configuration\n")).collect();
+    let main = format!("global\n{core}{{{{ render_each('site', resources.things.list()) }}}}");
+    let fixture = Fixture::new(&main, &[("site", UNIT)]);
+    let (renderer, mut store, mut memo) = (fixture.renderer(), Store::new(fixture.resources.clone()), Memo::default());
+    let mut sites: Vec<_> = (0..60).map(|number| site(number, 0, 0, &[], "")).collect();
+    put(&mut store, "things", &sites);
+    renderer.render(&inputs(&store), &mut memo).unwrap();
+    sites.push(site(100, 0, 0, &[], ""));
+    sites[50] = site(50, 0, 0, &[], "another port");
+    sites.remove(30);
+    put(&mut store, "things", &sites);
+    let (rendered, hashed) = count_hashed_bytes(|| renderer.render(&inputs(&store), &mut memo).unwrap());
+    let smaller = rendered.files.values().map(|file| file.content.len()).min().unwrap();
+    assert!(smaller > 800_000 && hashed < smaller / 2, "{hashed} of {smaller} bytes");
+    both(&renderer, &inputs(&store), &mut memo);
 }
 
 #[test]
