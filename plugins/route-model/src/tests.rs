@@ -68,7 +68,8 @@ fn a_listener_route_has_its_tests_weights_and_prefix_length() {
         "listener": "l", "match": { "path": "/app/", "tests": [["header", "X-A", "equals", "b c"]] },
         "targets": [{ "backend": "a", "weight": 9, "filters": { "prefix": "/" } }, { "backend": "b" }],
     });
-    let expected = "?5&header:x-a:equals:b%20c>9*a|shop/web|cut=4!1*b|shop/web";
+    let expected =
+        "?5&header:x-a:equals:b%20c>9*a|shop/web|native=-+direct=any+rewrite=w,/app,/,+filter=1&cut=4!1*b|shop/web";
     assert_eq!(entries(route.clone()).unwrap().candidates[0].value, expected);
     assert_eq!(entries_in(TableFormat::Inline, route).unwrap().value, expected);
 }
