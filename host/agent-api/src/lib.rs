@@ -50,6 +50,9 @@ pub const FEATURE_FILE_DELTA: &str = "file_delta";
 pub const FEATURE_GUARDS: &str = "guards";
 /// The feature flag of an agent that runs the checks of a file set, and serves `/v1/modules` and `/v1/checks`.
 pub const FEATURE_REQUEST_HOST: &str = "request_host";
+/// The feature flag of an agent that identifies large files by [`haptic_model::Content::digest`], and supports
+/// [`ManifestFile::further_ranges`]. It accepts their SHA-256 as well, which is all that other agents know.
+pub const FEATURE_CHUNKS: &str = "chunks";
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 64 << 20;
 /// Maximum number of files in one set.
@@ -157,7 +160,7 @@ pub enum ApplyMode {
 pub struct ManifestFile {
     /// Path relative to the agent's base directory. It is also the file's name in the runtime API.
     pub path: FilePath,
-    /// SHA-256 of the content.
+    /// SHA-256 of the content, or see [`FEATURE_CHUNKS`].
     pub digest: Digest,
     /// Length in bytes.
     pub size: u64,
@@ -169,6 +172,9 @@ pub struct ManifestFile {
     /// If set, the file's part holds only the difference from the content that the agent has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<FilePatch>,
+    /// The ranges that `patch` replaces after its own, in order. Their bytes follow its own in the part.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_ranges: Vec<PatchRange>,
 }
 
 /// A change to a file on the agent's disk: the part replaces `replaced` bytes at `offset`. Only for agents with
@@ -176,13 +182,24 @@ pub struct ManifestFile {
 /// ([`ConflictReason::Missing`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FilePatch {
-    /// SHA-256 of the content that the agent has.
+    /// Digest of the content that the agent has.
     pub base: Digest,
     /// Number of unchanged bytes before the difference.
     pub offset: u64,
     /// Number of bytes of the old content that the part replaces.
     pub replaced: u64,
     /// Length of the part in bytes.
+    pub length: u64,
+}
+
+/// One range of a patch. Only for agents with [`FEATURE_CHUNKS`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PatchRange {
+    /// Position in the old content.
+    pub offset: u64,
+    /// Number of bytes of the old content to replace.
+    pub replaced: u64,
+    /// Number of bytes of the part that replace them.
     pub length: u64,
 }
 
@@ -293,7 +310,7 @@ pub struct Inventory {
 /// The response to a `POST /v1/apply` that the agent processed. The status is 200, and `ok` holds the outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApplyResult {
-    /// Whether the desired state is on disk and, unless `mode` is `scheduled`, running.
+    /// Whether the desired state is on disk, at least in the journal, and, unless `mode` is `scheduled`, running.
     pub ok: bool,
     /// The action that the agent took.
     pub mode: Mode,
@@ -394,5 +411,21 @@ impl ApplyManifest {
     /// Returns the files that the manifest describes: the changed ones of a delta, or else the complete set.
     pub fn listed_files(&self) -> &[ManifestFile] {
         self.delta.as_ref().map_or(&self.files, |delta| &delta.changed)
+    }
+}
+
+// === impl ManifestFile ===
+
+impl ManifestFile {
+    /// Returns all ranges that the file's part replaces. There are none if the part is the whole content.
+    pub fn ranges(&self) -> impl Iterator<Item = PatchRange> {
+        self.patch.into_iter().flat_map(move |FilePatch { offset, replaced, length, .. }| {
+            std::iter::once(PatchRange { offset, replaced, length }).chain(self.further_ranges.iter().copied())
+        })
+    }
+
+    /// Returns the length of the file's part.
+    pub fn part_length(&self) -> u64 {
+        self.ranges().map(|range| range.length).reduce(u64::saturating_add).unwrap_or(self.size)
     }
 }

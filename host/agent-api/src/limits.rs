@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use haptic_model::{CONFIG_PATH, FilePath, FileSet};
+use haptic_model::{CONFIG_PATH, FilePath, FileSet, FileSummary};
 
 use crate::{MAX_FILES, MAX_SET_BYTES};
 
@@ -53,6 +53,14 @@ pub fn check(files: &FileSet) -> Result<(), LimitError> {
     }
     let sizes: Vec<_> = sizes().collect();
     check_sizes(sizes.iter().copied())
+}
+
+/// Returns whether [`check`] passes for the files of a summary, without visiting them.
+pub fn are_met(summary: &FileSummary) -> bool {
+    summary.files().len() <= MAX_FILES
+        && summary.bytes() <= MAX_SET_BYTES as u64
+        && !summary.has_nested_path()
+        && summary.files().contains_key(CONFIG_PATH)
 }
 
 /// Runs [`check`] on paths and sizes alone, as an apply manifest lists them.
@@ -210,7 +218,15 @@ mod tests {
         let digest = Digest::of(b"");
         let patch = Some(FilePatch { base: digest, offset: u64::MAX, replaced: u64::MAX, length: u64::MAX });
         let path = path(&"a".repeat(FilePath::MAX_BYTES));
-        let entry = ManifestFile { path, digest, size: u64::MAX, kind: FileKind::General, sensitive: true, patch };
+        let entry = ManifestFile {
+            path,
+            digest,
+            size: u64::MAX,
+            kind: FileKind::General,
+            sensitive: true,
+            patch,
+            further_ranges: Vec::new(),
+        };
         // Each file is listed once in `files` and once in `parts`.
         let per_file = serde_json::to_vec(&entry).unwrap().len() + FilePath::MAX_BYTES + 4;
         assert!(MAX_SET_BYTES + MAX_FILES * per_file < MAX_BODY_BYTES);

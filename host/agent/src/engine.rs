@@ -8,6 +8,7 @@ mod deletions;
 mod environment;
 mod fence;
 mod guards;
+mod late_write;
 mod load;
 mod old_workers;
 mod recover;
@@ -21,9 +22,9 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CRT_LIST_DEL_ENTRY, FEATURE_FILE_DELTA,
-    FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory, Serving,
-    WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CHUNKS, FEATURE_CRT_LIST_DEL_ENTRY,
+    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory,
+    Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
     inspect::Inspector,
@@ -42,7 +43,7 @@ use tracing::{Instrument as _, error, info, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, ApplyRejection, ApplyStep, PlanStored, Request,
-    engine::{checks::CheckSync, old_workers::Check},
+    engine::{checks::CheckSync, late_write::LateWrite, old_workers::Check},
     history::History,
     listing::Listing,
     output::OutputReader,
@@ -81,6 +82,8 @@ pub struct AgentTask {
     record: Record,
     record_file: RecordFile,
     history: History,
+    /// The files that the current apply writes after its response.
+    late_write: Option<LateWrite>,
     /// The HAProxy processes as last observed.
     running: Option<Running>,
     exit: Option<Exit>,
@@ -182,6 +185,7 @@ impl AgentTask {
             record,
             record_file,
             history: History::default(),
+            late_write: None,
             running: None,
             exit: None,
             output: None,
@@ -328,6 +332,9 @@ impl AgentTask {
                 }
                 self.report_outcome(&summary, &outcome);
                 let _ = reply.send(outcome);
+                // The woken connection waits for this thread, so it goes first.
+                tokio::task::yield_now().await;
+                self.finish_late_write().await?;
             }
             Request::PutPlan { plan_id, document, reply } => {
                 let _ = reply.send(self.put_plan(plan_id, &document));
@@ -383,6 +390,7 @@ impl AgentTask {
                 FEATURE_FILE_DELTA,
                 FEATURE_GUARDS,
                 FEATURE_REQUEST_HOST,
+                FEATURE_CHUNKS,
             ]
             .map(str::to_owned)
             .into(),
@@ -392,7 +400,7 @@ impl AgentTask {
             running_plan: self.running_plan(),
             lkg_plan: self.record.lkg.map(|set| set.plan),
             plan,
-            files: self.tree.files.clone(),
+            files: (*self.tree.files).clone(),
             inventory: self.inventory.clone().unwrap_or_default(),
             reload_pending: self.record.reload_pending,
             pending_deletes: self.deletions.iter().map(ToString::to_string).collect(),

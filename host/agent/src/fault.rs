@@ -51,20 +51,22 @@ pub struct ScriptedFault {
 #[derive(Debug, Error)]
 #[error(
     "invalid fault `{0}`: expected STEP:ACTION, where STEP is staged, journaled, file_renamed, ops_running, \
-     ops_ran, config_renamed, reloading or committed, and ACTION is kill-self, kill-worker, kill-master or crash"
+     ops_ran, acknowledged, config_renamed, reloading or committed, and ACTION is kill-self, \
+     kill-worker, kill-master or crash"
 )]
 pub struct InvalidFault(String);
 
 // === impl ApplyStep ===
 
 impl ApplyStep {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Staged,
         Self::Journaled,
         Self::FileRenamed,
         Self::ConfigRenamed,
         Self::OpsRunning,
         Self::OpsRan,
+        Self::Acknowledged,
         Self::Reloading,
         Self::Committed,
     ];
@@ -76,6 +78,7 @@ impl ApplyStep {
             Self::FileRenamed => "file_renamed",
             Self::OpsRunning => "ops_running",
             Self::OpsRan => "ops_ran",
+            Self::Acknowledged => "acknowledged",
             Self::ConfigRenamed => "config_renamed",
             Self::Reloading => "reloading",
             Self::Committed => "committed",

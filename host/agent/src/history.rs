@@ -13,6 +13,8 @@ use crate::record::Journal;
 /// Limits on the history. Beyond them, the oldest sets can no longer be promoted.
 const MAX_STEPS: usize = 1024;
 const MAX_BYTES: u64 = 256 << 20;
+/// The size of the backups from which further ones are kept as patches. Promoting these costs a write of the file.
+const MAX_WHOLE_BYTES: u64 = 32 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -39,7 +41,7 @@ impl History {
         }
         to_lkg.fold(undo.clone());
         self.steps.push_back(Step { undo, bytes });
-        let mut total: u64 = self.steps.iter().map(|step| step.bytes).sum();
+        let mut total = self.bytes();
         let mut dropped = Vec::new();
         while (self.steps.len() > MAX_STEPS || total > MAX_BYTES)
             && let Some(oldest) = self.steps.pop_front()
@@ -57,7 +59,7 @@ impl History {
     /// Rebuilds `to_lkg` so that it restores the newest set of `plan`, and returns the backups that are no longer
     /// needed. Returns `None` and changes nothing if the plan is not in the history.
     pub(crate) fn promote(&mut self, plan: PlanId, to_lkg: &mut Journal) -> Option<Vec<u64>> {
-        let position = self.steps.iter().rposition(|step| step.undo.base.is_some_and(|set| set.plan == plan))?;
+        let position = self.position(plan)?;
         let mut unneeded: BTreeSet<u64> = std::mem::take(to_lkg).backups().collect();
         for step in self.steps.drain(..position) {
             unneeded.extend(step.undo.backups());
@@ -78,6 +80,24 @@ impl History {
             unneeded.extend(step.undo.backups());
         }
         unneeded
+    }
+
+    /// Returns the journals of the applies since the newest set of `plan`, if it is in the history.
+    pub(crate) fn since(&self, plan: PlanId) -> Option<impl Iterator<Item = &Journal>> {
+        Some(self.steps.range(self.position(plan)?..).map(|step| &step.undo))
+    }
+
+    /// Returns whether further backups should be kept as patches.
+    pub(crate) fn is_large(&self) -> bool {
+        self.bytes() >= MAX_WHOLE_BYTES
+    }
+
+    fn position(&self, plan: PlanId) -> Option<usize> {
+        self.steps.iter().rposition(|step| step.undo.base.is_some_and(|set| set.plan == plan))
+    }
+
+    fn bytes(&self) -> u64 {
+        self.steps.iter().map(|step| step.bytes).sum()
     }
 }
 

@@ -106,6 +106,7 @@ mod tests {
             kind: FileKind::General,
             sensitive: false,
             patch: None,
+            further_ranges: Vec::new(),
         });
         let delta = FileDelta { changed: changed.collect(), removed: removed.iter().copied().map(path).collect() };
         Listing { set: None, sizes, bytes: 30 }.check(&delta)

@@ -12,7 +12,7 @@ use std::{
 };
 
 use haptic_agent_api::{Token, WorkerIdentity};
-use haptic_model::{Digest, FilePath, Framer, PlanId};
+use haptic_model::{Digest, FilePath, PlanId};
 use serde::{Deserialize, Serialize};
 
 use crate::{AgentError, tree::replace};
@@ -155,15 +155,6 @@ impl Journal {
             self.entries.entry(path).or_insert(before);
         }
     }
-}
-
-/// Computes a single digest of all paths and their contents. `files` must be sorted by path.
-pub(crate) fn tree_digest<'a>(files: impl IntoIterator<Item = (&'a FilePath, &'a Digest)>) -> Digest {
-    let mut framer = Framer::default();
-    for (path, digest) in files {
-        framer.field(path.as_str()).field(digest.as_bytes());
-    }
-    framer.finish()
 }
 
 #[cfg(test)]

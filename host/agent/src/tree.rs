@@ -1,26 +1,34 @@
 //! HAProxy's file tree: staging, hard-linked backups, renames with the configuration last, and restores.
 
+mod digests;
 mod patch_cache;
+mod reversals;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     io::Write as _,
-    ops::Bound,
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
 use bytes::Bytes;
-use haptic_agent_api::{ApplyManifest, ManifestFile};
-use haptic_model::{CONFIG_PATH, Digest, FileKind, FilePath};
+use haptic_agent_api::{ApplyManifest, ManifestFile, PatchRange};
+use haptic_model::{CONFIG_PATH, Content, Digest, FileKind, FilePath, Splice};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::{
     AgentError,
-    record::{Before, Journal, Record, tree_digest},
-    tree::patch_cache::{PatchCache, Patched},
+    record::{Before, Journal, Record},
+    tree::{
+        digests::{FileDigests, list_digest},
+        patch_cache::PatchCache,
+        reversals::Reversals,
+    },
 };
+
+/// The number of bytes that are collected from chunks for one system call.
+const WRITE_BYTES: usize = 256 << 10;
 
 /// The file set on disk, with its staging and backup directories on the same file system.
 #[derive(Debug)]
@@ -29,10 +37,11 @@ pub(crate) struct Tree {
     stage: PathBuf,
     backup: PathBuf,
     /// The digest of every file in the set, as last written or hashed.
-    pub(crate) files: BTreeMap<FilePath, Digest>,
+    pub(crate) files: FileDigests,
     next_backup: u64,
     released: Vec<u64>,
     patches: PatchCache,
+    reversals: Reversals,
 }
 
 /// The files that an apply writes and removes.
@@ -49,14 +58,10 @@ pub(crate) struct FileWrite {
     pub(crate) kind: FileKind,
     sensitive: bool,
     pub(crate) digest: Digest,
-    /// Already verified against `digest`.
+    /// Already verified against the manifest.
     content: Content,
-}
-
-#[derive(Debug)]
-enum Content {
-    Full(Bytes),
-    Patched(Patched),
+    /// The content that was patched, unless the file was sent whole.
+    base: Option<Content>,
 }
 
 /// File content that is missing or does not match the manifest.
@@ -85,12 +90,13 @@ impl Tree {
             base: base.to_owned(),
             stage,
             backup,
-            files: BTreeMap::new(),
+            files: FileDigests::default(),
             next_backup: 0,
             released: Vec::new(),
             patches: PatchCache::default(),
+            reversals: Reversals::default(),
         };
-        tree.files = tree.hash()?;
+        tree.rehash()?;
         Ok(tree)
     }
 
@@ -98,12 +104,26 @@ impl Tree {
         &self.base
     }
 
-    pub(crate) fn digest(&self) -> Digest {
-        tree_digest(&self.files)
+    /// Returns the digest that the tree will have after these changes.
+    pub(crate) fn digest_after(&self, changes: &Changes) -> Digest {
+        let written = changes.written.iter().map(|written| (&written.path, Some(written.digest)));
+        self.files.digest_after(&changes.removed.iter().map(|path| (path, None)).chain(written).collect::<Vec<_>>())
+    }
+
+    /// Returns whether this is the tree's digest. Earlier releases recorded a list of SHA-256 digests at any size.
+    pub(crate) fn has_digest(&self, digest: Digest) -> bool {
+        self.files.digest_after(&[]) == digest
+            || self.hash(|content| Digest::of(&content)).is_ok_and(|files| list_digest(&files) == digest)
     }
 
     /// Reads and hashes every file of the tree.
-    pub(crate) fn hash(&self) -> Result<BTreeMap<FilePath, Digest>, AgentError> {
+    pub(crate) fn rehash(&mut self) -> Result<(), AgentError> {
+        let files = self.hash(|content| Content::from(Bytes::from(content)).digest())?;
+        self.files.replace(files);
+        Ok(())
+    }
+
+    fn hash(&self, digest: impl Fn(Vec<u8>) -> Digest) -> Result<BTreeMap<FilePath, Digest>, AgentError> {
         let mut files = BTreeMap::new();
         let mut directories = vec![(self.base.clone(), String::new())];
         while let Some((directory, prefix)) = directories.pop() {
@@ -124,7 +144,7 @@ impl Tree {
                         Err(error) if is_inaccessible(&error) => continue,
                         read => read.map_err(file_error("read", &entry.path()))?,
                     };
-                    files.insert(path, Digest::of(&content));
+                    files.insert(path, digest(content));
                 }
             }
         }
@@ -148,7 +168,7 @@ impl Tree {
     /// Computes the changes needed to match a manifest, without writing anything. Only content that is needed is
     /// verified.
     pub(crate) fn compare(
-        &mut self,
+        &self,
         manifest: &ApplyManifest,
         parts: &BTreeMap<FilePath, Bytes>,
     ) -> Result<Changes, ContentError> {
@@ -159,19 +179,14 @@ impl Tree {
                 continue;
             }
             let Some(part) = parts.get(&file.path) else {
-                missing.push(file.path.clone());
+                if !self.has_by_sha256(file) {
+                    missing.push(file.path.clone());
+                }
                 continue;
             };
             match self.content(file, part) {
-                Ok(content) => {
-                    changes.written.push(FileWrite {
-                        path: file.path.clone(),
-                        kind: file.kind,
-                        sensitive: file.sensitive,
-                        digest: file.digest,
-                        content,
-                    });
-                }
+                Ok(written) if self.files.get(&file.path) == Some(&written.digest) => {}
+                Ok(written) => changes.written.push(written),
                 Err(ContentError::Missing(paths)) => missing.extend(paths),
                 Err(error) => return Err(error),
             }
@@ -190,28 +205,43 @@ impl Tree {
         Ok(changes)
     }
 
-    fn content(&mut self, file: &ManifestFile, part: &Bytes) -> Result<Content, ContentError> {
-        let content = match &file.patch {
-            None => Some(Content::Full(part.clone())),
-            Some(patch) if self.files.get(&file.path) == Some(&patch.base) => {
-                self.patches.patch(&self.base, &file.path, patch, part).map(Content::Patched)
-            }
-            Some(_) => None,
+    /// Returns whether a large file is on disk already, although the manifest has its SHA-256.
+    fn has_by_sha256(&self, file: &ManifestFile) -> bool {
+        file.size >= Content::LARGE_BYTES as u64
+            && self.patches.read(&self.base, &file.path).is_ok_and(|content| {
+                self.files.get(&file.path) == Some(&content.digest()) && content.sha256() == file.digest
+            })
+    }
+
+    fn content(&self, file: &ManifestFile, part: &Bytes) -> Result<FileWrite, ContentError> {
+        let verified = |content: Content, base: Option<Content>| {
+            let (digest, ManifestFile { path, kind, sensitive, .. }) = (content.digest(), file);
+            (content.len() as u64 == file.size && is_named(&content, digest, file.digest)).then(|| FileWrite {
+                path: path.clone(),
+                kind: *kind,
+                sensitive: *sensitive,
+                digest,
+                content,
+                base,
+            })
         };
-        content.filter(|content| content.matches(file)).ok_or_else(|| match file.patch {
-            None => ContentError::Digest(file.path.clone()),
-            // The file on disk is not the base that the sender assumed, so request the full content.
-            Some(_) => ContentError::Missing(vec![file.path.clone()]),
-        })
+        let Some(patch) = file.patch else {
+            return verified(part.clone().into(), None).ok_or_else(|| ContentError::Digest(file.path.clone()));
+        };
+        let patched = || {
+            let (digest, base) = (*self.files.get(&file.path)?, self.patches.read(&self.base, &file.path).ok()?);
+            let base = Some(base).filter(|base| is_named(base, digest, patch.base))?;
+            verified(base.spliced(&splices(file, part)?)?, Some(base))
+        };
+        // The file on disk is not the base that the sender assumed, so request the full content.
+        patched().ok_or_else(|| ContentError::Missing(vec![file.path.clone()]))
     }
 
     /// Keeps the patched files of `changes` in memory for their next patch. Call this once they are in the tree.
-    pub(crate) fn cache_patched(&mut self, changes: Changes) {
+    pub(crate) fn cache_patched(&mut self, changes: &Changes) {
         self.patches.retain_current(&self.files);
-        for written in changes.written {
-            if let Content::Patched(patched) = written.content {
-                self.patches.insert(&self.base, written.path, patched);
-            }
+        for written in changes.written.iter().filter(|written| written.base.is_some()) {
+            self.patches.insert(&self.base, &written.path, &written.content);
         }
     }
 
@@ -230,36 +260,42 @@ impl Tree {
 
     /// Writes the new content to the staging area, numbered by its position in `changes`.
     pub(crate) fn stage(&self, changes: &Changes) -> Result<(), AgentError> {
-        for (number, written) in changes.written.iter().enumerate() {
-            let content = &written.content;
-            let path = self.staged(number);
-            let mode = match written.kind {
-                _ if written.sensitive => 0o600,
-                // These files hold private keys or are stored alongside them.
-                FileKind::Cert | FileKind::Ca | FileKind::Crl => 0o600,
-                FileKind::Config | FileKind::Map | FileKind::CrtList | FileKind::General => 0o644,
-            };
-            let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(&path);
-            file.and_then(|mut file| file.write_all(content.bytes())).map_err(file_error("write", &path))?;
-        }
-        Ok(())
+        self.stage_job(changes)()
+    }
+
+    /// Returns the work of [`Self::stage`], which may run on another thread.
+    pub(crate) fn stage_job(&self, changes: &Changes) -> impl FnOnce() -> Result<(), AgentError> + use<> {
+        let numbered = changes.written.iter().enumerate();
+        let files: Vec<_> = numbered.map(|(number, it)| (self.staged(number), it.mode(), it.content.clone())).collect();
+        move || files.iter().try_for_each(|(path, mode, content)| write_file(path, *mode, content))
+    }
+
+    /// Returns whether the file system has ample space for so many bytes.
+    pub(crate) fn has_space(&self, bytes: usize) -> bool {
+        rustix::fs::statvfs(&self.stage).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) / 4 > bytes as u64)
     }
 
     /// Hard-links every file that `changes` replaces or removes into the backup directory and adds it to `journal`,
     /// unless the journal already has that path.
     pub(crate) fn back_up(&mut self, changes: &Changes, journal: &mut Journal) -> Result<(), AgentError> {
-        let changed = changes.written.iter().map(|written| &written.path).chain(&changes.removed);
-        for path in changed.filter(|path| !journal.entries.contains_key(*path)).cloned().collect::<Vec<_>>() {
-            let before = if self.files.contains_key(&path) {
+        let written = changes.written.iter().map(|written| (&written.path, Some(written)));
+        for (path, written) in written.chain(changes.removed.iter().map(|path| (path, None))) {
+            if journal.entries.contains_key(path) {
+                continue;
+            }
+            let before = if self.files.contains_key(path) {
                 let number = self.next_backup;
                 self.next_backup += 1;
                 let target = self.base.join(path.as_str());
                 fs::hard_link(&target, self.backup_path(number)).map_err(file_error("back up", &target))?;
+                if let Some(FileWrite { base: Some(base), content, .. }) = written.filter(|it| it.content.is_large()) {
+                    self.reversals.candidates.insert(number, (base.clone(), content.clone()));
+                }
                 Before::Kept(number)
             } else {
                 Before::Absent
             };
-            journal.entries.insert(path, before);
+            journal.entries.insert(path.clone(), before);
         }
         Ok(())
     }
@@ -273,14 +309,14 @@ impl Tree {
         // not start with an empty one, but would start with an empty deny list.
         let moved = if written.is_config() { replace(&staged, &target) } else { fs::rename(&staged, &target) };
         moved.map_err(file_error("replace", &target))?;
-        self.files.insert(written.path.clone(), written.digest);
+        self.files.set(&written.path, Some(written.digest));
         Ok(())
     }
 
     pub(crate) fn remove(&mut self, path: &FilePath) -> Result<(), AgentError> {
         let target = self.base.join(path.as_str());
         remove_if_exists(&target)?;
-        self.files.remove(path);
+        self.files.set(path, None);
         Ok(())
     }
 
@@ -292,7 +328,7 @@ impl Tree {
             match before {
                 Before::Absent => {
                     remove_if_exists(&target)?;
-                    self.files.remove(path);
+                    self.files.set(path, None);
                 }
                 Before::Kept(number) => {
                     let backup_path = self.backup_path(*number);
@@ -303,22 +339,25 @@ impl Tree {
                     fs::rename(&link, &target).map_err(file_error("restore", &target))?;
                     // Renaming onto another hard link of the same file is a no-op that leaves the source in place.
                     remove_if_exists(&link)?;
-                    let content = fs::read(&target).map_err(file_error("read", &target))?;
-                    self.files.insert(path.clone(), Digest::of(&content));
+                    let content = patch_cache::read(&target).map_err(file_error("read", &target))?;
+                    self.files.set(path, Some(content.digest()));
                 }
             }
         }
         Ok(())
     }
 
-    /// Returns the total size of a journal's backups.
-    pub(crate) fn backup_bytes(&self, journal: &Journal) -> u64 {
-        journal.backups().filter_map(|number| fs::metadata(self.backup_path(number)).ok()).map(|file| file.len()).sum()
+    /// Returns the total size of backups.
+    pub(crate) fn backup_bytes(&self, backups: impl Iterator<Item = u64>) -> u64 {
+        backups.filter_map(|number| fs::metadata(self.backup_path(number)).ok()).map(|file| file.len()).sum()
     }
 
     /// Marks backups for deletion by [`Self::delete_released`].
     pub(crate) fn release(&mut self, backups: impl Iterator<Item = u64>) {
-        self.released.extend(backups);
+        for number in backups {
+            self.reversals.forget(number);
+            self.released.push(number);
+        }
     }
 
     /// Deletes the released backups. This is a separate step because deleting a large file takes a millisecond, which
@@ -339,30 +378,20 @@ impl Tree {
     }
 }
 
-// === impl Content ===
-
-impl Content {
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Full(content) => content,
-            Self::Patched(patched) => &patched.content,
-        }
-    }
-
-    fn matches(&self, file: &ManifestFile) -> bool {
-        let digest = match self {
-            Self::Full(content) => Digest::of(content),
-            Self::Patched(patched) => patched.digest,
-        };
-        self.bytes().len() as u64 == file.size && digest == file.digest
-    }
-}
-
 // === impl FileWrite ===
 
 impl FileWrite {
     pub(crate) fn bytes(&self) -> &[u8] {
-        self.content.bytes()
+        &self.content
+    }
+
+    fn mode(&self) -> u32 {
+        match self.kind {
+            _ if self.sensitive => 0o600,
+            // These files hold private keys or are stored alongside them.
+            FileKind::Cert | FileKind::Ca | FileKind::Crl => 0o600,
+            FileKind::Config | FileKind::Map | FileKind::CrtList | FileKind::General => 0o644,
+        }
     }
 
     pub(crate) fn is_config(&self) -> bool {
@@ -377,19 +406,15 @@ impl Changes {
         self.written.is_empty() && self.removed.is_empty()
     }
 
-    /// Returns the digest that the tree will have after these changes.
-    pub(crate) fn resulting_digest(&self, files: &BTreeMap<FilePath, Digest>) -> Digest {
-        let written = self.written.iter().map(|written| (&written.path, Some(&written.digest)));
-        let changes: BTreeMap<_, _> = self.removed.iter().map(|path| (path, None)).chain(written).collect();
-        let mut merged = Vec::with_capacity(files.len() + self.written.len());
-        let mut start = Bound::Unbounded;
-        for (path, digest) in changes {
-            merged.extend(files.range::<FilePath, _>((start, Bound::Excluded(path))));
-            merged.extend(digest.map(|digest| (path, digest)));
-            start = Bound::Excluded(path);
-        }
-        merged.extend(files.range::<FilePath, _>((start, Bound::Unbounded)));
-        tree_digest(merged)
+    /// Moves the patched files that no runtime command for single entries reads into changes of their own, if `is_wanted`
+    /// accepts their total size. These come last, so they must include a changed configuration.
+    pub(crate) fn split_patched(&mut self, is_wanted: impl FnOnce(usize) -> bool) -> Option<Self> {
+        let is_moved = |written: &FileWrite| {
+            written.base.is_some() && matches!(written.kind, FileKind::Config | FileKind::Map | FileKind::CrtList)
+        };
+        let bytes = self.written.iter().filter(|it| is_moved(it)).map(|it| it.content.len()).sum();
+        (self.written.iter().all(|it| is_moved(it) || !it.is_config()) && is_wanted(bytes))
+            .then(|| Self { written: self.written.extract_if(.., |it| is_moved(it)).collect(), removed: Vec::new() })
     }
 }
 
@@ -410,6 +435,32 @@ pub(crate) fn replace(new: &Path, target: &Path) -> io::Result<()> {
 /// it belongs to the set and ignored otherwise.
 fn is_inaccessible(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied)
+}
+
+pub(crate) fn write_file(path: &Path, mode: u32, content: &Content) -> Result<(), AgentError> {
+    let file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path);
+    let written = file.and_then(|file| {
+        let mut file = io::BufWriter::with_capacity(content.len().min(WRITE_BYTES), file);
+        content.chunks().try_for_each(|chunk| file.write_all(chunk))?;
+        file.flush()
+    });
+    written.map_err(file_error("write", path))
+}
+
+/// Returns whether a controller means this content, whose own digest is `digest`, by `named`.
+fn is_named(content: &Content, digest: Digest, named: Digest) -> bool {
+    digest == named || (content.is_large() && content.sha256() == named)
+}
+
+/// Returns the splices of a patch, or `None` if it does not fit its part.
+fn splices(file: &ManifestFile, part: &Bytes) -> Option<Vec<Splice>> {
+    let mut rest = part.clone();
+    let splice = |range: PatchRange| {
+        let (start, length) = (usize::try_from(range.offset).ok()?, usize::try_from(range.length).ok()?);
+        let end = start.checked_add(usize::try_from(range.replaced).ok()?)?;
+        (length <= rest.len()).then(|| Splice { range: start..end, text: rest.split_to(length) })
+    };
+    file.ranges().map(splice).collect()
 }
 
 fn create_parent(target: &Path) -> Result<(), AgentError> {
@@ -440,21 +491,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn resulting_digest_is_that_of_the_changed_tree() {
-        let path = |name: &str| FilePath::new(name).unwrap();
-        let (old, new) = (Digest::of(b"old"), Digest::of(b"new"));
-        let written = ["z", "d", "a", "e"].map(|name| FileWrite {
-            path: path(name),
-            kind: FileKind::General,
-            sensitive: false,
-            digest: new,
-            content: Content::Full(Bytes::new()),
-        });
-        let changes = Changes { written: written.into(), removed: vec![path("c")] };
-        let before = BTreeMap::from(["b", "c", "d", "f"].map(|name| (path(name), old)));
-        let after = [("a", new), ("b", old), ("d", new), ("e", new), ("f", old), ("z", new)];
-        let after = BTreeMap::from(after.map(|(name, digest)| (path(name), digest)));
-        assert_eq!(changes.resulting_digest(&before), tree_digest(&after));
+    fn accepts_the_digest_that_an_earlier_release_recorded() {
+        let base = tempfile::tempdir().unwrap();
+        let mut framer = haptic_model::Framer::default();
+        for number in 100..300 {
+            let content = vec![b'x'; if number == 100 { Content::LARGE_BYTES } else { 1 }];
+            fs::write(base.path().join(number.to_string()), &content).unwrap();
+            framer.field(number.to_string()).field(Digest::of(&content).as_bytes());
+        }
+        let (tree, recorded) = (Tree::open(base.path()).unwrap(), framer.finish());
+        assert!(tree.has_digest(recorded) && !tree.has_digest(Digest::of(b"")));
+    }
+
+    #[test]
+    fn rejects_a_patch_that_reaches_past_the_end_of_the_file() {
+        let base = tempfile::tempdir().unwrap();
+        fs::write(base.path().join("file"), "short").unwrap();
+        let tree = Tree::open(base.path()).unwrap();
+        for (offset, replaced) in [(5, 0), (6, 0), (5, 1), (u64::MAX, 0), (u64::MAX, 1), (1, u64::MAX)] {
+            let file = ManifestFile {
+                path: FilePath::new("file").unwrap(),
+                digest: Digest::of(b"shortnew"),
+                size: 8,
+                kind: FileKind::General,
+                sensitive: false,
+                patch: Some(haptic_agent_api::FilePatch { base: Digest::of(b"short"), offset, replaced, length: 3 }),
+                further_ranges: Vec::new(),
+            };
+            let is_valid = (offset, replaced) == (5, 0);
+            assert_eq!(tree.content(&file, &"new".into()).is_ok(), is_valid, "{replaced} bytes at {offset}");
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! uncertainty.
 //!
 //! Operations are ordered so that new objects exist before traffic is switched to them, and old objects are removed
-//! last. Only changed items are indexed or parsed. The checks for duplicates and references scan the rest.
+//! last. Only changed items are indexed or parsed. The checks for references and of crt-lists scan the rest.
 
 mod align;
 mod backends;

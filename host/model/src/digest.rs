@@ -1,21 +1,12 @@
 use std::{cell::Cell, fmt, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use sha2::{Digest as _, Sha256};
+use sha2::{Digest as _, Sha256, Sha512_256};
 use thiserror::Error;
 
 /// A SHA-256 digest, which identifies content throughout haptic. It is written as 64 lower-case hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Digest([u8; 32]);
-
-/// Saved hasher states, so that rehashing content with an unchanged prefix only processes the remainder.
-#[derive(Clone, Debug, Default)]
-pub struct Checkpoints {
-    /// The hasher's state after every [`CHECKPOINT`] bytes.
-    states: Vec<Sha256>,
-}
-
-const CHECKPOINT: usize = 32 << 10;
 
 /// The identity of a render: a digest that covers every byte of every file, in canonical framing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, Debug)]
@@ -61,19 +52,16 @@ impl Digest {
         Self(hasher.finalize().into())
     }
 
-    /// Like [`Self::of`], but resumes from `checkpoints`. The first `unchanged` bytes must equal those of the content
-    /// last hashed with them.
-    pub fn resume(content: &[u8], unchanged: usize, checkpoints: &mut Checkpoints) -> Self {
-        let states = &mut checkpoints.states;
-        states.truncate(unchanged.min(content.len()) / CHECKPOINT);
-        let mut hasher = states.last().cloned().unwrap_or_default();
-        for chunk in content[states.len() * CHECKPOINT..].chunks(CHECKPOINT) {
-            update(&mut hasher, chunk);
-            if chunk.len() == CHECKPOINT {
-                states.push(hasher.clone());
-            }
-        }
+    /// Returns the digest of the concatenated parts.
+    pub(crate) fn of_parts<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut hasher = Sha256::new();
+        parts.for_each(|part| update(&mut hasher, part));
         Self(hasher.finalize().into())
+    }
+
+    /// Hashes this digest with another function, so that nobody can find content that has the result as its SHA-256.
+    pub(crate) fn derived(self) -> Self {
+        Self(Sha512_256::digest(self.0).into())
     }
 
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
@@ -178,27 +166,5 @@ mod tests {
             framed.extend((length as u64).to_be_bytes().into_iter().chain(field));
         }
         assert_eq!(framer.finish(), Digest::of(&framed));
-    }
-
-    #[test]
-    fn resuming_from_a_checkpoint_equals_a_full_hash() {
-        let mut content: Vec<u8> = b"haptic ".iter().copied().cycle().take(5 * CHECKPOINT + 17).collect();
-        let mut checkpoints = Checkpoints::default();
-        assert_eq!(Digest::resume(&content, 0, &mut checkpoints), Digest::of(&content));
-        // Vary both the position of the change and its effect on the length.
-        for (offset, removed, added) in [
-            (content.len(), 0, 5),
-            (0, 1, 0),
-            (CHECKPOINT, 1, 1),
-            (CHECKPOINT - 1, 2, CHECKPOINT),
-            (3 * CHECKPOINT + 5, 2 * CHECKPOINT, 0),
-            (2 * CHECKPOINT, 0, 3 * CHECKPOINT),
-            (1, 4 * CHECKPOINT, 7),
-        ] {
-            content.splice(offset..offset + removed, std::iter::repeat_n(b'x', added));
-            assert_eq!(Digest::resume(&content, offset, &mut checkpoints), Digest::of(&content), "{offset}");
-            assert_eq!(Digest::resume(&content, content.len(), &mut checkpoints), Digest::of(&content), "{offset}");
-        }
-        assert_eq!(Digest::resume(b"short", 5, &mut checkpoints), Digest::of(b"short"));
     }
 }

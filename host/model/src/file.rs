@@ -5,7 +5,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Deserializer, Serialize};
 use thiserror::Error;
 
-use crate::Digest;
+use crate::{Content, Digest};
 
 /// The purpose for which HAProxy uses a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -37,11 +37,12 @@ pub struct InvalidFilePath {
 }
 
 /// One file of a render, with its digest computed once.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct File {
     pub path: FilePath,
     pub kind: FileKind,
-    pub content: Bytes,
+    pub content: Content,
+    /// The [digest of the content](Content::digest).
     pub digest: Digest,
     /// Whether a change must be applied to the worker: by a reload, or at run time if the file holds only ACL patterns.
     pub reload_on_change: bool,
@@ -105,23 +106,19 @@ impl<'de> Deserialize<'de> for FilePath {
 
 impl File {
     pub fn new(path: FilePath, kind: FileKind, content: impl Into<Bytes>) -> Self {
-        let content = content.into();
-        let digest = Digest::of(&content);
-        Self { path, kind, content, digest, reload_on_change: false, sensitive: false }
+        let content: Bytes = content.into();
+        Self::from_content(path, kind, content.into())
+    }
+
+    pub fn from_content(path: FilePath, kind: FileKind, content: Content) -> Self {
+        Self { path, kind, digest: content.digest(), content, reload_on_change: false, sensitive: false }
+    }
+
+    /// Returns the SHA-256 of the content, which differs from `digest` for a large file.
+    pub fn sha256(&self) -> Digest {
+        if self.content.is_large() { self.content.sha256() } else { self.digest }
     }
 }
-
-impl PartialEq for File {
-    fn eq(&self, other: &Self) -> bool {
-        let Self { path, kind, content, digest, reload_on_change, sensitive } = self;
-        (digest, path, kind, reload_on_change, sensitive)
-            == (&other.digest, &other.path, &other.kind, &other.reload_on_change, &other.sensitive)
-            // Consecutive renders share their content, so most comparisons need not read it.
-            && (std::ptr::eq(&raw const **content, &raw const *other.content) || *content == other.content)
-    }
-}
-
-impl Eq for File {}
 
 // === impl FileKind ===
 

@@ -8,9 +8,11 @@
 pub mod ports;
 pub mod profile;
 
+mod content;
 mod declared;
 mod digest;
 mod file;
+mod file_summary;
 mod finding;
 mod guards;
 mod list_diff;
@@ -18,11 +20,15 @@ mod object;
 mod op;
 mod plan;
 mod rendered;
+mod set_hash;
+mod shared_list;
 mod version;
 
+pub use content::{Content, Splice};
 pub use declared::{Declarations, DeclaredObject, DeclaredStatus, ObjectKey, StatusLayer, StatusPhase, StatusSubject};
-pub use digest::{Checkpoints, Digest, Framer, InvalidDigest, PlanId, count_hashed_bytes};
+pub use digest::{Digest, Framer, InvalidDigest, PlanId, count_hashed_bytes};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
+pub use file_summary::FileSummary;
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};
 pub use guards::{GuardChanges, MapKeys};
 pub use list_diff::common_prefix_suffix;
@@ -35,4 +41,6 @@ pub use plan::{
 pub use rendered::{
     DeclaredPart, EntryPart, Origin, OutputOwners, Rendered, RequestModules, ServerLines, SourceMap, SourceSpans,
 };
+pub use set_hash::SetHash;
+pub use shared_list::SharedList;
 pub use version::MinorVersion;

@@ -1,9 +1,9 @@
 use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc};
 
-use imbl::{OrdMap, Vector};
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::{Digest, FileKind, FilePath, Framer, PlanId};
+use crate::{Digest, FileKind, FilePath, FileSummary, PlanId, SharedList};
 
 /// Incremented whenever a field of [`Plan`] changes its meaning. A plan of another version cannot be used as a
 /// baseline.
@@ -19,7 +19,7 @@ pub struct Plan {
     pub schema_version: u32,
     pub id: PlanId,
     /// The sections in the order of the configuration text.
-    pub sections: Vector<SectionRecord>,
+    pub sections: SharedList<SectionRecord>,
     pub profiles: BTreeMap<Arc<str>, ProfileRecord>,
     pub backends: OrdMap<Arc<str>, Arc<BackendRecord>>,
     pub binds: Vec<BindRecord>,
@@ -140,9 +140,9 @@ pub enum Entries {
         /// Whether the position of an entry matters (`map_reg`, `map_dom`, `map_sub` …).
         ordered: bool,
         /// Sorted by key, unless `ordered` is set.
-        entries: Vector<MapEntry>,
+        entries: SharedList<MapEntry>,
     },
-    CrtList(Vector<CrtListEntry>),
+    CrtList(SharedList<CrtListEntry>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,19 +184,11 @@ pub struct CrtListEntry {
 // === impl Plan ===
 
 impl Plan {
-    /// Computes the plan ID from the files' digests, so unchanged content is not rehashed. The sections are covered by
-    /// the digest of `haproxy.cfg`.
+    /// Computes the plan ID from the files' digests. A [`FileSummary`] does so incrementally.
     pub fn identify(files: &OrdMap<FilePath, Arc<FileRecord>>) -> PlanId {
-        let mut framer = Framer::default();
-        framer.field(PLAN_SCHEMA_VERSION.to_be_bytes());
-        for (path, file) in files {
-            framer
-                .field(path.as_str())
-                .field([file.kind as u8, u8::from(file.reload_on_change) | (u8::from(file.sensitive) << 1)])
-                .field(file.size.to_be_bytes())
-                .field(file.digest.as_bytes());
-        }
-        PlanId(framer.finish())
+        let mut summary = FileSummary::default();
+        summary.update(files);
+        summary.plan_id()
     }
 
     /// Returns a copy that may be stored, in which sensitive maps are opaque.

@@ -5,9 +5,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use imbl::{OrdMap, Vector};
+use imbl::OrdMap;
 
-use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan};
+use crate::{BindRecord, Declarations, Digest, FilePath, FileSet, Finding, ObjectRef, Plan, SharedList};
 
 /// One immutable output of the pipeline: files, plan, source map and findings.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ pub struct SourceSpans {
     /// The first line of each span, 1-based, in order.
     pub first_lines: Vec<u32>,
     /// The origin of each span, parallel to `first_lines`.
-    pub origins: Vector<Arc<Origin>>,
+    pub origins: SharedList<Arc<Origin>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -203,7 +203,7 @@ impl Pipeline {
         timing.render += started.elapsed();
         (timing.units_kept, timing.units_rendered) = memo.hits_and_misses();
         let rendered = rendered.map_err(|error| PipelineError { phase: Phase::Render, findings: error.findings });
-        rendered.and_then(check_limits)
+        rendered.and_then(|rendered| check_limits(rendered, memo))
     }
 
     fn auxiliary(
@@ -315,7 +315,10 @@ fn sorted(mut findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Fails a render that no agent would accept.
-fn check_limits(rendered: Rendered) -> Result<Rendered, PipelineError> {
+fn check_limits(rendered: Rendered, memo: &Memo) -> Result<Rendered, PipelineError> {
+    if memo.file_summary(&rendered.plan).is_some_and(haptic_agent_api::limits::are_met) {
+        return Ok(rendered);
+    }
     match haptic_agent_api::limits::check(&rendered.files) {
         Ok(()) => Ok(rendered),
         Err(error) => {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use haptic_model::ports::Diagnostic;
+use haptic_model::{Content, ports::Diagnostic};
 
 use crate::v1::types::{Finding, Report, Verdict};
 
@@ -16,7 +15,7 @@ pub(crate) struct ValidatedReport {
 
 /// Validates a report against the files of its request. The verdict must match the findings, and each finding needs a
 /// path from the request, a position inside that file and a non-empty message. The error names the violated rule.
-pub(crate) fn validate_report(report: Report, files: &BTreeMap<&str, &Bytes>) -> Result<ValidatedReport, String> {
+pub(crate) fn validate_report(report: Report, files: &BTreeMap<&str, &Content>) -> Result<ValidatedReport, String> {
     let expected = match (report.errors.as_slice(), report.warnings.as_slice()) {
         ([], []) => Verdict::Valid,
         ([], _) => Verdict::Warning,
@@ -51,7 +50,7 @@ pub(crate) fn printable(text: &str, max_bytes: usize) -> String {
 
 /// A lazy index of line offsets. Each file is scanned at most once.
 struct LineIndex<'a> {
-    files: &'a BTreeMap<&'a str, &'a Bytes>,
+    files: &'a BTreeMap<&'a str, &'a Content>,
     starts: BTreeMap<&'a str, Vec<usize>>,
 }
 
@@ -113,7 +112,7 @@ mod tests {
     use super::*;
 
     fn check(verdict: Verdict, errors: &[(&str, u32, u32)]) -> Result<ValidatedReport, String> {
-        let content = Bytes::from_static(b"one\ntwo\n");
+        let content = Content::from(bytes::Bytes::from_static(b"one\ntwo\n"));
         let files = BTreeMap::from([("a.map", &content)]);
         let errors = errors
             .iter()

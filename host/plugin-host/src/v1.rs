@@ -1,6 +1,5 @@
 //! Bindings and host functions for generation 1 of the contract, `haptic:plugin@1`.
 
-use bytes::Bytes;
 use haptic_model::FilePath;
 use wasmtime::component::{HasSelf, Linker, Resource};
 
@@ -44,7 +43,7 @@ pub(crate) const GRANTED_IMPORTS: [&str; 2] = ["secrets", "http"];
 #[allow(unreachable_pub, reason = "the generated bindings re-export it")]
 pub struct HostFile {
     pub(crate) path: FilePath,
-    pub(crate) content: Bytes,
+    pub(crate) content: haptic_model::Content,
 }
 
 /// Adds the `types`, `files` and `logging` interfaces to the linker.

@@ -5,7 +5,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
 use haptic_model::{
     CONFIG_PATH, File, FileSet,
     ports::{Contract, Now, PluginFailureKind, PluginReport},
@@ -172,7 +171,7 @@ impl<'a> ValidatorRequest<'a> {
         }
     }
 
-    pub(crate) fn files(&self) -> BTreeMap<&'a str, &'a Bytes> {
+    pub(crate) fn files(&self) -> BTreeMap<&'a str, &'a haptic_model::Content> {
         let entry = |file: &'a File| (file.path.as_str(), &file.content);
         match self {
             Self::AuxiliaryFile { file, data_files, .. } => {

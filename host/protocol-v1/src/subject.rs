@@ -79,8 +79,8 @@ impl Subject {
     /// Returns the content of the validated file.
     pub fn content(&self) -> &Bytes {
         match self {
-            Self::AuxiliaryFile { file, .. } => &file.content,
-            Self::RenderedOutput { files } => &files[CONFIG_PATH].content,
+            Self::AuxiliaryFile { file, .. } => file.content.bytes(),
+            Self::RenderedOutput { files } => files[CONFIG_PATH].content.bytes(),
         }
     }
 

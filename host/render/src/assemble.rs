@@ -11,8 +11,8 @@ mod ports;
 use std::sync::Arc;
 
 use haptic_model::{
-    BackendRecord, CONFIG_PATH, Digest, Entries, File, FileKind, FilePath, FileRecord, Finding, FindingCode,
-    PLAN_SCHEMA_VERSION, Plan, ProfileRecord, Rendered, SectionKind, SectionRecord, SourceMap,
+    BackendRecord, CONFIG_PATH, Digest, Entries, File, FileKind, FilePath, FileRecord, FileSummary, Finding,
+    FindingCode, PLAN_SCHEMA_VERSION, Plan, ProfileRecord, Rendered, SectionKind, SectionRecord, SourceMap,
 };
 
 use crate::{
@@ -35,6 +35,7 @@ pub(crate) struct Assembled {
     config: File,
     config_record: Arc<FileRecord>,
     plan: Arc<Plan>,
+    summary: FileSummary,
     declared: DeclarationIndex,
 }
 
@@ -77,6 +78,7 @@ pub(crate) fn assemble(
     let shadowed = shared.shadowed_claims().filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
     let losses = Losses { dropped: dropped.collect(), shadowed: shadowed.collect() };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
+    let mut summary = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.summary)).unwrap_or_default();
     let (layout, earlier) = match earlier {
         Some(Assembled { layout, config, config_record, plan, .. }) => {
             (Some(layout), Some((config, config_record, plan)))
@@ -89,7 +91,7 @@ pub(crate) fn assemble(
         (Some(layout), Some(steps)) => layout.patch(outcome, &steps),
         _ => Err(Box::new(outcome)),
     };
-    let (mut layout, changed) = match patched {
+    let (layout, changed) = match patched {
         Ok((layout, changed)) => (layout, Some(changed)),
         Err(outcome) => (Layout::new(compiled, *outcome)?, None),
     };
@@ -103,7 +105,7 @@ pub(crate) fn assemble(
     findings.sort();
     findings.dedup();
 
-    let digest = layout.config_text.digest();
+    let digest = layout.config_text.text.digest();
     let (config, config_record) = match &earlier {
         Some((config, config_record, _)) if config.digest == digest => (config.clone(), Arc::clone(config_record)),
         _ => {
@@ -134,10 +136,10 @@ pub(crate) fn assemble(
         }
         _ => layout.backend_records(),
     };
-    let unchanged = earlier.as_ref().map(|(.., plan)| plan).filter(|plan| plan.files.diff(&records).next().is_none());
+    summary.update(&records);
     let plan = Arc::new(Plan {
         schema_version: PLAN_SCHEMA_VERSION,
-        id: unchanged.map_or_else(|| Plan::identify(&records), |plan| plan.id),
+        id: summary.plan_id(),
         sections: layout.config_text.sections.clone(),
         profiles: layout.profile_records(),
         backends,
@@ -152,6 +154,7 @@ pub(crate) fn assemble(
         config,
         config_record,
         plan: Arc::clone(&plan),
+        summary,
         declared,
     });
     Ok(Rendered {
@@ -165,6 +168,13 @@ pub(crate) fn assemble(
         owners: Some(Arc::new(owners)),
         modules: compiled.filters.request_checks().map(|checks| checks.modules()).unwrap_or_default(),
     })
+}
+
+impl Memo {
+    /// Returns the summary of the files of `plan`, if that is the latest render.
+    pub fn file_summary(&self, plan: &Plan) -> Option<&FileSummary> {
+        self.assembled.as_ref().filter(|latest| latest.plan.id == plan.id).map(|latest| &latest.summary)
+    }
 }
 
 fn conflict(loser: Option<&Arc<UnitOutput>>, message: String) -> Finding {

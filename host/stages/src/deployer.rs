@@ -30,7 +30,8 @@ use crate::{
     deployer::{
         concurrency::SharedLimit,
         inbox::{Assignment, Inbox, Validated},
-        pod_actor::{ActorExit, PodActor, PodResult, SharedWork},
+        plan_upload::UploadPause,
+        pod_actor::{ActorExit, PodActor, PodResult},
     },
     events::{Event, EventKind, GateVerdict, Render},
     pod::{Pod, PodOutcome, PodReport},
@@ -50,7 +51,7 @@ pub struct Deployer {
     results: (mpsc::Sender<PodResult>, mpsc::Receiver<PodResult>),
     deployments: BTreeMap<u64, Deployment>,
     concurrency: SharedLimit,
-    shared: SharedWork,
+    upload_pause: UploadPause,
     next: u64,
 }
 
@@ -99,7 +100,7 @@ impl Deployer {
             results: mpsc::channel(RESULT_CAPACITY),
             deployments: BTreeMap::new(),
             concurrency: SharedLimit::default(),
-            shared: SharedWork::default(),
+            upload_pause: UploadPause::default(),
             next: 0,
         }
     }
@@ -201,7 +202,7 @@ impl Deployer {
             (self.connect)(&pod.endpoint),
             inbox.clone(),
             self.results.0.clone(),
-            self.shared.clone(),
+            self.upload_pause.clone(),
         );
         self.tasks.spawn(actor.run());
         self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone() });

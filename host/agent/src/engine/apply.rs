@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use crate::{
     AgentError, ApplyRejection, ApplyStep,
-    engine::{AgentTask, binds::LoadFailure, fence::check_limits, identity},
+    engine::{AgentTask, binds::LoadFailure, fence::check_limits, identity, late_write::LateWrite},
     metrics::Stage,
     record::{KnownSet, Step},
     tree::{Changes, ContentError},
@@ -90,13 +90,13 @@ impl AgentTask {
             self.fence_worker(&manifest).await?;
         }
         let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
-        let changes =
+        let mut changes =
             self.tree.compare(&manifest, &parts).map_err(|content_error| self.content_error(content_error))?;
         self.stage_checks(&manifest, &changes).await?;
         let is_unchanged = changes.is_empty();
         let tree = match self.listing.set {
             Some(set) if is_unchanged && manifest.delta.is_some() => set.tree,
-            _ => changes.resulting_digest(&self.tree.files),
+            _ => self.tree.digest_after(&changes),
         };
         let target = KnownSet { plan: manifest.plan_id, tree };
         let mut result = self.result(&manifest);
@@ -110,6 +110,7 @@ impl AgentTask {
             return Ok(self.fail(result, failure));
         }
         let runs_ops = !wants_load && has_ops;
+        let late = if runs_ops { self.split_late_write(&manifest, &parts, &mut changes, target) } else { None };
         // If this apply fails, the sensitive paths no longer belong to the listed set, so no delta may follow.
         self.listing.set = None;
         self.tree.restrict(&self.sensitive.update(&manifest))?;
@@ -120,7 +121,7 @@ impl AgentTask {
 
         let writing = Clock::now();
         self.record.worker_ahead |= runs_ops;
-        if let Err(error) = self.write(&manifest, &changes, target) {
+        if let Err(error) = self.write(&manifest, &changes, late.as_ref(), target) {
             if !error.is_simulated_crash() {
                 warn!(%error, "failed to write the file set; restoring the previous one");
                 self.record.worker_ahead &= !runs_ops;
@@ -129,13 +130,12 @@ impl AgentTask {
             return Err(error.into());
         }
         self.listing.update(&manifest, target);
-        self.tree.cache_patched(changes);
         result.timing.write_us = micros(writing);
 
         if wants_load {
             self.load_or_schedule(&manifest, target, result).await
         } else if runs_ops {
-            self.run_ops(&manifest, target, result).await
+            self.run_ops(&manifest, target, late, result).await
         } else {
             self.guard_old_workers().await;
             self.commit_runtime(target)?;
@@ -162,19 +162,32 @@ impl AgentTask {
         }
     }
 
-    /// Writes the journal, then renames the staged files with the configuration last.
-    fn write(&mut self, manifest: &ApplyManifest, changes: &Changes, target: KnownSet) -> Result<(), AgentError> {
+    /// Writes the journal, then moves the staged files into place. The journal also covers those of `late`.
+    fn write(
+        &mut self,
+        manifest: &ApplyManifest,
+        changes: &Changes,
+        late: Option<&LateWrite>,
+        target: KnownSet,
+    ) -> Result<(), AgentError> {
         self.record.token = self.record.token.max(manifest.token);
         if self.record.undo.is_empty() {
             self.record.undo.base = self.record.applied;
         }
         let mut undo = std::mem::take(&mut self.record.undo);
-        let backed_up = self.tree.back_up(changes, &mut undo);
+        let mut all = std::iter::once(changes).chain(late.map(|late| &late.changes));
+        let backed_up = all.try_for_each(|changes| self.tree.back_up(changes, &mut undo));
         self.record.undo = undo;
         backed_up?;
         self.record.step = Step::Writing { target };
         self.save()?;
         self.at(ApplyStep::Journaled)?;
+        self.put(changes)?;
+        if late.is_some() { Ok(()) } else { self.at(ApplyStep::ConfigRenamed) }
+    }
+
+    /// Renames the staged files, with the configuration last.
+    pub(super) fn put(&mut self, changes: &Changes) -> Result<(), AgentError> {
         let staged = || changes.written.iter().enumerate();
         for (number, written) in staged().filter(|(_, written)| !written.is_config()) {
             self.tree.put(number, written)?;
@@ -187,14 +200,16 @@ impl AgentTask {
         for (number, written) in staged().filter(|(_, written)| written.is_config()) {
             self.tree.put(number, written)?;
         }
-        self.at(ApplyStep::ConfigRenamed)
+        self.tree.cache_patched(changes);
+        Ok(())
     }
 
-    /// Runs the operations once the whole set is verified and on disk.
+    /// Runs the operations once the whole set is verified and, except for the files of `late`, on disk.
     async fn run_ops(
         &mut self,
         manifest: &ApplyManifest,
         target: KnownSet,
+        mut late: Option<LateWrite>,
         mut result: ApplyResult,
     ) -> Result<ApplyResult, ApplyError> {
         let ops = self.reuse_pending(&manifest.ops);
@@ -203,12 +218,18 @@ impl AgentTask {
         let executed = self.execute_gracefully(&ops).await;
         result.timing.ops_us = micros(running);
         self.at(ApplyStep::OpsRan)?;
+        if let Some(now) = late.take_if(|late| executed.is_err() || !self.store_late_write(manifest, late)) {
+            self.write_late(&now).await?;
+        }
         match executed {
             Ok(executed) => {
                 self.config.metrics.ran(&ops);
                 self.guard_old_workers().await;
-                self.commit_runtime(target)?;
-                self.promote(manifest.validated_plan)?;
+                if late.is_none() {
+                    self.commit_runtime(target)?;
+                    self.promote(manifest.validated_plan)?;
+                }
+                self.late_write = late;
                 self.defer(executed.deferred);
                 self.update_inventory(&ops);
                 if manifest.delta.is_none() && ops.iter().any(changes_inventory) {
@@ -216,7 +237,8 @@ impl AgentTask {
                 }
                 result.mode = Mode::Runtime;
                 result.ops_run = executed.ops;
-                Ok(self.finish(result, true))
+                let plan = Some(target.plan);
+                Ok(ApplyResult { applied_plan: plan, running_plan: plan, ..self.finish(result, true) })
             }
             Err(error) => {
                 self.config.metrics.op_failed(&error);

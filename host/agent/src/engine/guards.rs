@@ -102,7 +102,7 @@ impl AgentTask {
 
     /// Returns the maps of the current worker. If they are unknown, any file may be one.
     fn active_maps(&self) -> BTreeMap<FilePath, Digest> {
-        let Some(inventory) = &self.inventory else { return self.tree.files.clone() };
+        let Some(inventory) = &self.inventory else { return (*self.tree.files).clone() };
         inventory.maps.iter().filter_map(|map| Some((map.clone(), *self.tree.files.get(map)?))).collect()
     }
 

@@ -162,8 +162,13 @@ impl AgentTask {
     /// Records `target` as applied and running after the worker has accepted every operation.
     pub(crate) fn commit_runtime(&mut self, target: KnownSet) -> Result<(), AgentError> {
         let undo = std::mem::take(&mut self.record.undo);
+        let backups: Vec<u64> = undo.backups().collect();
         let unneeded = if self.record.lkg.is_some() {
-            let bytes = self.tree.backup_bytes(&undo);
+            let bytes = if self.history.is_large() {
+                self.tree.replace_backups(&undo, &self.record.to_lkg)
+            } else {
+                self.tree.backup_bytes(undo.backups())
+            };
             self.history.push(undo, bytes, &mut self.record.to_lkg)
         } else {
             undo.backups().collect()
@@ -175,6 +180,7 @@ impl AgentTask {
         self.record.step = Step::Idle;
         self.save()?;
         self.tree.release(unneeded.into_iter());
+        self.tree.release_replaced(backups.into_iter());
         self.at(ApplyStep::Committed)
     }
 
@@ -205,10 +211,15 @@ impl AgentTask {
             Some(set) if self.record.lkg == Some(set) && self.record.to_lkg.is_empty() => return Ok(()),
             Some(set) => (Some(set), self.history.clear(&mut self.record.to_lkg)),
             None if self.record.lkg.is_some_and(|set| set.plan == plan) => return Ok(()),
-            None => match self.history.promote(plan, &mut self.record.to_lkg) {
-                Some(unneeded) => (self.record.to_lkg.base, unneeded),
-                None => return Ok(()),
-            },
+            None => {
+                let Some(journals) = self.history.since(plan) else { return Ok(()) };
+                if let Err(error) = self.tree.rebuild_backups(journals.chain([&self.record.undo])) {
+                    warn!(error = %ErrorChain(&error), "failed to promote a plan; keeping the last known good one");
+                    return Ok(());
+                }
+                let Some(unneeded) = self.history.promote(plan, &mut self.record.to_lkg) else { return Ok(()) };
+                (self.record.to_lkg.base, unneeded)
+            }
         };
         self.record.lkg = set;
         self.save()?;
@@ -246,8 +257,7 @@ impl AgentTask {
             applied = self.record.lkg;
         }
         self.sync_checks();
-        let digest = self.tree.digest();
-        let applied = applied.filter(|applied| applied.tree == digest);
+        let applied = applied.filter(|applied| self.tree.has_digest(applied.tree));
         self.record.applied = applied;
         self.record.undo = Journal::default();
         self.record.reload_pending = false;

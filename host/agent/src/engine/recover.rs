@@ -56,9 +56,9 @@ impl AgentTask {
     }
 
     fn recover_tree(&mut self) -> Result<Load, AgentError> {
-        let digest = self.tree.digest();
+        self.recover_late_write();
         match self.record.step {
-            Step::Writing { target } if target.tree == digest => {
+            Step::Writing { target } if self.tree.has_digest(target.tree) => {
                 info!("an apply was interrupted after all files were written; keeping the new file set");
                 self.record.applied = Some(target);
                 self.record.step = Step::Idle;
@@ -75,7 +75,7 @@ impl AgentTask {
                 Ok(Load::Needed)
             }
             Step::Idle => {
-                if self.record.applied.is_some_and(|applied| applied.tree != digest) {
+                if self.record.applied.is_some_and(|applied| !self.tree.has_digest(applied.tree)) {
                     warn!("the files on disk differ from the recorded state; the applied plan is unknown");
                     self.record.applied = None;
                     self.record.running = None;

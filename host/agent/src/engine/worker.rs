@@ -30,12 +30,11 @@ impl AgentTask {
     /// Hashes the tree and inspects the worker. Returns no audit if the worker's state is unknown or a reload is pending.
     pub(crate) async fn verify(&mut self) -> Result<Option<WorkerAudit>, AgentError> {
         // An unreadable file must not stop the agent, because that would take down the pod.
-        let hashed = self.tree.hash().map(|files| self.tree.files = files);
+        let hashed = self.tree.rehash();
         if let Err(error) = &hashed {
             warn!(error = %ErrorChain(error), "failed to verify the file tree");
         }
-        let digest = self.tree.digest();
-        if self.record.applied.is_some_and(|applied| hashed.is_err() || applied.tree != digest) {
+        if self.record.applied.is_some_and(|applied| hashed.is_err() || !self.tree.has_digest(applied.tree)) {
             warn!("the files on disk differ from the recorded state; the applied plan is unknown");
             self.config.metrics.violated(Invariant::DiskIsTheRecord);
             self.record.applied = None;

@@ -214,6 +214,7 @@ impl Pod {
                 size: content.len() as u64,
                 kind: *kind,
                 patch: None,
+                further_ranges: Vec::new(),
             });
         }
         let bind = |port| BindAddress { address: Some(Ipv4Addr::LOCALHOST.into()), port };

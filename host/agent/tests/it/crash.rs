@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 use crate::common::{Pod, Set, backend, echo, path, until};
 
-async fn sets(pod: &Pod) -> (Set, Set) {
+pub(crate) async fn sets(pod: &Pod) -> (Set, Set) {
     let old = Set::new(pod, &backend("be_one", &[("s1", echo("one").await)]), "old.test be_one\n");
     let new = old
         .with("maps/hosts.map", FileKind::Map, "new.test be_one\n")
@@ -20,7 +20,7 @@ async fn sets(pod: &Pod) -> (Set, Set) {
     (old, new)
 }
 
-fn ops() -> Vec<Op> {
+pub(crate) fn ops() -> Vec<Op> {
     let map = path("maps/hosts.map");
     vec![
         Op::MapAdd { map: map.clone(), key: "new.test".into(), value: "be_one".into() },
@@ -29,7 +29,7 @@ fn ops() -> Vec<Op> {
 }
 
 /// Asserts that the disk, the record, the worker and the traffic all match the same set.
-async fn assert_settled(pod: &Pod, old: &Set, new: &Set, description: &str) {
+pub(crate) async fn assert_settled(pod: &Pod, old: &Set, new: &Set, description: &str) {
     pod.until_state(description, |state| state.haproxy.is_some()).await;
     let state = pod.state().await;
     assert_eq!(state.applied_plan, state.running_plan, "{description}");
@@ -54,7 +54,8 @@ async fn agent_crash_at_any_step_recovers_the_old_or_the_new_set() {
                     ApplyMode::Auto => step != ApplyStep::Reloading,
                     _ => !matches!(step, ApplyStep::OpsRunning | ApplyStep::OpsRan),
                 };
-                if !reached {
+                // `large_files` covers this step.
+                if !reached || step == ApplyStep::Acknowledged {
                     continue;
                 }
                 let description = format!("{version} {mode:?} {step}");

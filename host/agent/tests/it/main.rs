@@ -14,6 +14,7 @@ mod environment;
 mod fence;
 mod guards;
 mod health;
+mod large_files;
 mod load;
 mod metrics;
 mod ops;

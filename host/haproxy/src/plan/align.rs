@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use haptic_model::common_prefix_suffix;
-use imbl::Vector;
+use haptic_model::SharedList;
 
 /// Returns the items that remain of two lists after removing their common prefix and suffix.
-pub(super) fn middles<'a, T: Clone + PartialEq>(old: &'a Vector<T>, next: &'a Vector<T>) -> (Vec<&'a T>, Vec<&'a T>) {
-    let (start, end) = common_prefix_suffix(old, next, T::eq);
-    let middle = |items: &'a Vector<T>| items.focus().narrow(start..items.len() - end).into_iter().collect();
+pub(super) fn middles<'a, T: PartialEq>(old: &'a SharedList<T>, next: &'a SharedList<T>) -> (Vec<&'a T>, Vec<&'a T>) {
+    let (start, end) = old.common_ends(next);
+    let middle = |items: &'a SharedList<T>| items.range(start..items.len() - end).collect();
     (middle(old), middle(next))
 }
 
@@ -53,10 +52,10 @@ mod tests {
     #[test]
     fn distant_changes_select_only_their_own_items() {
         for size in [100, 10_000] {
-            let old: Vector<String> = (0..size).map(|number| number.to_string()).collect();
+            let old: SharedList<String> = (0..size).map(|number| number.to_string()).collect();
             let mut next = old.clone();
             next.remove(size - 5);
-            next.set(size / 2, "edited".to_owned());
+            next[size / 2] = "edited".to_owned();
             next.insert(5, "added".to_owned());
             let (old, next) = middles(&old, &next);
             let (old, next) = changed_items(&old, &next, String::as_str);

@@ -6,8 +6,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, FileRecord, Op, ReasonCode};
-use imbl::Vector;
+use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, FileRecord, Op, ReasonCode, SharedList};
 
 use crate::plan::{DiffInput, align, references::References, script::Script};
 
@@ -44,8 +43,8 @@ struct Operations {
 
 fn check_default(
     path: &FilePath,
-    before: &Vector<CrtListEntry>,
-    after: &Vector<CrtListEntry>,
+    before: &SharedList<CrtListEntry>,
+    after: &SharedList<CrtListEntry>,
     references: &References<'_>,
 ) -> Result<(), String> {
     if before.front() == after.front() {
@@ -63,8 +62,8 @@ fn check_default(
 fn operations(
     input: DiffInput<'_>,
     list: &FilePath,
-    before: &Vector<CrtListEntry>,
-    after: &Vector<CrtListEntry>,
+    before: &SharedList<CrtListEntry>,
+    after: &SharedList<CrtListEntry>,
 ) -> Result<Operations, String> {
     let (old_middle, next_middle) = align::middles(before, after);
     let certificates = align::changed_keys(&old_middle, &next_middle, |entry| entry.certificate.as_str());

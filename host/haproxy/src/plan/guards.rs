@@ -2,8 +2,10 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use haptic_model::{Entries, FileKind, FilePath, FileRecord, GuardChanges, MapEntry, Plan, SectionKind, SectionRecord};
-use imbl::{Vector, ordmap::DiffItem};
+use haptic_model::{
+    Entries, FileKind, FilePath, FileRecord, GuardChanges, MapEntry, Plan, SectionKind, SectionRecord, SharedList,
+};
+use imbl::ordmap::DiffItem;
 
 use crate::plan::align;
 
@@ -68,7 +70,7 @@ fn rules_differ(old: &Plan, next: &Plan) -> bool {
     !old.into_iter().filter(is_rule).eq(next.into_iter().filter(is_rule))
 }
 
-fn entries(file: &FileRecord) -> Option<&Vector<MapEntry>> {
+fn entries(file: &FileRecord) -> Option<&SharedList<MapEntry>> {
     match &file.entries {
         Entries::Map { entries, .. } => Some(entries),
         _ => None,

@@ -5,10 +5,13 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
 };
 
-use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, common_prefix_suffix};
-use imbl::Vector;
+use haptic_model::{Entries, FilePath, FileRecord, MapEntry, Op, Plan, ReasonCode, SharedList};
 
 use crate::plan::{align, guards::MapGuards, is_safe_token, script::Script};
+
+/// The number of entries on each side of a change that are searched for its keys. An unordered map is sorted by key, so
+/// equal keys are adjacent.
+const NEIGHBOURS: usize = 32;
 
 /// Plans the operations for a loaded map whose content changed.
 pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
@@ -22,17 +25,20 @@ pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, scrip
     else {
         return replace(path, whole, (old, next), script);
     };
-    if let Some(entry) = after.iter().find(|entry| entry.key.is_empty() || entry.value.is_empty()) {
-        let message = format!("map {path}: the entry `{}` lacks a key or a value", entry.key);
-        return script.reload(ReasonCode::UnsafeToken, message);
-    }
     let steps = if *ordered || *was_ordered {
         diff_ordered(before, after).filter(|_| ordered == was_ordered)
     } else {
         diff_unordered(before, after)
     };
+    let steps = match steps {
+        Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => return steps.push(path, script),
+        steps => steps,
+    };
+    if let Some(entry) = after.iter().find(|entry| entry.key.is_empty() || entry.value.is_empty()) {
+        let message = format!("map {path}: the entry `{}` lacks a key or a value", entry.key);
+        return script.reload(ReasonCode::UnsafeToken, message);
+    }
     match steps {
-        Some(steps) if steps.are_safe() && (!*ordered || steps.keep_their_order()) => steps.push(path, script),
         Some(steps) if !*ordered && steps.guards_are_separable() => {
             script.maps.upserts.push(whole);
             steps.into_guards().push(path, script);
@@ -73,7 +79,7 @@ struct Steps<'a> {
 struct Differing<'a> {
     old: Vec<&'a MapEntry>,
     next: Vec<&'a MapEntry>,
-    all: &'a Vector<MapEntry>,
+    all: &'a SharedList<MapEntry>,
     /// The lengths of the common prefix and suffix of `all`.
     start: usize,
     end: usize,
@@ -81,7 +87,7 @@ struct Differing<'a> {
 
 /// Diffs a map whose order does not matter. Returns `None` for a duplicate key, which per-entry commands handle
 /// differently across HAProxy versions.
-fn diff_unordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Option<Steps<'a>> {
+fn diff_unordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> Option<Steps<'a>> {
     let differing = differing(old, next);
     let (old, next) = align::changed_items(&differing.old, &differing.next, |entry| &*entry.key);
     let mut before: BTreeMap<&str, Vec<&MapEntry>> = BTreeMap::new();
@@ -109,12 +115,12 @@ fn diff_unordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> 
             _ => return None,
         }
     }
-    steps.have_unique_keys(&differing).then_some(steps)
+    steps.have_unique_keys(&differing, NEIGHBOURS).then_some(steps)
 }
 
 /// Diffs a map whose order matters. Values may change, and entries may be removed or appended. Returns `None` for any
 /// other change.
-fn diff_ordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Option<Steps<'a>> {
+fn diff_ordered<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> Option<Steps<'a>> {
     let differing = differing(old, next);
     let Differing { old, next, end, .. } = &differing;
     let mut wanted: HashMap<&str, usize> = HashMap::with_capacity(next.len());
@@ -151,13 +157,12 @@ fn diff_ordered<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Op
     if known.windows(2).any(|pair| pair[0] == pair[1]) {
         return None;
     }
-    steps.have_unique_keys(&differing).then_some(steps)
+    steps.have_unique_keys(&differing, usize::MAX).then_some(steps)
 }
 
-fn differing<'a>(old: &'a Vector<MapEntry>, next: &'a Vector<MapEntry>) -> Differing<'a> {
-    let (start, end) = common_prefix_suffix(old, next, MapEntry::eq);
-    let middle =
-        |entries: &'a Vector<MapEntry>| entries.focus().narrow(start..entries.len() - end).into_iter().collect();
+fn differing<'a>(old: &'a SharedList<MapEntry>, next: &'a SharedList<MapEntry>) -> Differing<'a> {
+    let (start, end) = old.common_ends(next);
+    let middle = |entries: &'a SharedList<MapEntry>| entries.range(start..entries.len() - end).collect();
     Differing { old: middle(old), next: middle(next), all: next, start, end }
 }
 
@@ -169,12 +174,14 @@ impl<'a> Steps<'a> {
         self.guarded.extend(old.guard.then_some(&*next.key));
     }
 
-    /// Returns whether no unchanged entry shares a key with a changed one.
-    fn have_unique_keys(&self, differing: &Differing<'_>) -> bool {
+    /// Returns whether no unchanged entry within `distance` of the differing ones shares a key with a changed one.
+    fn have_unique_keys(&self, differing: &Differing<'_>, distance: usize) -> bool {
         let Differing { all, start, end, .. } = *differing;
         let touched: BTreeSet<&str> = self.all().map(|entry| &*entry.key).collect();
-        let same = all.iter().take(start).chain(all.focus().narrow(all.len() - end..));
-        touched.is_empty() || !same.into_iter().any(|entry| touched.contains(&*entry.key))
+        let mut same = all
+            .range(start.saturating_sub(distance)..start)
+            .chain(all.range(all.len() - end..all.len()).take(distance));
+        touched.is_empty() || !same.any(|entry| touched.contains(&*entry.key))
     }
 
     /// Returns whether every key and value is a single word, as per-entry commands require. A key that starts with `#`

@@ -153,7 +153,7 @@ impl<'a> References<'a> {
         let finders = [Finder::new(name)];
         let mut found = Vec::new();
         for file in self.searched() {
-            let lines = lines_with(&file.content, &finders).into_iter().flat_map(statements);
+            let lines = file.content.chunks().flat_map(|chunk| lines_with(chunk, &finders)).flat_map(statements);
             let all = lines.flat_map(|line| references(line, file.kind));
             found.extend(all.filter(|reference| last_component(reference.word) == name));
         }
@@ -165,7 +165,8 @@ impl<'a> References<'a> {
             let mut by_name: HashMap<_, _> =
                 self.paths.iter().map(|&path| (last_component(path.as_str()), Vec::new())).collect();
             for file in self.searched() {
-                for reference in statements(&file.content).flat_map(|line| references(line, file.kind)) {
+                for reference in file.content.chunks().flat_map(statements).flat_map(|line| references(line, file.kind))
+                {
                     if let Some(found) = by_name.get_mut(last_component(reference.word)) {
                         found.push(reference);
                     }
@@ -182,8 +183,9 @@ impl<'a> References<'a> {
             for file in self.searched() {
                 // A crt-list names its certificates without a keyword.
                 let is_list = file.kind == FileKind::CrtList;
-                let parts = if is_list { vec![&*file.content] } else { lines_with(&file.content, &finders) };
-                for line in parts.into_iter().flat_map(statements) {
+                let parts =
+                    file.content.chunks().flat_map(|it| if is_list { vec![it] } else { lines_with(it, &finders) });
+                for line in parts.flat_map(statements) {
                     self.search(line, file.kind, &mut index);
                 }
             }

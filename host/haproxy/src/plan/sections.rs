@@ -19,7 +19,9 @@ pub(super) fn compare(input: DiffInput<'_>, script: &mut Script) -> ChangedBacke
     let (old, next) = align::middles(&input.old.sections, &input.next.sections);
     if old.is_empty() && next.is_empty() {
         let digest = |plan: &haptic_model::Plan| plan.files.get(CONFIG_PATH).map(|file| file.digest);
-        if digest(input.old) != digest(input.next) {
+        // A plan that an earlier release stored has the SHA-256 of a large file.
+        let sha256 = || input.files.get(CONFIG_PATH).map(haptic_model::File::sha256);
+        if digest(input.old) != digest(input.next) && digest(input.old) != sha256() {
             let message = "the configuration text changed outside of its sections";
             script.reload(ReasonCode::UnexplainedText, message);
         }

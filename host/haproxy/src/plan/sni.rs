@@ -279,7 +279,7 @@ fn certificate_names(pem: &[u8]) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use haptic_model::{CrtListEntry, Digest, FilePath, FileRecord, MinorVersion, PLAN_SCHEMA_VERSION, Plan};
-    use imbl::{OrdMap, Vector};
+    use imbl::OrdMap;
 
     use super::*;
     use crate::plan::{Baseline, Inventory};
@@ -309,7 +309,7 @@ mod tests {
         Plan {
             schema_version: PLAN_SCHEMA_VERSION,
             id: Plan::identify(&files),
-            sections: Vector::new(),
+            sections: haptic_model::SharedList::new(),
             profiles: std::collections::BTreeMap::new(),
             backends: OrdMap::new(),
             binds: Vec::new(),

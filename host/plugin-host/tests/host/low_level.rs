@@ -241,7 +241,7 @@ fn leaked_handles_are_released_after_the_call() {
     for _ in 0..50 {
         assert_eq!(set.validate_auxiliary(&files, NOW)[0].failure, None);
     }
-    assert!(files[&path].content.is_unique(), "the host still references a file that the guest leaked");
+    assert!(files[&path].content.bytes().is_unique(), "the host still references a file that the guest leaked");
 }
 
 #[test]

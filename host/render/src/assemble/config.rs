@@ -4,9 +4,9 @@ use std::{cmp::Ordering, collections::BTreeMap, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use haptic_model::{
-    CONFIG_PATH, Checkpoints, Digest, Finding, FindingCode, Origin, SectionKind, SectionRecord, SourceSpans,
+    CONFIG_PATH, Content, Digest, Finding, FindingCode, Origin, SectionKind, SectionRecord, SharedList, SourceSpans,
+    Splice,
 };
-use imbl::Vector;
 
 use super::{Backends, Profiles, backend_section, profile_section, section};
 use crate::{
@@ -95,34 +95,24 @@ fn check_binds(compiled: &Compiled, outcome: &SessionOutput, text: &str) -> Resu
 /// The text of `haproxy.cfg`, with the indexes needed to edit its backends in place.
 #[derive(Clone)]
 pub(super) struct ConfigText {
-    pub(super) text: Bytes,
+    pub(super) text: Content,
     /// The plan's sections in text order: core, profiles, backends.
-    pub(super) sections: Vector<SectionRecord>,
+    pub(super) sections: SharedList<SectionRecord>,
     /// The origin of each range of lines.
     pub(super) spans: Arc<SourceSpans>,
     /// The index of the first backend's span. The spans of the other backends follow it.
     first_span: usize,
     /// The size of each backend, in name order. The backends are at the end of the text.
     sizes: Vec<Size>,
-    /// The length of the prefix for which `checkpoints` is valid.
-    hashed: usize,
-    checkpoints: Checkpoints,
+    /// The size of the text before the backends.
+    head: Size,
 }
 
 /// A change to one backend.
 pub(super) enum Edit {
-    Removed {
-        section: Arc<BackendSection>,
-    },
-    Replaced {
-        updated: Arc<BackendSection>,
-    },
-    Inserted {
-        section: Arc<BackendSection>,
-        /// The index of the unit that declares the backend.
-        unit: usize,
-        origin: Arc<Origin>,
-    },
+    Removed { section: Arc<BackendSection> },
+    Replaced { updated: Arc<BackendSection> },
+    Inserted { section: Arc<BackendSection>, origin: Arc<Origin> },
 }
 
 /// The size of a backend's text, including the blank line before it.
@@ -136,13 +126,13 @@ pub(super) fn write(
     core: &CoreText,
     profiles: &Profiles,
     backends: &Backends,
-    units: &Vector<Arc<UnitOutput>>,
+    units: &SharedList<Arc<UnitOutput>>,
 ) -> ConfigText {
     let size = core.text.len()
         + profiles.values().map(|profile| profile.section.text.len() + 1).sum::<usize>()
         + backends.values().map(|(backend, _)| backend.text.len() + 1).sum::<usize>();
     let mut text = BytesMut::with_capacity(size);
-    let mut sections: Vector<SectionRecord> = core_sections(&core.text).into();
+    let mut sections: SharedList<SectionRecord> = core_sections(&core.text).into();
     let outside = Arc::new(Origin { template: CONFIG_PATH.into(), unit: None, object: None });
     let origin_of = |unit: Option<usize>| match unit.and_then(|index| units.get(index)) {
         Some(unit) => Arc::clone(&unit.origin),
@@ -161,18 +151,18 @@ pub(super) fn write(
         sections.push_back(profile_section(&profile.section.record));
     }
     let first_span = spans.first_lines.len();
+    let head = Size { bytes: text.len(), lines: line - 1 };
     let mut sizes = Vec::with_capacity(backends.len());
-    for (backend, unit) in backends.values() {
+    for (backend, owner) in backends.values() {
         text.extend_from_slice(b"\n");
         text.extend_from_slice(backend.text.as_bytes());
-        spans.push(line + 1, origin_of(*unit));
+        spans.push(line + 1, Arc::clone(owner.as_ref().unwrap_or(&outside)));
         let size = Size::of(backend);
         line += size.lines;
         sizes.push(size);
         sections.push_back(backend_section(&backend.record, backend.digest));
     }
-    let (hashed, checkpoints) = (0, Checkpoints::default());
-    ConfigText { text: text.freeze(), sections, spans: Arc::new(spans), first_span, sizes, hashed, checkpoints }
+    ConfigText { text: text.freeze().into(), sections, spans: Arc::new(spans), first_span, sizes, head }
 }
 
 /// Splits the text at section keywords. The split only provides readable names: every byte belongs to some section, and
@@ -226,11 +216,7 @@ fn begins_section(line: &str) -> bool {
 }
 
 fn lines(text: &str) -> u32 {
-    newlines(text.bytes())
-}
-
-fn newlines(bytes: impl Iterator<Item = u8>) -> u32 {
-    u32::try_from(bytes.filter(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX)
+    u32::try_from(text.bytes().filter(|byte| *byte == b'\n').count()).unwrap_or(u32::MAX)
 }
 
 // === impl Edit ===
@@ -271,7 +257,6 @@ impl ConfigText {
     /// Applies backend edits, which must be sorted by name and contain each name at most once.
     pub(super) fn edit(&mut self, edits: &[Edit]) {
         let first = self.sections.len() - self.sizes.len();
-        let begin = self.text.len() - self.sizes.iter().map(|size| size.bytes).sum::<usize>();
         let order = |section: &SectionRecord, name: &Arc<str>| match section.kind {
             SectionKind::Core | SectionKind::Profile => Ordering::Less,
             SectionKind::Backend => section.name.cmp(name),
@@ -282,58 +267,43 @@ impl ConfigText {
         let positions: Vec<usize> = edits.iter().map(position).collect();
         let changes = || edits.iter().zip(&positions);
 
-        let mut offsets = Vec::with_capacity(self.sizes.len() + 1);
-        offsets.push(begin);
-        offsets.extend(self.sizes.iter().scan(begin, |end, size| {
-            *end += size.bytes;
-            Some(*end)
-        }));
-        let grown = edits.iter().filter_map(Edit::updated).map(|section| section.text.len() + 1).sum::<usize>();
-        let mut text = BytesMut::with_capacity(self.text.len() + grown);
-        let mut copied = 0;
-        for (edit, position) in changes() {
-            text.extend_from_slice(&self.text[copied..offsets[*position]]);
-            copied = offsets[*position + usize::from(edit.affects_existing())];
-            if let Some(section) = edit.updated() {
-                text.extend_from_slice(b"\n");
-                text.extend_from_slice(section.text.as_bytes());
-            }
-        }
-        text.extend_from_slice(&self.text[copied..]);
-        self.text = text.freeze();
-        self.hashed = self.hashed.min(positions.first().map_or(usize::MAX, |position| offsets[*position]));
+        let (mut offset, mut passed) = (self.head.bytes, 0);
+        let splice = |(edit, position): (&Edit, &usize)| {
+            offset += self.sizes[passed..*position].iter().map(|size| size.bytes).sum::<usize>();
+            passed = *position;
+            let replaced = if edit.affects_existing() { self.sizes[*position].bytes } else { 0 };
+            let text = edit.updated().map_or_else(Bytes::new, |section| format!("\n{}", section.text).into());
+            Splice { range: offset..offset + replaced, text }
+        };
+        let splices: Vec<_> = changes().map(splice).collect();
+        self.text = self.text.spliced(&splices).expect("the edits are in the order of the text");
 
-        let size =
-            |(edit, position): (&Edit, &usize)| (*position, edit.affects_existing(), edit.updated().map(Size::of));
         let moves_lines = changes().any(|(edit, position)| {
             let lines = edit.updated().map(|section| Size::of(section).lines);
             !edit.affects_existing() || lines != Some(self.sizes[*position].lines)
         });
-        self.sizes = spliced(std::mem::take(&mut self.sizes), changes().map(size));
-        if moves_lines {
-            self.move_spans(edits, &positions, begin);
-        }
         // Iterate in reverse, so that earlier indexes stay valid.
-        for (edit, position) in edits.iter().zip(&positions).rev() {
-            let section = edit.updated().map(|updated| backend_section(&updated.record, updated.digest));
-            match (edit.affects_existing(), section) {
-                (true, Some(section)) => drop(self.sections.set(first + position, section)),
-                (true, None) => drop(self.sections.remove(first + position)),
-                (false, Some(section)) => self.sections.insert(first + position, section),
-                (false, None) => {}
+        for (edit, &position) in changes().rev() {
+            let now = edit.updated().map(|now| (backend_section(&now.record, now.digest), Size::of(now)));
+            match now {
+                Some(now) if edit.affects_existing() => (self.sections[first + position], self.sizes[position]) = now,
+                Some((section, size)) => {
+                    self.sections.insert(first + position, section);
+                    self.sizes.insert(position, size);
+                }
+                None => {
+                    self.sections.remove(first + position);
+                    self.sizes.remove(position);
+                }
             }
         }
+        if moves_lines {
+            self.move_spans(edits, &positions);
+        }
     }
 
-    /// Returns the digest of the text, rehashing only from the first change since the last call.
-    pub(super) fn digest(&mut self) -> Digest {
-        let digest = Digest::resume(&self.text, self.hashed, &mut self.checkpoints);
-        self.hashed = self.text.len();
-        digest
-    }
-
-    /// Recomputes the first line of each backend. The first backend starts at byte `begin`.
-    fn move_spans(&mut self, edits: &[Edit], positions: &[usize], begin: usize) {
+    /// Recomputes the first line of each backend.
+    fn move_spans(&mut self, edits: &[Edit], positions: &[usize]) {
         let spans = Arc::make_mut(&mut self.spans);
         // Iterate in reverse, so that earlier indexes stay valid.
         for (edit, position) in edits.iter().zip(positions).rev() {
@@ -344,30 +314,12 @@ impl ConfigText {
             }
         }
         spans.first_lines.truncate(self.first_span);
-        let mut line = 1 + newlines(self.text[..begin].iter().copied());
+        let mut line = 1 + self.head.lines;
         for size in &self.sizes {
             spans.first_lines.push(line + 1);
             line += size.lines;
         }
     }
-}
-
-/// Applies changes to `old`. Each change is `(index in old, whether to remove that element, element to insert there)`,
-/// and the changes are sorted by index.
-fn spliced<T>(old: Vec<T>, changes: impl Iterator<Item = (usize, bool, Option<T>)>) -> Vec<T> {
-    let mut new = Vec::with_capacity(old.len() + changes.size_hint().0);
-    let mut taken = 0;
-    let mut rest = old.into_iter();
-    for (position, remove, insert) in changes {
-        new.extend(rest.by_ref().take(position - taken));
-        taken = position + usize::from(remove);
-        if remove {
-            rest.next();
-        }
-        new.extend(insert);
-    }
-    new.extend(rest);
-    new
 }
 
 // === impl CoreText ===

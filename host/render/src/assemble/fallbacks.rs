@@ -2,13 +2,16 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use imbl::Vector;
+use haptic_model::SharedList;
 
 use super::merge::{self, SharedFiles};
 use crate::{RenderError, align::UnitChange, records::UnitOutput};
 
 /// Returns the merged files with the fallback entries, or `None` if no unit needs them.
-pub(super) fn add(shared: &SharedFiles, units: &Vector<Arc<UnitOutput>>) -> Result<Option<SharedFiles>, RenderError> {
+pub(super) fn add(
+    shared: &SharedFiles,
+    units: &SharedList<Arc<UnitOutput>>,
+) -> Result<Option<SharedFiles>, RenderError> {
     let dropped = shared.rejected_claims().map(|(rejected, _)| rejected).filter(|it| it.claim.join.is_some());
     let losers: BTreeSet<_> = dropped.filter_map(|it| it.origin.unit.as_ref()).collect();
     if losers.is_empty() {
@@ -17,7 +20,7 @@ pub(super) fn add(shared: &SharedFiles, units: &Vector<Arc<UnitOutput>>) -> Resu
     let (mut amended, mut steps) = (units.clone(), Vec::new());
     for (index, unit) in units.iter().enumerate() {
         if !unit.fallback.is_empty() && unit.origin.unit.as_ref().is_some_and(|key| losers.contains(key)) {
-            amended.set(index, Arc::new(unit.with_fallback()));
+            amended[index] = Arc::new(unit.with_fallback());
             steps.push(UnitChange::Changed(index, index));
         }
     }

@@ -6,8 +6,8 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{BackendRecord, BindRecord, Finding, ProfileRecord};
-use imbl::{OrdMap, Vector};
+use haptic_model::{BackendRecord, BindRecord, Finding, Origin, ProfileRecord, SharedList};
+use imbl::OrdMap;
 
 use super::{
     config::{self, Edit},
@@ -19,6 +19,7 @@ use crate::{
     compile::Compiled,
     records::{BackendSection, ProfileSection, Records, UnitOutput},
     session::SessionOutput,
+    sink::MARK,
 };
 
 /// Profiles by name. The name is derived from the content's digest, so equal names mean equal profiles.
@@ -34,8 +35,8 @@ pub(super) struct UsedProfile {
     pub(super) owner: Option<usize>,
 }
 
-/// Backends by name, each with the index of the unit that declared it.
-pub(super) type Backends = BTreeMap<Arc<str>, (Arc<BackendSection>, Option<usize>)>;
+/// Backends by name, each with the origin of the unit that declared it.
+pub(super) type Backends = BTreeMap<Arc<str>, (Arc<BackendSection>, Option<Arc<Origin>>)>;
 
 #[derive(Clone)]
 pub(super) struct Layout {
@@ -43,7 +44,7 @@ pub(super) struct Layout {
     core: String,
     /// The records declared outside of units.
     records: Records,
-    units: Vector<Arc<UnitOutput>>,
+    units: SharedList<Arc<UnitOutput>>,
     /// Units that failed or have findings, by key.
     pub(super) with_findings: BTreeMap<Arc<str>, Arc<UnitOutput>>,
     profiles: Profiles,
@@ -103,11 +104,11 @@ impl Layout {
     }
 
     /// Diffs the units against this layout's. Returns `None` if they were reordered.
-    pub(super) fn steps(&self, units: &Vector<Arc<UnitOutput>>) -> Option<Vec<UnitChange>> {
+    pub(super) fn steps(&self, units: &SharedList<Arc<UnitOutput>>) -> Option<Vec<UnitChange>> {
         align(&self.units, units, Arc::ptr_eq, |unit| unit.origin.unit.as_deref().unwrap_or_default())
     }
 
-    pub(super) fn units(&self) -> &Vector<Arc<UnitOutput>> {
+    pub(super) fn units(&self) -> &SharedList<Arc<UnitOutput>> {
         &self.units
     }
 
@@ -137,8 +138,9 @@ impl Layout {
                     }
                     changed.now.push(Arc::clone(&now.record));
                 }
-                Edit::Inserted { section, unit, .. } => {
-                    self.backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(*unit)));
+                Edit::Inserted { section, origin } => {
+                    let backend = (Arc::clone(section), Some(Arc::clone(origin)));
+                    self.backends.insert(Arc::clone(&section.record.name), backend);
                     changed.now.push(Arc::clone(&section.record));
                 }
             }
@@ -146,13 +148,13 @@ impl Layout {
         if !edits.is_empty() {
             self.config_text.edit(&edits);
         }
-        self.units = outcome.units;
+        (self.core, self.units) = (outcome.core, outcome.units);
         Ok((self, changed))
     }
 
     /// Returns the backend edits sorted by name, or `None` if anything other than backends changed.
     fn edits(&self, outcome: &SessionOutput, steps: &[UnitChange]) -> Option<Vec<Edit>> {
-        if self.core != outcome.core || !self.records.same_configuration(&outcome.records) {
+        if !self.has_core_of(outcome) || !self.records.same_configuration(&outcome.records) {
             return None;
         }
         let mut edits = Vec::new();
@@ -173,6 +175,20 @@ impl Layout {
         (!twice).then_some(edits)
     }
 
+    /// Returns true if the main template's text differs at most in the indexes of the same units.
+    fn has_core_of(&self, outcome: &SessionOutput) -> bool {
+        let origin = |units: &SharedList<Arc<UnitOutput>>, index: &str| {
+            Some(Arc::clone(&units.get(index.parse().ok()?)?.origin))
+        };
+        let is_same_unit =
+            |old, new| origin(&self.units, old).is_some_and(|it| Some(it) == origin(&outcome.units, new));
+        let [old, new]: [Vec<_>; 2] = [self.core.split(MARK).collect(), outcome.core.split(MARK).collect()];
+        // MARK index MARK text MARK MARK
+        old.len() == new.len()
+            && (0..old.len())
+                .all(|part| old[part] == new[part] || (part % 4 == 1 && is_same_unit(old[part], new[part])))
+    }
+
     /// Collects the edits for one unit's backends. Returns `None` if they affect another unit's backend.
     fn edits_of(&self, versions: &UnitVersions<'_>, edits: &mut Vec<Edit>) -> Option<()> {
         let before = versions.old.map(|(_, unit)| &*unit.backends).unwrap_or_default();
@@ -186,20 +202,20 @@ impl Layout {
             if now.as_ref().is_some_and(|now| Arc::ptr_eq(now, section)) {
                 continue;
             }
-            let owner = self.backends.get(name).and_then(|(_, owner)| *owner);
-            if owner != versions.old.map(|(index, _)| index) || self.declared_twice.contains(name) {
+            let owner = self.backends.get(name).and_then(|(_, owner)| owner.as_ref());
+            if owner != versions.old.map(|(_, unit)| &unit.origin) || self.declared_twice.contains(name) {
                 return None;
             }
             let removed = || Edit::Removed { section: Arc::clone(section) };
             edits.push(now.map_or_else(removed, |now| Edit::Replaced { updated: now }));
         }
-        if let Some((unit, output)) = versions.new {
+        if let Some((_, output)) = versions.new {
             for section in now.iter().filter(|section| named(before, &section.record.name).is_none()) {
                 if self.backends.contains_key(&section.record.name) {
                     return None;
                 }
                 let (section, origin) = (Arc::clone(section), Arc::clone(&output.origin));
-                edits.push(Edit::Inserted { section, unit, origin });
+                edits.push(Edit::Inserted { section, origin });
             }
         }
         Some(())
@@ -221,7 +237,7 @@ impl Layout {
             && now.all(|it| self.profiles.contains_key(&it.record.name) && !won(&it.record.name))
     }
 
-    fn count_profiles(&mut self, units: &Vector<Arc<UnitOutput>>, steps: &[UnitChange]) {
+    fn count_profiles(&mut self, units: &SharedList<Arc<UnitOutput>>, steps: &[UnitChange]) {
         for step in steps {
             let (old, new) = step.indexes();
             if let (Some(old), Some(new)) = (old, new)
@@ -242,34 +258,18 @@ impl Layout {
         }
     }
 
-    /// Updates the owner indexes after units were added or removed. Anything that a removed unit owned is either being
-    /// removed too or has already forced a rebuild.
+    /// Updates the indexes of the profiles' owners after units were added or removed. The removal of an owner has
+    /// already forced a rebuild.
     fn renumber(&mut self, steps: &[UnitChange]) {
-        if steps.iter().all(|step| matches!(step, UnitChange::Changed(..))) {
-            return;
-        }
-        let mut moved = Vec::with_capacity(self.units.len());
-        let mut now = 0;
-        let mut steps = steps.iter().peekable();
-        for old in 0..self.units.len() {
-            while steps.next_if(|step| matches!(step, UnitChange::Added { after, .. } if *after <= old)).is_some() {
-                now += 1;
-            }
-            match steps.next_if(|step| step.indexes().0 == Some(old)) {
-                Some(UnitChange::Removed(_)) => moved.push(None),
-                _ => {
-                    moved.push(Some(now));
-                    now += 1;
-                }
-            }
-        }
-        let owners = self.backends.values_mut().map(|(_, owner)| owner);
-        for owner in owners.chain(self.profiles.values_mut().map(|used| &mut used.owner)) {
-            *owner = owner.and_then(|index| moved[index]);
+        for owner in self.profiles.values_mut().filter_map(|used| used.owner.as_mut()) {
+            let old = *owner;
+            let added = steps.iter().filter(|step| matches!(step, UnitChange::Added { after, .. } if *after <= old));
+            let removed = steps.iter().filter(|step| matches!(step, UnitChange::Removed(index) if *index < old));
+            *owner = old + added.count() - removed.count();
         }
     }
 
-    fn update_findings(&mut self, units: &Vector<Arc<UnitOutput>>, steps: &[UnitChange]) {
+    fn update_findings(&mut self, units: &SharedList<Arc<UnitOutput>>, steps: &[UnitChange]) {
         for step in steps {
             let (old, new) = step.indexes();
             if let Some((key, _)) = old.and_then(|index| with_findings(&self.units[index])) {
@@ -295,12 +295,10 @@ impl Layout {
 impl UnitVersions<'_> {
     /// Returns true if the two versions differ only in their backends.
     fn only_backends(&self) -> bool {
-        let has_only_backends = |unit: &UnitOutput| unit.text.trim().is_empty() && unit.binds.is_empty();
+        let has_only_backends = |unit: &UnitOutput| !unit.prints() && unit.binds.is_empty();
         match (self.old, self.new) {
             (Some((_, old)), Some((_, new))) => {
-                Arc::ptr_eq(&old.text, &new.text)
-                    && Arc::ptr_eq(&old.binds, &new.binds)
-                    && old.precedence == new.precedence
+                old.prints_like(new) && Arc::ptr_eq(&old.binds, &new.binds) && old.precedence == new.precedence
             }
             (Some((_, unit)), None) | (None, Some((_, unit))) => has_only_backends(unit),
             (None, None) => true,
@@ -345,30 +343,31 @@ fn backends(
     declared_twice: &mut BTreeSet<Arc<str>>,
     conflicts: &mut Vec<Finding>,
 ) -> Backends {
-    let mut backends: Backends = BTreeMap::new();
+    let mut backends = BTreeMap::<Arc<str>, (Arc<BackendSection>, Option<&Arc<UnitOutput>>)>::new();
     for section in &outcome.records.backends {
         backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), None));
     }
-    for (index, unit) in outcome.units.iter().enumerate() {
+    for unit in &outcome.units {
         for section in unit.backends.iter() {
             let Some((existing, owner)) = backends.get(&section.record.name) else {
-                backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(index)));
+                backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(unit)));
                 continue;
             };
             declared_twice.insert(Arc::clone(&section.record.name));
             if existing.digest == section.digest {
                 continue;
             }
-            let newcomer_wins = owner.is_some_and(|owner| unit.precedence < outcome.units[owner].precedence);
-            let loser = if newcomer_wins { owner.map(|owner| &outcome.units[owner]) } else { Some(unit) };
+            let newcomer_wins = owner.is_some_and(|owner| unit.precedence < owner.precedence);
+            let loser = if newcomer_wins { *owner } else { Some(unit) };
             conflicts.push(conflict(
                 loser,
                 format!("backend `{}` is also declared by another object, with different content", section.record.name),
             ));
             if newcomer_wins {
-                backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(index)));
+                backends.insert(Arc::clone(&section.record.name), (Arc::clone(section), Some(unit)));
             }
         }
     }
-    backends
+    let origin = |unit: &Arc<UnitOutput>| Arc::clone(&unit.origin);
+    backends.into_iter().map(|(name, (section, owner))| (name, (section, owner.map(origin)))).collect()
 }

@@ -11,9 +11,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_model::{
     BackendNames, Entries, File, FileKind, FilePath, FileRecord, FileSet, Finding, FindingCode, MapEntry, ObjectRef,
-    Origin, SourceSpans,
+    Origin, SharedList, SourceSpans,
 };
-use imbl::{OrdMap, Vector};
+use imbl::OrdMap;
 
 pub(super) use keys::ResolvedKeys;
 
@@ -82,7 +82,7 @@ pub(super) struct Line<'a> {
 
 pub(super) fn shared_files(
     top_level: TopLevel,
-    units: &Vector<Arc<UnitOutput>>,
+    units: &SharedList<Arc<UnitOutput>>,
     earlier: Option<&SharedFiles>,
 ) -> Result<SharedFiles, RenderError> {
     let mut merged = SharedFiles {
@@ -105,7 +105,7 @@ pub(super) fn shared_files(
 
 fn merge_maps(
     top_level: &TopLevel,
-    units: &Vector<Arc<UnitOutput>>,
+    units: &SharedList<Arc<UnitOutput>>,
     merged: &mut SharedFiles,
     earlier: Option<&SharedFiles>,
 ) -> Result<(), RenderError> {

@@ -6,16 +6,15 @@ use std::{
 };
 
 use haptic_model::{
-    BindRecord, DeclaredPart, Digest, EntryPart, FilePath, ObjectRef, Origin, OutputOwners, ServerLines,
+    BindRecord, DeclaredPart, Digest, EntryPart, FilePath, ObjectRef, Origin, OutputOwners, ServerLines, SharedList,
 };
-use imbl::Vector;
 
 use super::merge::ResolvedKeys;
 use crate::records::{Claims, UnitOutput};
 
 #[derive(Debug)]
 pub(super) struct Owners {
-    pub(super) units: Vector<Arc<UnitOutput>>,
+    pub(super) units: SharedList<Arc<UnitOutput>>,
     /// Files that a `try_part` block declared outside of units.
     pub(super) optional_files: Vec<FilePath>,
     pub(super) resolved_keys: BTreeMap<FilePath, ResolvedKeys>,

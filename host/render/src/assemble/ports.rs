@@ -99,7 +99,7 @@ pub(super) fn exclude_conflicts(outcome: &mut SessionOutput) {
     }
     outcome.core = core;
     for (index, excluded) in losers {
-        outcome.units.set(index, Arc::new(excluded));
+        outcome.units[index] = Arc::new(excluded);
     }
 }
 

@@ -6,11 +6,13 @@ use std::{
 };
 
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyResult, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST,
-    FailedCheck, Serving, WorkerIdentity,
+    API_VERSION, AgentState, ApplyResult, FEATURE_CHUNKS, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS,
+    FEATURE_REQUEST_HOST, FailedCheck, Serving, WorkerIdentity,
 };
 use haptic_haproxy::plan::{Baseline, Inventory};
-use haptic_model::{Digest, FilePath, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId};
+use haptic_model::{
+    Digest, File, FilePath, FileSet, MinorVersion, Mode, Op, PLAN_SCHEMA_VERSION, Plan, PlanId, Rendered,
+};
 use imbl::ordmap::DiffItem;
 
 /// The version recorded while HAProxy does not respond to its agent.
@@ -117,6 +119,15 @@ impl PodBaseline {
         self.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST)
     }
 
+    pub(super) fn supports_chunks(&self) -> bool {
+        self.features.iter().any(|feature| feature == FEATURE_CHUNKS)
+    }
+
+    /// Returns the digest by which the agent identifies one of `files`. `digest` is the one in the plan.
+    pub(super) fn agent_digest(&self, files: &FileSet, path: &FilePath, digest: Digest) -> Digest {
+        if self.supports_chunks() { digest } else { files.get(path).map_or(digest, File::sha256) }
+    }
+
     /// Adopts a plan with the same files as the running one. Its entries may differ in whether they are guards.
     pub(super) fn refresh(&mut self, plan: &Arc<Plan>) {
         self.running = Some(plan.clone());
@@ -156,8 +167,9 @@ impl PodBaseline {
         }
     }
 
-    /// Updates the baseline after a successful apply of `plan`. `ops` are the operations that [`is_tracked`] selects.
-    pub(super) fn acknowledge(&mut self, plan: &Arc<Plan>, result: &ApplyResult, ops: &[Op]) {
+    /// Updates the baseline after a successful apply. `ops` are the operations that [`is_tracked`] selects.
+    pub(super) fn acknowledge(&mut self, rendered: &Rendered, result: &ApplyResult, ops: &[Op]) {
+        let Rendered { plan, files, .. } = rendered;
         self.applied = result.applied_plan;
         self.failed_checks.clone_from(&result.failed_checks);
         self.applied_document = Some(plan.clone());
@@ -195,13 +207,16 @@ impl PodBaseline {
             }
         }
         let Some(before) = self.acknowledged.replace(plan.clone()) else {
-            self.files = plan.files.iter().map(|(path, file)| (path.clone(), file.digest)).collect();
+            let digests =
+                plan.files.iter().map(|(path, file)| (path.clone(), self.agent_digest(files, path, file.digest)));
+            self.files = digests.collect();
             return;
         };
         for difference in before.files.diff(&plan.files) {
             match difference {
                 DiffItem::Add(path, file) | DiffItem::Update { new: (path, file), .. } => {
-                    self.files.insert(path.clone(), file.digest);
+                    let digest = self.agent_digest(files, path, file.digest);
+                    self.files.insert(path.clone(), digest);
                 }
                 DiffItem::Remove(path, _) => {
                     self.files.remove(path);

@@ -1,80 +1,42 @@
-//! Computes the difference between two versions of a file as one contiguous range. A large configuration usually
-//! changes in one place at a time, and sending it costs both sides more than finding that place.
-
-use std::{collections::VecDeque, sync::Arc};
+//! Describes a changed file by its differences from the version that the agent has.
 
 use bytes::Bytes;
-use haptic_agent_api::FilePatch;
-use haptic_model::{Digest, File};
-use parking_lot::Mutex;
+use haptic_agent_api::{FilePatch, PatchRange};
+use haptic_model::{Content, Digest, Splice};
 
-/// Contents are first compared in chunks of this size, which is many times faster than byte by byte.
-const CHUNK: usize = 4096;
-/// Smaller files are cheap to compare once per pod.
-const MIN_SHARED_BYTES: usize = 16 * CHUNK;
-/// Number of comparisons that are remembered.
-const MAX_SHARED: usize = 64;
-
-/// The latest comparisons of large files, so that pods with the same previous render share one. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct SharedPatches(Arc<Mutex<VecDeque<Comparison>>>);
-
-struct Comparison {
-    old: Digest,
-    new: Digest,
-    patch: Option<FilePatch>,
+/// The number of ranges that an agent accepts in a patch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ranges {
+    One,
+    Many,
 }
 
-// === impl SharedPatches ===
+pub(super) struct Patch {
+    pub(super) first: FilePatch,
+    pub(super) further_ranges: Vec<PatchRange>,
+    pub(super) part: Bytes,
+}
 
-impl SharedPatches {
-    /// Returns the result of [`patch`].
-    pub(super) fn patch(&self, old: &File, new: &File) -> Option<(FilePatch, Bytes)> {
-        if new.content.len() < MIN_SHARED_BYTES {
-            return patch(old, new);
-        }
-        // The lock is held during the comparison, because the other pods need its result at the same moment.
-        let mut recent = self.0.lock();
-        if let Some(known) = recent.iter().find(|known| (known.old, known.new) == (old.digest, new.digest)) {
-            let patch = known.patch?;
-            let (offset, length) = (usize::try_from(patch.offset).ok()?, usize::try_from(patch.length).ok()?);
-            return Some((patch, new.content.slice(offset..offset + length)));
-        }
-        let found = patch(old, new);
-        recent.truncate(MAX_SHARED - 1);
-        recent.push_front(Comparison {
-            old: old.digest,
-            new: new.digest,
-            patch: found.as_ref().map(|(patch, _)| *patch),
-        });
-        found
+/// Returns the patch from `old`, which the agent knows as `base`, if its part is smaller than half of `new`.
+pub(super) fn patch(base: Digest, old: &Content, new: &Content, ranges: Ranges) -> Option<Patch> {
+    let mut splices = old.diff(new);
+    if let (Ranges::One, [first, .., last]) = (ranges, &splices[..]) {
+        let range = first.range.start..last.range.end;
+        let text = new.bytes().slice(range.start..new.len() - (old.len() - range.end));
+        splices = vec![Splice { range, text }];
     }
-}
-
-/// Returns the patch from `old` to `new` and its content, if that is smaller than half of `new`.
-fn patch(old: &File, new: &File) -> Option<(FilePatch, Bytes)> {
-    let (before, after) = (&*old.content, &*new.content);
-    let offset = common_prefix_len(before, after);
-    let tail = common_suffix_len(&before[offset..], &after[offset..]);
-    let part = new.content.slice(offset..after.len() - tail);
-    let patch = FilePatch {
-        base: old.digest,
-        offset: offset as u64,
-        replaced: (before.len() - offset - tail) as u64,
-        length: part.len() as u64,
-    };
-    (part.len() < after.len() / 2).then_some((patch, part))
-}
-
-fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
-    let chunked: usize = a.chunks(CHUNK).zip(b.chunks(CHUNK)).take_while(|(a, b)| a == b).map(|(a, _)| a.len()).sum();
-    chunked + a[chunked..].iter().zip(&b[chunked..]).take_while(|(a, b)| a == b).count()
-}
-
-fn common_suffix_len(a: &[u8], b: &[u8]) -> usize {
-    let chunked: usize = a.rchunks(CHUNK).zip(b.rchunks(CHUNK)).take_while(|(a, b)| a == b).map(|(a, _)| a.len()).sum();
-    let (a, b) = (&a[..a.len() - chunked], &b[..b.len() - chunked]);
-    chunked + a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count()
+    let texts: Vec<&[u8]> = splices.iter().map(|splice| &splice.text[..]).collect();
+    if texts.iter().map(|text| text.len()).sum::<usize>() >= new.len() / 2 {
+        return None;
+    }
+    let mut ranges = splices.iter().map(|Splice { range, text }| PatchRange {
+        offset: range.start as u64,
+        replaced: range.len() as u64,
+        length: text.len() as u64,
+    });
+    let PatchRange { offset, replaced, length } = ranges.next()?;
+    let first = FilePatch { base, offset, replaced, length };
+    Some(Patch { first, further_ranges: ranges.collect(), part: texts.concat().into() })
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Uploads plan documents to the agent in the background, one at a time, latest wins. An upload waits until the pod is
 //! briefly idle, because serializing a large plan costs more than most applies. For the same reason, uploads take at
-//! most about a twentieth of the time.
+//! most about a hundredth of the time.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How long a stopping actor waits for the final upload.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause after an upload, as a multiple of its duration.
-const PAUSE_FACTOR: u32 = 19;
+const PAUSE_FACTOR: u32 = 99;
 /// Maximum pause after an upload. A leader that crashes during a pause leaves its successor without a baseline.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
@@ -135,8 +135,8 @@ mod tests {
     use crate::testing::{FakeAgent, render};
 
     #[tokio::test(start_paused = true)]
-    async fn uploads_of_all_pods_take_a_twentieth_of_the_time() {
-        for (took_ms, bytes, wait_ms) in [(100, 5_000_000, 1_900), (100, 5_000, 200), (9_000, 90_000_000, 30_000)] {
+    async fn uploads_of_all_pods_take_a_hundredth_of_the_time() {
+        for (took_ms, bytes, wait_ms) in [(20, 5_000_000, 1_980), (100, 5_000, 200), (9_000, 90_000_000, 30_000)] {
             let pause = UploadPause::default();
             let mut other_pod = PlanUpload::new(Arc::new(FakeAgent::new()), pause.clone());
             pause.extend(Duration::from_millis(took_ms), bytes);

@@ -25,7 +25,6 @@ use crate::{
     deployer::{
         baseline::{PodBaseline, UNKNOWN_VERSION},
         inbox::{Assignment, Inbox, PendingWork},
-        patch::SharedPatches,
         plan_upload::{PlanUpload, UploadPause},
         pod_actor::{
             promotion::{Promotion, validated_plan},
@@ -46,7 +45,6 @@ pub(super) struct PodActor {
     inbox: Arc<Inbox>,
     results: mpsc::Sender<PodResult>,
     upload: PlanUpload,
-    patches: SharedPatches,
     /// `None` until it has been read from the agent.
     baseline: Option<PodBaseline>,
     /// Whether the agent must verify its state before the next diff.
@@ -60,13 +58,6 @@ pub(super) struct PodActor {
     /// The digest of the failed checks in the last report.
     reported_checks: Option<Digest>,
     state: PodState,
-}
-
-/// The state that all actors share, so that they do not repeat each other's work.
-#[derive(Clone, Default)]
-pub(super) struct SharedWork {
-    patches: SharedPatches,
-    upload_pause: UploadPause,
 }
 
 /// The result of an assignment, of its retry, or of the reload that was scheduled for it.
@@ -107,12 +98,11 @@ impl PodActor {
         agent: Arc<dyn Agent>,
         inbox: Arc<Inbox>,
         results: mpsc::Sender<PodResult>,
-        shared: SharedWork,
+        upload_pause: UploadPause,
     ) -> Self {
         Self {
             pod,
-            upload: PlanUpload::new(agent.clone(), shared.upload_pause),
-            patches: shared.patches,
+            upload: PlanUpload::new(agent.clone(), upload_pause),
             agent,
             inbox,
             results,

@@ -4,13 +4,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use haptic_agent_api::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, FilePatch, ManifestFile, Token};
+use haptic_agent_api::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, ManifestFile, Token};
 use haptic_haproxy::plan::{Diff, guard_changes};
 use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Op, Plan, PlanId, Verdict};
 use imbl::ordmap::DiffItem;
 
 use crate::{
-    deployer::{baseline::PodBaseline, patch::SharedPatches},
+    deployer::{
+        baseline::PodBaseline,
+        patch::{Patch, Ranges, patch},
+    },
     events::Render,
 };
 
@@ -23,7 +26,6 @@ pub(super) struct ApplyInputs<'a> {
     pub(super) validated: Option<PlanId>,
     /// Files that the agent reported as missing.
     pub(super) missing: &'a BTreeSet<FilePath>,
-    pub(super) patches: &'a SharedPatches,
 }
 
 /// Builds the request that applies the render according to `diff`.
@@ -51,6 +53,9 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     }
     manifest.reasons = diff.reasons;
     let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
+    for file in &mut *listed {
+        file.digest = baseline.agent_digest(&render.output.rendered.files, &file.path, file.digest);
+    }
     let mut absent: Vec<_> = listed
         .iter_mut()
         .filter(|file| baseline.files.get(&file.path) != Some(&file.digest) || inputs.missing.contains(&file.path))
@@ -61,9 +66,12 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     for entry in absent {
         manifest.parts.push(entry.path.clone());
         let Some(file) = render.output.rendered.files.get(&entry.path) else { continue };
-        let (patch, part) = inputs.file_patch(file, baseline).unzip();
-        entry.patch = patch;
-        content.push(part.unwrap_or_else(|| file.content.clone()));
+        if let Some(Patch { first, further_ranges, part }) = inputs.file_patch(file, baseline) {
+            (entry.patch, entry.further_ranges) = (Some(first), further_ranges);
+            content.push(part);
+        } else {
+            content.push(file.content.bytes().clone());
+        }
     }
     (manifest, content)
 }
@@ -74,6 +82,10 @@ pub(super) fn promotion(plan: &Plan, baseline: &PodBaseline, token: Token, valid
     match baseline.delta_base() {
         Some(_) => manifest.delta = Some(FileDelta::default()),
         None => manifest.files = all_files(plan),
+    }
+    // The agent may identify a large file by another digest than the plan does.
+    for file in &mut manifest.files {
+        file.digest = baseline.files.get(&file.path).copied().unwrap_or(file.digest);
     }
     manifest
 }
@@ -137,13 +149,16 @@ fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_pl
 
 impl ApplyInputs<'_> {
     /// Returns a patch against the agent's copy of the file, if that is smaller than the file.
-    fn file_patch(&self, file: &File, baseline: &PodBaseline) -> Option<(FilePatch, Bytes)> {
+    fn file_patch(&self, file: &File, baseline: &PodBaseline) -> Option<Patch> {
         let on_disk = baseline
             .files
             .get(&file.path)
             .filter(|_| baseline.accepts_patches && !self.missing.contains(&file.path))?;
-        let old = self.previous?.output.rendered.files.get(&file.path).filter(|old| old.digest == *on_disk)?;
-        self.patches.patch(old, file)
+        let earlier = &self.previous?.output.rendered.files;
+        let old =
+            earlier.get(&file.path).filter(|old| baseline.agent_digest(earlier, &old.path, old.digest) == *on_disk)?;
+        let ranges = if baseline.supports_chunks() { Ranges::Many } else { Ranges::One };
+        patch(*on_disk, &old.content, &file.content, ranges)
     }
 }
 
@@ -166,5 +181,5 @@ fn delta(base: &Plan, plan: &Plan) -> FileDelta {
 
 fn manifest_file(path: &FilePath, file: &FileRecord) -> ManifestFile {
     let FileRecord { digest, size, kind, sensitive, .. } = *file;
-    ManifestFile { path: path.clone(), digest, size, kind, sensitive, patch: None }
+    ManifestFile { path: path.clone(), digest, size, kind, sensitive, patch: None, further_ranges: Vec::new() }
 }

@@ -531,6 +531,28 @@ async fn only_an_agent_that_supports_guards_receives_barriers() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_an_agent_with_chunks_gets_the_chunk_digest_of_a_large_file() {
+    let map = FilePath::new("maps/large.map").unwrap();
+    let key = "k".repeat(haptic_model::Content::LARGE_BYTES);
+    let renders = [with_map(1, &map, &[(&key, false)]), with_map(2, &map, &[(&key, false), ("z", false)])];
+    for is_supported in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.agent.modify_state(|state| {
+            state.features.extend(is_supported.then(|| haptic_agent_api::FEATURE_CHUNKS.to_owned()));
+        });
+        fixture.deploy_all(&renders).await;
+        let [old, new] = renders.each_ref().map(|render| {
+            let file = &render.output.rendered.files[&map];
+            if is_supported { file.digest } else { Digest::of(&file.content) }
+        });
+        let applies = fixture.agent.applies();
+        let sent = applies.iter().flat_map(haptic_agent_api::ApplyManifest::listed_files).filter(|it| it.path == map);
+        let sent: Vec<_> = sent.map(|file| (file.digest, file.patch.map(|patch| patch.base))).collect();
+        assert_eq!(sent, [(old, None), (new, Some(old))]);
+    }
+}
+
 /// Builds a render with a map of these keys, each with whether it is a guard.
 fn with_map(seq: u64, path: &FilePath, keys: &[(&str, bool)]) -> Arc<Render> {
     let mut render = Render::clone(&render(seq, "a"));

@@ -155,7 +155,7 @@ struct SlowCheck {
 impl ConfigCheck for SlowCheck {
     fn check(&self, files: &FileSet, _: CheckRequest, _: &Cancellation) -> CheckResult {
         // The other end of either channel is dropped when the test finishes.
-        let _ = self.requests.try_send(files[CONFIG_PATH].content.clone());
+        let _ = self.requests.try_send(files[CONFIG_PATH].content.bytes().clone());
         self.results.lock().recv().unwrap_or_else(|_| passed())
     }
 }

@@ -243,7 +243,7 @@ pub(super) async fn read_modules(
         return Ok(RequestModules::default());
     }
     match read_archive(secrets, owner, checkpoint.parts.len(), &checkpoint.module_parts).await {
-        Ok(files) => Ok(Arc::new(files.values().map(|file| (file.digest, file.content.clone())).collect())),
+        Ok(files) => Ok(Arc::new(files.values().map(|file| (file.sha256(), file.content.bytes().clone())).collect())),
         Err(Unavailable::Damaged(_)) => Ok(RequestModules::default()),
         Err(error) => Err(error),
     }
@@ -300,11 +300,12 @@ async fn apply(
     ordered.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);
     let listed = ordered.iter().map(|file| ManifestFile {
         path: file.path.clone(),
-        digest: file.digest,
+        digest: file.sha256(),
         size: file.content.len() as u64,
         kind: file.kind,
         sensitive: file.sensitive,
         patch: None,
+        further_ranges: Vec::new(),
     });
     let manifest = ApplyManifest {
         api_version: API_VERSION,
@@ -326,7 +327,7 @@ async fn apply(
         reload_interval_ms: None,
         correlation: Some("retained".to_owned()),
     };
-    let parts = ordered.iter().map(|file| file.content.clone()).collect();
+    let parts = ordered.iter().map(|file| file.content.bytes().clone()).collect();
     match checks::apply(&*pod.agent, manifest, parts, modules).await {
         Ok(ApplyResponse::Processed(result)) if result.ok => Ok(()),
         Ok(ApplyResponse::Processed(result)) => Err(redacted_output(&result.error.unwrap_or_default(), files)),

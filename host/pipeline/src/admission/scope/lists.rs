@@ -6,8 +6,7 @@ use std::{
     ops::Range,
 };
 
-use haptic_model::{CrtListEntry, Entries, File, MapEntry, Rendered, common_prefix_suffix};
-use imbl::Vector;
+use haptic_model::{CrtListEntry, Entries, File, MapEntry, Rendered, SharedList};
 
 use super::{KeptLine, count_lines, references::mentions, saturated};
 
@@ -40,15 +39,15 @@ pub(super) fn reduce(
 
 /// Writes the entries that are not in `old`, and those at the `context` indexes.
 fn select<T: Clone + PartialEq>(
-    entries: &Vector<T>,
-    old: Option<&Vector<T>>,
+    entries: &SharedList<T>,
+    old: Option<&SharedList<T>>,
     context: impl Iterator<Item = usize>,
     line: impl Fn(&T) -> String,
 ) -> (String, Vec<KeptLine>) {
     let changed: BTreeSet<usize> = match old {
         None => (0..entries.len()).collect(),
         Some(old) => {
-            let (prefix, suffix) = common_prefix_suffix(old, entries, T::eq);
+            let (prefix, suffix) = old.common_ends(entries);
             let known: HashSet<_> =
                 unshared(old, entries, prefix..old.len() - suffix).map(|(_, it)| line(it)).collect();
             let candidates = unshared(entries, old, prefix..entries.len() - suffix);
@@ -62,8 +61,8 @@ fn select<T: Clone + PartialEq>(
 
 /// Returns the entries in `range` with their indexes, except those in the chunks that `list` shares with `other`.
 fn unshared<'a, T>(
-    list: &'a Vector<T>,
-    other: &Vector<T>,
+    list: &'a SharedList<T>,
+    other: &SharedList<T>,
     range: Range<usize>,
 ) -> impl Iterator<Item = (usize, &'a T)> {
     let shared: HashSet<_> = other.leaves().map(<[T]>::as_ptr_range).collect();
@@ -92,8 +91,9 @@ mod tests {
 
     #[test]
     fn skips_the_entries_between_two_distant_changes() {
-        let old: Vector<u32> = (0..20_000).collect();
-        let new = old.update(100, 30_000).update(19_000, 30_001);
+        let old: SharedList<u32> = (0..20_000).collect();
+        let mut new = old.clone();
+        (new[100], new[19_000]) = (30_000, 30_001);
         let written = Cell::new(0);
         let line = |entry: &u32| {
             written.set(written.get() + 1);

@@ -69,7 +69,8 @@ fn review_reuses_the_units_that_reconciliations_rendered() {
     };
     let reviewed = compiled.pipeline.renderer.render(&inputs, admission.memo.lock().as_mut().unwrap()).unwrap();
     let is_shared = |rendered: &haptic_model::Rendered| {
-        let origins = |it: &haptic_model::Rendered| it.sources.files["haproxy.cfg"].origins.clone();
+        let origins =
+            |it: &haptic_model::Rendered| Vec::from_iter(it.sources.files["haproxy.cfg"].origins.iter().cloned());
         let pairs = origins(rendered).into_iter().zip(origins(&reconciled.rendered));
         pairs.filter(|(ours, theirs)| ours.unit.is_some() && Arc::ptr_eq(ours, theirs)).count()
     };

@@ -6,10 +6,13 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{CrtListEntry, Entries, File, FileKind, FilePath, Finding, Origin, SourceSpans};
-use imbl::{OrdMap, OrdSet, Vector};
+use bytes::Bytes;
+use haptic_model::{
+    Content, CrtListEntry, Entries, File, FileKind, FilePath, Finding, Origin, SharedList, SourceSpans, Splice,
+};
+use imbl::{OrdMap, OrdSet};
 
-use super::{Rank, SharedFiles, TopLevel, text::line_offset};
+use super::{Rank, SharedFiles, TopLevel, text::SortedLines};
 use crate::{
     assemble::conflict,
     certificates::KeyAlgorithm,
@@ -70,7 +73,7 @@ struct Lines {
     entries: Vec<(CrtListEntry, Arc<Origin>)>,
 }
 
-pub(super) fn merge(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
+pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     let claimants = units.iter().filter(|unit| !unit.claims.crt_list_entries.is_empty());
     let mut claimants: Vec<_> = claimants.map(|unit| (&**unit, Rank::of(Some(unit)))).collect();
     // The first claim wins, so the configuration itself comes first and then the objects by age.
@@ -97,7 +100,7 @@ pub(super) fn merge(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merge
     for (list, groups) in lists {
         let lines = Lines::new(list, groups);
         let (entries, origins) = lines.entries.into_iter().unzip();
-        merged.add_crt_list(list, lines.text, entries, origins);
+        merged.add_crt_list(list, Bytes::from(lines.text).into(), entries, origins);
     }
 }
 
@@ -116,10 +119,10 @@ impl SharedFiles {
         let before = (start..end).flat_map(|index| &entries[index].sni);
         let lines = self.crt_list_claims.resolve(list, certificate, &before.collect())?;
 
-        let old = std::str::from_utf8(&self.files.get(list)?.content).ok()?;
-        let (head, rest) = old.split_at(line_offset(old, certificate.as_str()));
-        let replaced: usize = rest.split_inclusive('\n').take(end - start).map(str::len).sum();
-        let text = [head, &lines.text, &rest[replaced..]].concat();
+        let old = &self.files.get(list)?.content;
+        let (sorted, path) = (SortedLines::new(old), certificate.as_str().as_bytes());
+        let range = sorted.offset(|first| first < path)..sorted.offset(|first| first <= path);
+        let text = old.spliced(&[Splice { range, text: lines.text.into() }])?;
         let mut origins = self.sources.get(list)?.origins.clone();
         for _ in start..end {
             entries.remove(start);
@@ -139,13 +142,13 @@ impl SharedFiles {
     fn add_crt_list(
         &mut self,
         list: &FilePath,
-        text: String,
-        entries: Vector<CrtListEntry>,
-        origins: Vector<Arc<Origin>>,
+        text: Content,
+        entries: SharedList<CrtListEntry>,
+        origins: SharedList<Arc<Origin>>,
     ) {
         let first_lines = (1..).take(entries.len()).collect();
         self.sources.insert(list.clone(), Arc::new(SourceSpans { first_lines, origins }));
-        self.add(File::new(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries));
+        self.add(File::from_content(list.clone(), FileKind::CrtList, text), Entries::CrtList(entries));
     }
 }
 

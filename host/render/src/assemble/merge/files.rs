@@ -2,8 +2,8 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use haptic_model::{Entries, File, FileKind, FilePath, SourceSpans};
-use imbl::{OrdMap, Vector};
+use haptic_model::{Entries, File, FileKind, FilePath, SharedList, SourceSpans};
+use imbl::OrdMap;
 
 use super::{Rank, SharedFiles, TopLevel, wins};
 use crate::{assemble::conflict, records::UnitOutput};
@@ -11,7 +11,7 @@ use crate::{assemble::conflict, records::UnitOutput};
 /// The declarations of units by path, oldest first.
 pub(super) type FileClaims = OrdMap<(FilePath, Rank), File>;
 
-pub(super) fn merge(top_level: &TopLevel, units: &Vector<Arc<UnitOutput>>, merged: &mut SharedFiles) {
+pub(super) fn merge(top_level: &TopLevel, units: &SharedList<Arc<UnitOutput>>, merged: &mut SharedFiles) {
     for ((path, text), (kind, reload_on_change, _)) in top_level.texts.iter().zip(&top_level.kinds) {
         if *kind != FileKind::Map {
             let mut file = File::new(path.clone(), *kind, text.clone());

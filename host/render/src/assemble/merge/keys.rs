@@ -2,8 +2,8 @@
 
 use std::{cell::OnceCell, cmp::Ordering, collections::HashMap, sync::Arc};
 
-use haptic_model::{BackendNames, Finding, FindingCode, Origin};
-use imbl::{OrdMap, Vector};
+use haptic_model::{BackendNames, Finding, FindingCode, Origin, SharedList};
+use imbl::OrdMap;
 
 use super::{Line, TopLevel, joined::JoinedLine};
 use crate::{
@@ -47,7 +47,7 @@ pub(in crate::assemble) struct ResolvedKey {
 
 /// The order of a render's units, which decides between claims of equal precedence.
 pub(super) struct UnitOrder<'a> {
-    units: &'a Vector<Arc<UnitOutput>>,
+    units: &'a SharedList<Arc<UnitOutput>>,
     /// Built on demand, because it touches every unit.
     positions: OnceCell<HashMap<&'a str, usize>>,
 }
@@ -254,7 +254,7 @@ impl KeyClaim {
 // === impl UnitOrder ===
 
 impl<'a> UnitOrder<'a> {
-    pub(super) fn new(units: &'a Vector<Arc<UnitOutput>>) -> Self {
+    pub(super) fn new(units: &'a SharedList<Arc<UnitOutput>>) -> Self {
         Self { units, positions: OnceCell::new() }
     }
 

@@ -6,13 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use haptic_model::{Entries, File, FileKind, FilePath, MapEntry, SourceSpans};
-use imbl::Vector;
+use haptic_model::{Content, Entries, File, FileKind, FilePath, MapEntry, SharedList, SourceSpans, Splice};
 
 use super::{
     Line, Rank, SharedFiles, TopLevel,
     keys::{KeyClaim, ResolvedKey, UnitOrder, is_simple, ordered_lines},
-    text::line_offset,
+    text::SortedLines,
 };
 use crate::{
     align::UnitChange,
@@ -44,8 +43,8 @@ impl SharedFiles {
     pub(in crate::assemble) fn patch(
         &self,
         top_level: &TopLevel,
-        old: &Vector<Arc<UnitOutput>>,
-        new: &Vector<Arc<UnitOutput>>,
+        old: &SharedList<Arc<UnitOutput>>,
+        new: &SharedList<Arc<UnitOutput>>,
         steps: &[UnitChange],
     ) -> Option<Self> {
         if self.top_level != *top_level {
@@ -68,8 +67,8 @@ impl SharedFiles {
     /// Patches the declared files and the crt-lists.
     fn patch_whole_files(
         &mut self,
-        old: &Vector<Arc<UnitOutput>>,
-        new: &Vector<Arc<UnitOutput>>,
+        old: &SharedList<Arc<UnitOutput>>,
+        new: &SharedList<Arc<UnitOutput>>,
         steps: &[UnitChange],
         earlier: &Self,
     ) -> Option<()> {
@@ -109,7 +108,7 @@ impl SharedFiles {
         let mut entries = match self.records.get(path).map(|record| &record.entries) {
             Some(Entries::Map { entries, .. }) => entries.clone(),
             Some(_) => return None,
-            None => Vector::new(),
+            None => SharedList::new(),
         };
         let mut resolved = Vec::new();
         for (key, added) in changes.keys {
@@ -165,38 +164,38 @@ impl SharedFiles {
     }
 
     /// Applies edits, which are in map order, to an unordered map.
-    fn apply(&mut self, path: &FilePath, entries: &mut Vector<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
+    fn apply(&mut self, path: &FilePath, entries: &mut SharedList<MapEntry>, edits: &[Edit<'_>]) -> Option<()> {
         let file = self.files.get(path);
         let is_unchanged = |edit: &Edit<'_>| edit.existed && edit.now.is_some_and(|it| it.is(&entries[edit.position]));
         let text = if file.is_some() && edits.iter().all(is_unchanged) {
             None
         } else {
-            Some(edited(std::str::from_utf8(file.map_or(&[], |file| &file.content)).ok()?, entries, edits))
+            Some(edited(&file.map(|file| file.content.clone()).unwrap_or_default(), entries, edits)?)
         };
-        let mut spans = self.sources.get(path).map_or_else(SourceSpans::default, |spans| (**spans).clone());
+        let mut origins = self.sources.get(path).map(|spans| spans.origins.clone()).unwrap_or_default();
         // Iterate in reverse, so that earlier indexes stay valid.
         for edit in edits.iter().rev() {
             match (edit.now, edit.existed) {
                 (Some(line), true) => {
-                    entries.set(edit.position, line.entry());
-                    spans.origins.set(edit.position, Arc::clone(line.origin));
+                    entries[edit.position] = line.entry();
+                    origins[edit.position] = Arc::clone(line.origin);
                 }
                 (Some(line), false) => {
                     entries.insert(edit.position, line.entry());
-                    spans.origins.insert(edit.position, Arc::clone(line.origin));
+                    origins.insert(edit.position, Arc::clone(line.origin));
                 }
                 (None, _) => {
                     entries.remove(edit.position);
-                    spans.origins.remove(edit.position);
+                    origins.remove(edit.position);
                 }
             }
         }
         // Each line is its own span.
-        spans.first_lines = (1..).take(entries.len()).collect();
-        self.sources.insert(path.clone(), Arc::new(spans));
+        let first_lines = (1..).take(entries.len()).collect();
+        self.sources.insert(path.clone(), Arc::new(SourceSpans { first_lines, origins }));
         if let Some(text) = text {
             let entries = Entries::Map { ordered: false, entries: entries.clone() };
-            self.add(File::new(path.clone(), FileKind::Map, text), entries);
+            self.add(File::from_content(path.clone(), FileKind::Map, text), entries);
         }
         Some(())
     }
@@ -244,19 +243,17 @@ fn collect<'a>(
 }
 
 /// Applies the edits to the map's text, which has one line per entry.
-fn edited(text: &str, entries: &Vector<MapEntry>, edits: &[Edit<'_>]) -> String {
-    let grown: usize = edits.iter().filter_map(|edit| edit.now).map(|line| line.size()).sum();
-    let mut new = String::with_capacity(text.len() + grown);
-    let mut copied = 0;
-    for edit in edits {
-        let offset = entries.get(edit.position).map_or(text.len(), |entry| line_offset(text, &entry.key));
-        new.push_str(&text[copied..offset]);
-        let replaced = text[offset..].split_inclusive('\n').next().filter(|_| edit.existed);
-        copied = offset + replaced.map_or(0, str::len);
-        if let Some(line) = edit.now {
-            line.write(&mut new);
+fn edited(text: &Content, entries: &SharedList<MapEntry>, edits: &[Edit<'_>]) -> Option<Content> {
+    let lines = SortedLines::new(text);
+    let offset = |position: usize| {
+        entries.get(position).map_or(text.len(), |entry| lines.offset(|key| key < entry.key.as_bytes()))
+    };
+    let splice = |edit: &Edit<'_>| {
+        let mut line = String::new();
+        if let Some(now) = edit.now {
+            now.write(&mut line);
         }
-    }
-    new.push_str(&text[copied..]);
-    new
+        Splice { range: offset(edit.position)..offset(edit.position + usize::from(edit.existed)), text: line.into() }
+    };
+    text.spliced(&edits.iter().map(splice).collect::<Vec<_>>())
 }

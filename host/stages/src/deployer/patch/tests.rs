@@ -1,19 +1,12 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use haptic_model::{Digest, FileKind, FilePath};
 use proptest::prelude::*;
 
 use super::*;
 
-fn file(content: &[u8]) -> File {
-    File {
-        path: FilePath::new("haproxy.cfg").unwrap(),
-        kind: FileKind::Config,
-        content: Bytes::copy_from_slice(content),
-        digest: Digest::of(content),
-        reload_on_change: false,
-        sensitive: false,
-    }
+fn between(old: &[u8], new: &[u8], ranges: Ranges) -> Option<Patch> {
+    let [old, new] = [old, new].map(|text| Content::from(Bytes::copy_from_slice(text)));
+    patch(old.digest(), &old, &new, ranges)
 }
 
 fn patched(old: &[u8], patch: &FilePatch, part: &[u8]) -> Vec<u8> {
@@ -28,26 +21,28 @@ fn sends_only_the_changed_bytes() {
         (0..5000).map(|n| format!("  server s{n} 10.0.0.1:{}\n", if n == 2500 { port } else { 80 })).collect::<String>()
     };
     let (old, new) = (text(8080), text(8081));
-    let (patch, part) = patch(&file(old.as_bytes()), &file(new.as_bytes())).unwrap();
+    let Patch { first: patch, part, .. } = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
     assert_eq!((&*part, patch.replaced), (&b"1"[..], 1));
     assert_eq!(patched(old.as_bytes(), &patch, &part), new.as_bytes());
 }
 
 #[test]
 fn sends_whole_file_when_most_of_it_differs() {
-    assert!(patch(&file(b"one\n"), &file(b"two\n")).is_none());
-    assert!(patch(&file(b""), &file(b"new")).is_none());
+    assert!(between(b"one\n", b"two\n", Ranges::Many).is_none());
+    assert!(between(b"", b"new", Ranges::Many).is_none());
 }
 
 #[test]
-fn pods_share_one_comparison_of_a_large_file() {
-    let padding = "#".repeat(MIN_SHARED_BYTES);
-    let [old, new] = ["old", "newer"].map(|text| file(format!("{padding}{text}\n").as_bytes()));
-    let shared = SharedPatches::default();
-    for _ in 0..20 {
-        assert_eq!(shared.patch(&old, &new), patch(&old, &new));
-    }
-    assert_eq!(shared.0.lock().len(), 1);
+fn distant_changes_are_one_range_only_for_an_older_agent() {
+    let text = |port: &'static str| {
+        let port = |number| if [9_000, 15_000].contains(&number) { port } else { "" };
+        (0..20_000).map(|n| format!("  server s{n} 10.0.0.1:80{}\n", port(n))).collect::<String>()
+    };
+    let (old, new) = (text(""), text("81"));
+    let many = between(old.as_bytes(), new.as_bytes(), Ranges::Many).unwrap();
+    assert_eq!((&*many.part, many.further_ranges.len()), (&b"8181"[..], 1));
+    let one = between(old.as_bytes(), new.as_bytes(), Ranges::One).unwrap();
+    assert!(one.further_ranges.is_empty() && patched(old.as_bytes(), &one.first, &one.part) == new.as_bytes());
 }
 
 proptest! {
@@ -59,7 +54,7 @@ proptest! {
         end in prop::collection::vec(0_u8..3, 0..9000),
     ) {
         let (old, new) = ([&*start, &old, &end].concat(), [&*start, &new, &end].concat());
-        if let Some((patch, part)) = patch(&file(&old), &file(&new)) {
+        if let Some(Patch { first: patch, part, .. }) = between(&old, &new, Ranges::One) {
             prop_assert_eq!(patched(&old, &patch, &part), new);
         }
     }

@@ -80,7 +80,6 @@ impl PodActor {
                 token: *token,
                 validated,
                 missing: &missing,
-                patches: &self.patches,
             };
             let promotion = Promotion::of(validated, baseline);
             let (manifest, parts) = request::apply(&inputs, decision, baseline);
@@ -132,7 +131,7 @@ impl PodActor {
             return Err(DeployError::Failed { report: Box::new(report), failure: Failure::RejectedByHaproxy });
         }
         let baseline = self.baseline.as_mut().expect("an apply requires a baseline");
-        baseline.acknowledge(plan, &result, tracked);
+        baseline.acknowledge(&render.output.rendered, &result, tracked);
         baseline.epoch = token.leader_epoch;
         self.drift.clear();
         // If this apply started HAProxy, the agent can now report its version.

@@ -194,6 +194,7 @@ impl Pod {
             size: content.len() as u64,
             kind: FileKind::Config,
             patch: None,
+            further_ranges: Vec::new(),
         };
         let manifest = ApplyManifest {
             api_version: API_VERSION,

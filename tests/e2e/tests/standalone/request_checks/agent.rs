@@ -285,6 +285,7 @@ impl CheckedPod {
                 kind: FileKind::General,
                 sensitive: true,
                 patch: None,
+                further_ranges: Vec::new(),
             });
             parts.push(text.into());
         }
