@@ -26,6 +26,7 @@ mod manifests;
 mod migrate;
 mod misspellings;
 mod model;
+mod native_rules;
 mod observability;
 mod order;
 mod passwords;
