@@ -2,24 +2,28 @@
 //! write in the webhook and each second in the render gate.
 //!
 //! A scope has the core sections, the profiles, everything that differs from the other state, and whatever those refer
-//! to. Its size follows the change. Locating backends in the text is a byte search, which is linear but negligible.
+//! to. Its size follows the change. Only the search for the users of a replaced part reads all backends.
 
 mod change;
+mod config;
 mod lists;
 mod messages;
 mod references;
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet, HashSet},
+    ops::Range,
     time::Duration,
 };
 
 use haptic_model::{BackendRecord, CONFIG_PATH, File, FileKind, FileSet, Rendered, SectionKind, SectionRecord};
 use imbl::ordmap::DiffItem;
-use memchr::{memchr_iter, memmem};
+use memchr::memchr_iter;
 
 pub use change::check_change;
-use references::{Reference, mentions, references};
+use config::{ConfigText, Position};
+use references::{Reference, references};
 
 /// The longest estimated duration of a full check. It leaves 50 ms of 300 ms for the start of HAProxy.
 pub const FULL_CHECK_LIMIT: Duration = Duration::from_millis(250);
@@ -33,16 +37,23 @@ const TIME_PER_BYTE: Duration = Duration::from_nanos(50);
 /// Maximum number of replaced or removed parts in a scope. Each costs a search for its users.
 const MAX_SEARCHES: usize = 512;
 
-const BACKEND_HEADER: &str = "\nbackend ";
-
 /// A file set that HAProxy can check in place of a whole render.
 pub(super) struct Scope<'a> {
     pub(super) files: FileSet,
     rendered: &'a Rendered,
     backends: BTreeMap<&'a str, &'a BackendRecord>,
     changed_files: BTreeSet<&'a str>,
-    /// The lines of each file that was reduced.
+    /// The lines of each map and crt-list that was reduced.
     lines: BTreeMap<&'a str, Vec<KeptLine>>,
+    config: ConfigText<'a>,
+    sections: Vec<KeptSection>,
+    /// The lines of `sections`. Numbering them reads the whole text, so it is done only for a message.
+    config_lines: OnceCell<Vec<KeptLine>>,
+}
+
+struct KeptSection {
+    range: Range<Position>,
+    is_context: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -93,17 +104,13 @@ impl<'a> Scope<'a> {
             return None;
         }
         let config = rendered.files.get(CONFIG_PATH)?;
-        let text = std::str::from_utf8(&config.content).ok()?;
-        let core_end = match rendered.plan.backends.values().next() {
-            Some(first) => find_backend(text, first)?,
-            None => text.len(),
-        };
-        let (core, sections) = text.split_at(core_end);
-        let users = changes.replaced.iter().flat_map(|name| backends_using(sections, name));
+        let text = ConfigText::new(&config.content, rendered.plan.backends.values().next().map(AsRef::as_ref))?;
+        let core = String::from_utf8(text.read(text.core()).collect::<Vec<_>>().concat()).ok()?;
+        let users = changes.replaced.iter().flat_map(|name| text.backends_using(name));
         let names = changes.backends.iter().chain(backends).copied().chain(users);
         let records = names.filter_map(|name| rendered.plan.backends.get(name));
         let mut pending: Vec<_> = records.map(|record| Reference::Backend(record.as_ref())).collect();
-        pending.extend(references(core, rendered));
+        pending.extend(references(&core, rendered));
 
         let mut scope = Self {
             files: FileSet::new(),
@@ -111,6 +118,9 @@ impl<'a> Scope<'a> {
             backends: BTreeMap::new(),
             changed_files: changes.files.clone(),
             lines: BTreeMap::new(),
+            sections: vec![KeptSection { range: text.core(), is_context: false }],
+            config: text,
+            config_lines: OnceCell::new(),
         };
         while let Some(reference) = pending.pop() {
             if scope.contains(reference) {
@@ -121,7 +131,7 @@ impl<'a> Scope<'a> {
                 Reference::File(file) => scope.add_file(file, other, &changes),
             });
         }
-        scope.add_config(config, core, sections, &changes)?;
+        scope.add_config(config, core, &changes)?;
         Some(scope)
     }
 
@@ -160,26 +170,32 @@ impl<'a> Scope<'a> {
         found
     }
 
-    /// Adds `haproxy.cfg`. The backends in `sections` are sorted by name, so one pass finds them all.
-    fn add_config(&mut self, config: &File, core: &str, mut sections: &str, changes: &Changes<'_>) -> Option<()> {
-        let mut text = core.to_owned();
-        let mut next = 1 + count_lines(core.as_bytes());
-        let mut lines: Vec<_> = (1..next).map(|number| KeptLine { number, is_context: false }).collect();
+    /// Adds `haproxy.cfg` with the scope's backends.
+    fn add_config(&mut self, config: &File, core: String, changes: &Changes<'_>) -> Option<()> {
+        let mut text = core.into_bytes();
         for (name, backend) in &self.backends {
-            let (skipped, rest) = sections.split_at(find_backend(sections, backend)?);
-            // A section starts with its blank line.
-            let end = rest[1..].find(BACKEND_HEADER).map_or(rest.len(), |end| end + 1);
-            let (section, rest) = rest.split_at(end);
-            let first = next + count_lines(skipped.as_bytes());
-            next = first + count_lines(section.as_bytes());
-            let is_context = !changes.backends.contains(name);
-            lines.extend((first..next).map(|number| KeptLine { number, is_context }));
-            text.push_str(section);
-            sections = rest;
+            let range = self.config.find(backend)?;
+            self.config.read(range.clone()).for_each(|piece| text.extend_from_slice(piece));
+            self.sections.push(KeptSection { range, is_context: !changes.backends.contains(name) });
         }
-        self.lines.insert(CONFIG_PATH, lines);
-        self.files.insert(config.path.clone(), with_content(config, text));
+        self.files.insert(config.path.clone(), with_content(config, String::from_utf8(text).ok()?));
         Some(())
+    }
+
+    /// Returns the lines of a file that was reduced.
+    fn kept_lines(&self, path: &str) -> Option<&Vec<KeptLine>> {
+        if path != CONFIG_PATH {
+            return self.lines.get(path);
+        }
+        Some(self.config_lines.get_or_init(|| {
+            let (mut lines, mut position, mut next) = (Vec::new(), self.config.core().start, 1);
+            for KeptSection { range, is_context } in &self.sections {
+                let first = next + self.config.count_lines(position..range.start);
+                (position, next) = (range.end, first + self.config.count_lines(range.clone()));
+                lines.extend((first..next).map(|number| KeptLine { number, is_context: *is_context }));
+            }
+            lines
+        }))
     }
 }
 
@@ -229,18 +245,6 @@ fn may_break_users(old: &BackendRecord, new: &BackendRecord) -> bool {
     let kept: HashSet<_> = new.servers.iter().map(|server| (&server.name, &server.keywords)).collect();
     (&old.body, &old.profile) != (&new.body, &new.profile)
         || old.servers.iter().any(|server| !kept.contains(&(&server.name, &server.keywords)))
-}
-
-/// Returns the offset of the blank line before a backend's section.
-fn find_backend(text: &str, backend: &BackendRecord) -> Option<usize> {
-    let header = format!("{BACKEND_HEADER}{} from {}\n", backend.name, backend.profile);
-    memmem::find(text.as_bytes(), header.as_bytes())
-}
-
-/// Returns the names of the first backends whose text mentions `name`.
-fn backends_using<'a>(sections: &'a str, name: &str) -> Vec<&'a str> {
-    let enclosing = |offset: usize| sections[sections[..offset].rfind(BACKEND_HEADER)?..].split_whitespace().nth(1);
-    mentions(sections.as_bytes(), name, BACKEND_HEADER).into_iter().filter_map(enclosing).collect()
 }
 
 fn with_content(file: &File, content: String) -> File {

@@ -41,7 +41,7 @@ impl Scope<'_> {
 
     /// Returns whether a translated message is about a backend, entry or file that the write does not change.
     pub(in crate::admission) fn is_about_context(&self, message: &CheckMessage) -> bool {
-        match self.lines.get(message.file.as_str()) {
+        match self.kept_lines(&message.file) {
             Some(lines) => lines.iter().any(|line| line.number == message.line && line.is_context),
             None => !message.file.is_empty() && !self.changed_files.contains(message.file.as_str()),
         }
@@ -65,6 +65,6 @@ impl Scope<'_> {
     }
 
     fn kept_line(&self, path: &str, line: u32) -> Option<&KeptLine> {
-        self.lines.get(path.trim_start_matches("./"))?.get((line as usize).checked_sub(1)?)
+        self.kept_lines(path.trim_start_matches("./"))?.get((line as usize).checked_sub(1)?)
     }
 }

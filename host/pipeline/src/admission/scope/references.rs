@@ -12,7 +12,7 @@ const DIRECTORIES: [&str; 3] = ["general", "maps", "ssl"];
 /// The keywords that accept a directory and load every file in it.
 const DIRECTORY_KEYWORDS: [&str; 3] = ["crt", "ca-file", "ca-verify-file"];
 /// Maximum number of users of one replaced file that a scope includes. Thousands of backends may share a CA file.
-const MAX_MENTIONS: usize = 8;
+pub(super) const MAX_MENTIONS: usize = 8;
 
 #[derive(Clone, Copy)]
 pub(super) enum Reference<'a> {
