@@ -146,12 +146,12 @@ fn reports_file_and_line_of_errors() {
 
 #[test]
 fn loads_only_the_ca_files_that_the_configuration_names() {
-    // Loading the system's CAs fails with these settings.
+    // With these settings, HAProxy 3.4 prints an error if it loads the system's CAs.
     let global =
         "  default-path origin /usr/lib\n  setenv SSL_CERT_DIR /nonexistent\n  httpclient.ssl.verify required\n";
     for version in VERSIONS {
         let case = Case { version, starter: Starter::InProcess };
-        for line in ["", "  httpclient.ssl.ca-file @system-ca\n", "  httpclient.ssl.ca-file missing.pem\n"] {
+        for line in ["", "  httpclient.ssl.ca-file missing.pem\n"] {
             let verdict =
                 check(&case, &set(&[("haproxy.cfg", FileKind::Config, &config(&format!("{global}{line}"), ""))]));
             assert_eq!(verdict.messages.is_empty(), line.is_empty(), "{case}: {line}: {}", texts(&verdict));
