@@ -35,7 +35,8 @@ PACKAGED_BUILD := $(if $(BINARY),,dist)
 REMAPS = $(or $(CARGO_HOME),$(HOME)/.cargo)=/cargo $(CURDIR)=/haptic $(CARGO_TARGET_DIR)=/target $(shell rustc --print sysroot)=/rust
 DIST_BUILD = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="$(CFLAGS) $(REMAPS:%=-ffile-prefix-map=%)" \
   $(CARGO) build --locked --profile dist
-BENCH := HAPTIC_BIN=$(DIST) $(CARGO_TARGET_DIR)/dist/haptic-bench
+BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
+BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
@@ -287,39 +288,23 @@ check-generated: build-debug ## Fail if crds/ or charts/libraries is out of date
 	  diff -ru charts/libraries "$$fresh" || { echo "error: charts/libraries is out of date: run make libraries" >&2; exit 1; }
 
 .PHONY: bench
-bench: haproxies build-bench guests ## Benchmark renders, changes, plugin calls and memory
+bench: haproxies build-bench guests ## Benchmark the load, calls and memory of plugins
 	cd tests/bench/native && $(CARGO) build --release
-	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH)
+	HAPTIC_NATIVE_VALIDATORS=$(CARGO_TARGET_DIR)/release/native-validators $(BENCH) plugins
 
-.PHONY: bench-baseline
-bench-baseline: haproxies build-debug build ## Benchmark a cold render and a start against the previous release
-	tests/tools/install-previous-release.sh $(HAPTIC_CACHE)/previous-release-optimised release
-	HAPTIC_BIN=$(RELEASE) HAPTIC_BASELINE_BIN=$(HAPTIC_CACHE)/previous-release-optimised/haptic \
-	  $(CARGO_TARGET_DIR)/debug/haptic-bench baseline
-
-.PHONY: bench-gateway
-bench-gateway: haproxies build-bench ## Benchmark route changes of Gateway API against those of Ingress
-	$(BENCH) gateway
-
-.PHONY: bench-kubernetes
-bench-kubernetes: haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); ARGS selects scenarios and sizes
-	$(BENCH) kubernetes $(ARGS)
-
-.PHONY: bench-admission
-bench-admission: haproxies cluster-tools build-bench ## Benchmark the admission webhook in a cluster
-	$(BENCH) admission
-
-.PHONY: wrk
-wrk:
-	@command -v wrk >/dev/null || { echo "error: wrk is missing: install the Debian package wrk or its equivalent" >&2; exit 1; }
+.PHONY: bench-tools
+bench-tools: ## Install h2load, nginx and Traefik for the benchmarks; TRAEFIK selects another binary
+	@tests/tools/prerequisites.sh bench
+	$(if $(TRAEFIK),,tests/tools/install-traefik.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR)))
 
 .PHONY: bench-requests
-bench-requests: wrk haproxies build-debug ## Benchmark HAProxy's CPU time per request, in ROUNDS rounds
-	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench requests $(ROUNDS)
+bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against HAProxy, nginx and Traefik; see ARGS=--help
+	PATH=$$PATH:/usr/sbin $(BENCH) requests $(ARGS)
 
-.PHONY: bench-checks
-bench-checks: wrk haproxies build-debug ## Benchmark the CPU time of a request with a plugin or authentication
-	HAPTIC_BIN=$(DEBUG) $(CARGO_TARGET_DIR)/debug/haptic-bench checks
+.PHONY: bench-kubernetes
+bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
+	tests/tools/install-previous-release.sh $(BASELINE) release
+	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
 
 .PHONY: fmt
 fmt: toolchain ## Format all code

@@ -2,13 +2,13 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|check|test|images      check includes build, and test includes check
+# usage: prerequisites.sh build|check|test|images|bench      check includes build, and test includes check
 set -euo pipefail
 
 level=${1:-}
 case $level in
-  build | check | test | images) ;;
-  *) echo "usage: prerequisites.sh build|check|test|images" >&2; exit 2 ;;
+  build | check | test | images | bench) ;;
+  *) echo "usage: prerequisites.sh build|check|test|images|bench" >&2; exit 2 ;;
 esac
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -21,6 +21,14 @@ find_missing_packages() {
     need buildah buildah
     need patchelf patchelf
     need update-ca-certificates ca-certificates
+    return 0
+  fi
+  if [ "$level" = bench ]; then
+    need h2load nghttp2-client
+    need nginx nginx
+    need taskset util-linux
+    need curl curl
+    need openssl openssl
     return 0
   fi
   need "${CARGO:-cargo}" rustup ca-certificates

@@ -8,6 +8,12 @@ pub(crate) struct Samples(Vec<Duration>);
 
 // === impl Samples ===
 
+impl FromIterator<Duration> for Samples {
+    fn from_iter<I: IntoIterator<Item = Duration>>(samples: I) -> Self {
+        Self(samples.into_iter().collect())
+    }
+}
+
 impl Samples {
     pub(crate) fn push(&mut self, sample: Duration) {
         self.0.push(sample);
@@ -41,6 +47,10 @@ impl Samples {
     }
 }
 
+pub(crate) fn print_heading() {
+    println!("{:<62} {:>10} {:>10} {:>10} {:>6}", "", "median", "p99", "target", "n");
+}
+
 /// Prints a row with a single value.
 pub(crate) fn print(label: &str, value: &str, target: &str) {
     println!("{label:<62} {value:>10} {:>10} {target:>10}", "");
@@ -51,6 +61,7 @@ pub(crate) fn format_duration(time: Duration) -> String {
     match micros {
         ..10.0 => format!("{micros:.2} µs"),
         ..1_000.0 => format!("{micros:.1} µs"),
-        _ => format!("{:.2} ms", micros / 1e3),
+        ..1e6 => format!("{:.2} ms", micros / 1e3),
+        _ => format!("{:.2} s", micros / 1e6),
     }
 }

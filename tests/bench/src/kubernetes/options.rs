@@ -1,178 +1,152 @@
 //! Parses the arguments and lists the scenarios.
 
-use std::{env, fmt, fs, path::PathBuf};
+use std::{path::PathBuf, time::Duration};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::Result;
 
-pub(super) const USAGE: &str = "usage: haptic-bench kubernetes [SCENARIO...] [OPTION...]
+use crate::{
+    arguments::{Arguments, path_in},
+    report::thousands,
+};
 
-scenarios (default: all that can run):
-  tls          Ingresses with a certificate each
-  traefik      the same with Traefik; TRAEFIK must name its binary
-  httproute    HTTPRoutes on one Gateway
-  single       a few Ingresses on one HAProxy pod
-  fleet        the same on many HAProxy pods
-  plain        Ingresses without TLS
-  large        many Ingresses without TLS
-  baseline     the same with commit 64ddbf7; HAPTIC_BASELINE_BIN must name its binary
+pub(crate) const USAGE: &str = "usage: haptic-bench kubernetes [SCENARIO...] [OPTION...]
+
+scenarios:
+  create-no-webhook  create Ingresses with a certificate each, without the webhook
+  create             the same with the webhook
+  tls                changes among Ingresses with a certificate each
+  tls-baseline       the same with the previous release; HAPTIC_BASELINE must name its directory
+  traefik            the same with Traefik; TRAEFIK must name its binary
+  httproute          changes among HTTPRoutes on one Gateway
+  plain              changes among Ingresses without TLS
+  large              the same among many
+  large-baseline     the same with the previous release
+  targets            all except traefik and httproute; the default
 
 options:
-  --routes=N          routes of tls, traefik, httproute and plain [default: 2000]
-  --large-routes=N    routes of large and baseline [default: 20000]
-  --fleet-routes=N    routes of single and fleet [default: 200]
-  --pods=N            HAProxy pods of fleet [default: 20]
-  --changes=N         changes of each kind [default: 50; at most 5 for traefik and baseline]
-  --burst=N           endpoint changes in the burst; 0 skips it [default: 500]
-  --webhook           enable the admission webhook, which runs before the measured time
-  --no-render-gate    skip the background `haproxy -c`, to see how much it competes for the CPU
-  --no-annotations    annotate no Ingress, instead of every third";
+  --routes=N         [default: 2000]
+  --large-routes=N   routes of large and large-baseline [default: 20000]
+  --changes=N        changes of each kind [default: 40; at most 5 for traefik]
+  --aftermath=N      seconds after the last change in which tls and tls-baseline still count CPU time [default: 32]
+  --page=FILE        replace the tables in FILE";
 
-/// In the order in which they run, so that each can extend the routes of the previous one.
-const SCENARIOS: [&str; 8] = ["tls", "traefik", "httproute", "single", "fleet", "plain", "large", "baseline"];
-/// The limit for the products that take up to seconds per change.
+/// The limit for Traefik, which takes seconds per change.
 const FEW_CHANGES: usize = 5;
 /// The load needs this many routes.
 const MIN_ROUTES: usize = 4;
+/// The controller defers work by up to 30 s from the end of its previous run.
+const AFTERMATH_SECONDS: usize = 32;
 
 pub(super) struct Options {
-    selected: Vec<String>,
-    routes: usize,
-    large_routes: usize,
-    fleet_routes: usize,
-    pods: usize,
-    changes: usize,
-    burst: usize,
-    pub(super) webhook: bool,
-    pub(super) render_gate: bool,
-    pub(super) annotations: bool,
+    /// In the order in which they run, so that each can extend the routes of the previous one.
+    pub(super) scenarios: Vec<Scenario>,
+    pub(super) aftermath: Duration,
+    pub(super) page: Option<PathBuf>,
     pub(super) traefik: Option<PathBuf>,
+    /// The directory with the binary and the charts of the previous release.
     pub(super) baseline: Option<PathBuf>,
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Scenario {
     pub(super) name: &'static str,
+    pub(super) task: Task,
     pub(super) product: Product,
+    pub(super) webhook: bool,
     pub(super) form: RouteForm,
     pub(super) routes: usize,
-    pub(super) pods: usize,
-    /// The number of isolated changes of each kind.
+    /// The number of changes of each kind.
     pub(super) changes: usize,
-    /// The number of endpoint changes in the burst.
-    pub(super) burst: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Task {
+    /// Creates all routes while the controller runs.
+    Creation,
+    /// Starts the controller among existing routes, and changes them.
+    Changes,
+    /// The same, and then waits for the deferred work to count its CPU time.
+    ChangesAndCpu,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Product {
     Haptic,
-    /// haptic at commit 64ddbf7.
+    /// The previous release of haptic.
     Baseline,
     Traefik,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RouteForm {
     PlainIngress,
     TlsIngress,
     HttpRoute,
 }
 
+fn scenarios(routes: usize, large_routes: usize, changes: usize) -> [Scenario; 9] {
+    let (task, product, form) = (Task::Changes, Product::Haptic, RouteForm::PlainIngress);
+    let plain = Scenario { name: "plain", task, product, webhook: true, form, routes, changes };
+    let large = Scenario { name: "large", routes: large_routes, ..plain };
+    let tls = Scenario { name: "tls", task: Task::ChangesAndCpu, form: RouteForm::TlsIngress, ..plain };
+    let create = Scenario { name: "create", task: Task::Creation, changes: 0, ..tls };
+    let few = changes.min(FEW_CHANGES);
+    [
+        Scenario { name: "create-no-webhook", webhook: false, ..create },
+        create,
+        tls,
+        Scenario { name: "tls-baseline", product: Product::Baseline, ..tls },
+        Scenario { name: "traefik", task, product: Product::Traefik, webhook: false, changes: few, ..tls },
+        Scenario { name: "httproute", form: RouteForm::HttpRoute, ..plain },
+        plain,
+        large,
+        Scenario { name: "large-baseline", product: Product::Baseline, ..large },
+    ]
+}
+
 // === impl Options ===
 
 impl Options {
     pub(super) fn parse(arguments: &[&str]) -> Result<Self> {
-        let mut options = Self {
-            selected: Vec::new(),
-            routes: 2_000,
-            large_routes: 20_000,
-            fleet_routes: 200,
-            pods: 20,
-            changes: 50,
-            burst: 500,
-            webhook: false,
-            render_gate: true,
-            annotations: true,
-            traefik: binary("TRAEFIK")?,
-            baseline: binary("HAPTIC_BASELINE_BIN")?,
+        let mut arguments = Arguments::new(arguments);
+        let mut scenarios = Vec::from(scenarios(
+            arguments.number("--routes", 2_000, MIN_ROUTES)?,
+            arguments.number("--large-routes", 20_000, MIN_ROUTES)?,
+            arguments.number("--changes", 40, 1)?,
+        ));
+        let named = arguments.select(&scenarios, |scenario| scenario.name).unwrap_or_default();
+        let has_targets = arguments.select(&["targets"], |name| name).is_some() || named.is_empty();
+        scenarios.retain(|scenario| {
+            let is_target = !matches!(scenario.name, "traefik" | "httproute");
+            (has_targets && is_target) || named.iter().any(|named| named.name == scenario.name)
+        });
+        let aftermath = Duration::from_secs(arguments.number("--aftermath", AFTERMATH_SECONDS, 0)?.try_into()?);
+        let page = arguments.text("--page").map(PathBuf::from);
+        arguments.finish(USAGE)?;
+        let path_for = |product, variable| {
+            scenarios.iter().any(|scenario| scenario.product == product).then(|| path_in(variable)).transpose()
         };
-        for &argument in arguments {
-            let (name, value) = argument.split_once('=').unwrap_or((argument, ""));
-            let number = |minimum: usize| {
-                let number = value.parse::<usize>().ok().filter(|number| *number >= minimum);
-                number.with_context(|| format!("`{argument}`: write {name}=N, with a number of at least {minimum}"))
-            };
-            match name {
-                "--routes" => options.routes = number(MIN_ROUTES)?,
-                "--large-routes" => options.large_routes = number(MIN_ROUTES)?,
-                "--fleet-routes" => options.fleet_routes = number(MIN_ROUTES)?,
-                "--pods" => options.pods = number(1)?,
-                "--changes" => options.changes = number(1)?,
-                "--burst" => options.burst = number(0)?,
-                _ if argument == "--webhook" => options.webhook = true,
-                _ if argument == "--no-render-gate" => options.render_gate = false,
-                _ if argument == "--no-annotations" => options.annotations = false,
-                _ if SCENARIOS.contains(&argument) => {
-                    ensure!(options.can_run(argument), "`{argument}` needs the path of its binary\n\n{USAGE}");
-                    options.selected.push(argument.to_owned());
-                }
-                _ => bail!("unknown argument `{argument}`\n\n{USAGE}"),
-            }
-        }
-        Ok(options)
-    }
-
-    pub(super) fn scenarios(&self) -> Vec<Scenario> {
-        let is_selected = |name: &str| self.selected.is_empty() || self.selected.iter().any(|given| given == name);
-        let names = SCENARIOS.into_iter().filter(|name| is_selected(name) && self.can_run(name));
-        names.map(|name| self.scenario(name)).collect()
-    }
-
-    fn can_run(&self, name: &str) -> bool {
-        match name {
-            "traefik" => self.traefik.is_some(),
-            "baseline" => self.baseline.is_some(),
-            _ => true,
-        }
-    }
-
-    fn scenario(&self, name: &'static str) -> Scenario {
-        let plain = Scenario {
-            name,
-            product: Product::Haptic,
-            form: RouteForm::PlainIngress,
-            routes: self.routes,
-            pods: 1,
-            changes: self.changes,
-            burst: self.burst,
-        };
-        let brief = Scenario { changes: self.changes.min(FEW_CHANGES), burst: 0, ..plain };
-        match name {
-            "tls" => Scenario { form: RouteForm::TlsIngress, ..plain },
-            "traefik" => Scenario { product: Product::Traefik, form: RouteForm::TlsIngress, ..brief },
-            "httproute" => Scenario { form: RouteForm::HttpRoute, ..plain },
-            "single" => Scenario { routes: self.fleet_routes, burst: 0, ..plain },
-            "fleet" => Scenario { routes: self.fleet_routes, burst: 0, pods: self.pods, ..plain },
-            "large" => Scenario { routes: self.large_routes, ..plain },
-            "baseline" => Scenario { product: Product::Baseline, routes: self.large_routes, ..brief },
-            _ => plain,
-        }
+        let (traefik, baseline) =
+            (path_for(Product::Traefik, "TRAEFIK")?, path_for(Product::Baseline, "HAPTIC_BASELINE")?);
+        Ok(Self { scenarios, aftermath, page, traefik, baseline })
     }
 }
 
 // === impl Scenario ===
 
-impl fmt::Display for Scenario {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Scenario {
+    pub(super) fn label(&self) -> String {
         let form = match self.form {
             RouteForm::PlainIngress => "Ingresses",
-            RouteForm::TlsIngress => "Ingresses with TLS",
+            RouteForm::TlsIngress => "Ingresses with a certificate each",
             RouteForm::HttpRoute => "HTTPRoutes",
         };
-        write!(f, "{}: {} {form}, {} proxy pod(s)", self.name, self.routes, self.pods)
+        let variant = match self.product {
+            Product::Haptic if self.webhook => "",
+            Product::Haptic => ", without the webhook",
+            Product::Baseline => ", in the previous release",
+            Product::Traefik => ", in Traefik",
+        };
+        format!("{} {form}{variant}", thousands(self.routes as u128))
     }
-}
-
-/// Returns the absolute path in an environment variable, if it is set.
-fn binary(variable: &str) -> Result<Option<PathBuf>> {
-    let path = env::var_os(variable).filter(|path| !path.is_empty());
-    path.map(fs::canonicalize).transpose().with_context(|| format!("{variable} must be the path of a binary"))
 }

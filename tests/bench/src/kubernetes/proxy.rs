@@ -1,17 +1,20 @@
 //! Installs and removes the product under test.
 
-use std::{fs, path::Path, process::Command, time::Instant};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     cluster::{
         Kind, POD, PodState, TestEnv,
-        stack::{HTTP, HTTPS},
+        stack::{HTTP, HTTPS, route},
     },
-    helm::{chart, root},
+    helm::chart,
 };
 use serde_json::{Value, json};
-use tokio::task::block_in_place;
+use tokio::{task::block_in_place, time::sleep};
 
 use super::{
     options::{Options, Product, RouteForm, Scenario},
@@ -20,19 +23,18 @@ use super::{
 
 /// The prefix of the baseline's images.
 pub(super) const BASELINE_REGISTRY: &str = "baseline";
-const BASELINE_COMMIT: &str = "64ddbf795dab13732c9440e931bcca5f17196f15";
 const CONTROLLERS: &str = "app.kubernetes.io/component=controller";
 const HAPROXIES: &str = "app.kubernetes.io/component=haproxy";
 const TRAEFIK: &str = "app=traefik";
 /// The chart's memory limits are too low for more routes than this.
 const DEFAULT_LIMITS_ROUTES: usize = 5_000;
+const WEBHOOK_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A product whose pods are ready. Traefik is its own controller.
 pub(super) struct Proxy {
     /// The time at which the API server had all of the product's objects.
     pub(super) installed: Instant,
     pub(super) controller: Container,
-    /// The first of the pods that serve traffic.
     pub(super) server: Container,
 }
 
@@ -48,11 +50,12 @@ pub(super) async fn install(testbed: &Testbed, scenario: &Scenario, options: &Op
         ((TRAEFIK, "traefik"), (TRAEFIK, "traefik"))
     } else {
         block_in_place(|| install_chart(testbed, scenario, options))?;
+        assign_address(env, scenario).await?;
         ((CONTROLLERS, "haptic"), (HAPROXIES, "haproxy"))
     };
     let installed = Instant::now();
-    let controller = wait_until_ready(env, controller, 1).await?;
-    Ok(Proxy { installed, controller, server: wait_until_ready(env, server, scenario.pods).await? })
+    let controller = wait_until_ready(env, controller).await?;
+    Ok(Proxy { installed, controller, server: wait_until_ready(env, server).await? })
 }
 
 pub(super) async fn uninstall(testbed: &Testbed, scenario: &Scenario) -> Result<()> {
@@ -73,16 +76,13 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
     let env = &testbed.env;
     let mut values = json!({
         "controller": { "replicas": 1 },
-        "haproxy": { "replicas": scenario.pods, "image": { "tag": "3.4" }, "drainSeconds": 10 },
+        "haproxy": { "replicas": 1, "image": { "tag": "3.4" }, "drainSeconds": 10 },
         "ingressClass": { "name": env.ingress_class() },
-        "webhook": { "enabled": options.webhook },
+        "webhook": { "enabled": scenario.webhook },
     });
     if scenario.form == RouteForm::HttpRoute {
         // Without a Service, the listener binds its own port.
         values["gateway"] = json!({ "enabled": true, "service": { "enabled": false } });
-    }
-    if !options.render_gate {
-        values["config"] = json!({ "renderGate": { "enabled": false } });
     }
     if scenario.routes > DEFAULT_LIMITS_ROUTES {
         for component in ["controller", "haproxy"] {
@@ -92,7 +92,8 @@ fn install_chart(testbed: &Testbed, scenario: &Scenario, options: &Options) -> R
     let directory = tempfile::tempdir().context("creating a temporary directory")?;
     let chart = if scenario.product == Product::Baseline {
         values["imageRegistry"] = BASELINE_REGISTRY.into();
-        extract_baseline_chart(directory.path())?
+        let baseline = options.baseline.as_ref().context("the baseline is not set")?;
+        baseline.join("charts/haptic").to_string_lossy().into_owned()
     } else {
         chart("haptic")
     };
@@ -107,17 +108,32 @@ fn release(scenario: &Scenario) -> String {
     format!("haptic-{}", scenario.name)
 }
 
-/// Extracts the baseline's chart from git history and returns its path.
-fn extract_baseline_chart(directory: &Path) -> Result<String> {
-    let script = format!("git archive {BASELINE_COMMIT} charts | tar -x -C \"$0\"");
-    let status = Command::new("sh").args(["-c", &script]).arg(directory).current_dir(root()).status()?;
-    ensure!(status.success(), "cannot extract the chart of commit {BASELINE_COMMIT}: run `git fetch --unshallow`");
-    Ok(directory.join("charts/haptic").to_string_lossy().into_owned())
+/// Gives the load balancer an address. All releases get the same one, so that the routes keep their status.
+async fn assign_address(env: &TestEnv, scenario: &Scenario) -> Result<()> {
+    let service = format!("service/{}-haproxy", release(scenario));
+    let status = json!({ "status": { "loadBalancer": { "ingress": [{ "ip": "192.0.2.1" }] } } }).to_string();
+    let patch =
+        ["patch", &service, "--namespace", env.system(), "--subresource=status", "--type=merge", "--patch", &status];
+    env.cluster().kubectl(&patch).await.map(|_| ())
 }
 
-/// Waits for `count` ready pods, and returns the container of the first one.
-async fn wait_until_ready(env: &TestEnv, (labels, container): (&str, &str), count: usize) -> Result<Container> {
-    let pod = env.ready_pods(labels, count).await?.remove(0);
+/// Waits until the webhook denies an invalid Ingress.
+pub(super) async fn wait_for_webhook(env: &TestEnv) -> Result<()> {
+    let [.., mut invalid] = route("invalid", "invalid.localhost", env.shop(), env.ingress_class(), "");
+    invalid["metadata"]["annotations"] = json!({ "haptic.rs/load-balance": "heavy" });
+    let start = Instant::now();
+    loop {
+        let denial = env.objects.dry_run(&invalid).await.err().map(|error| format!("{error:#}"));
+        if denial.as_ref().is_some_and(|denial| denial.contains("load-balance")) {
+            return Ok(());
+        }
+        ensure!(start.elapsed() < WEBHOOK_TIMEOUT, "the webhook does not deny an invalid Ingress: {denial:?}");
+        sleep(Duration::from_millis(250)).await;
+    }
+}
+
+async fn wait_until_ready(env: &TestEnv, (labels, container): (&str, &str)) -> Result<Container> {
+    let pod = env.ready_pods(labels, 1).await?.remove(0);
     let processes = env.cluster().processes(env.system(), &pod.name).await?;
     let pid = *processes.get(container).with_context(|| format!("{} is not running", pod.name))?;
     Ok(Container { pod, pid })

@@ -17,6 +17,8 @@ pub(super) struct Testbed {
     pub(super) env: TestEnv,
     pub(super) helm: Helm,
     pub(super) workload: Workload,
+    /// The scenario whose proxy and new routes are still in the cluster.
+    pub(super) installed: Option<Scenario>,
     /// Whether a scenario failed in this cluster. Its logs are then saved.
     pub(super) has_failed: bool,
 }
@@ -31,7 +33,7 @@ impl Testbed {
             images.insert("traefik".to_owned(), image);
         }
         if let Some(path) = &options.baseline {
-            let baseline = images_of(path)?.into_iter();
+            let baseline = images_of(&path.join("haptic"))?.into_iter();
             images.extend(baseline.map(|(name, image)| (format!("{BASELINE_REGISTRY}/{name}"), image)));
         }
         let env = TestEnv::open_with_images("bench", images).await?;
@@ -40,14 +42,26 @@ impl Testbed {
         if form == RouteForm::HttpRoute {
             create_gateway(&env).await?;
         }
-        let workload = Workload::start(&env, form, options).await?;
-        Ok(Self { env, helm, workload, has_failed: false })
+        let workload = Workload::start(&env, form).await?;
+        Ok(Self { env, helm, workload, installed: None, has_failed: false })
     }
 
-    /// Removes the proxy and the routes that a scenario added.
-    pub(super) async fn reset(&self, scenario: &Scenario) -> Result<()> {
-        proxy::uninstall(self, scenario).await?;
-        self.workload.delete_new_routes(&self.env, scenario).await
+    /// Prepares the cluster for the next scenario, or closes it if that needs a new one.
+    pub(super) async fn reuse_for(mut self, next: &Scenario) -> Result<Option<Self>> {
+        if self.workload.can_extend_to(next) {
+            match self.reset().await {
+                Ok(()) => return Ok(Some(self)),
+                Err(error) => println!("cannot reuse the cluster: {error:#}"),
+            }
+        }
+        self.close().await.map(|()| None)
+    }
+
+    /// Removes the proxy and the routes that the last scenario added.
+    async fn reset(&mut self) -> Result<()> {
+        let Some(scenario) = self.installed.take() else { return Ok(()) };
+        proxy::uninstall(self, &scenario).await?;
+        self.workload.delete_new_routes(&self.env, &scenario).await
     }
 
     pub(super) async fn close(self) -> Result<()> {

@@ -3,11 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::{
     Certificate, Target,
-    cluster::{DEPLOYMENT, HTTP_ROUTE, INGRESS, POD, TestEnv, stack::route},
+    cluster::{DEPLOYMENT, HTTP_ROUTE, INGRESS, Kind, POD, TestEnv, stack::route},
 };
 use serde_json::{Value, json};
 
-use super::options::{Options, RouteForm, Scenario};
+use super::options::{RouteForm, Scenario, Task};
 use crate::pod_network::Expected;
 
 pub(super) const GATEWAY: &str = "edge";
@@ -17,12 +17,9 @@ const PODS: usize = 4;
 /// The routes are spread over this many namespaces. For each Service without a selector, Kubernetes' controller manager
 /// scans the EndpointSlices of its namespace, which takes a core for minutes if one namespace has all routes.
 const NAMESPACES: usize = 100;
-/// The number of routes whose objects are built in memory at a time.
-const BATCH: usize = 1_000;
 
 pub(super) struct Workload {
     form: RouteForm,
-    annotations: bool,
     pods: Vec<Pod>,
     /// The routes `0..routes` have an Ingress or HTTPRoute.
     routes: usize,
@@ -53,7 +50,7 @@ struct ServiceState {
 
 impl Workload {
     /// Starts the backend pods.
-    pub(super) async fn start(env: &TestEnv, form: RouteForm, options: &Options) -> Result<Self> {
+    pub(super) async fn start(env: &TestEnv, form: RouteForm) -> Result<Self> {
         let object =
             |number| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace(number) } });
         env.objects.create_all((0..NAMESPACES).map(object).collect::<Vec<_>>()).await?;
@@ -69,41 +66,42 @@ impl Workload {
         };
         let pods: Vec<_> = env.objects.list(POD, env.shop(), "app=web").await?.iter().filter_map(read).collect();
         ensure!(pods.len() == PODS, "the Deployment `web` has {} pods instead of {PODS}", pods.len());
-        Ok(Self { form, annotations: options.annotations, pods, routes: 0, services: Vec::new() })
+        Ok(Self { form, pods, routes: 0, services: Vec::new() })
     }
 
     pub(super) fn can_extend_to(&self, scenario: &Scenario) -> bool {
-        self.form == scenario.form && self.routes <= scenario.routes
+        self.form == scenario.form && self.routes <= scenario.routes && scenario.task != Task::Creation
     }
 
-    /// Creates the scenario's missing routes, and the Services and Secrets of the routes that it will add.
-    pub(super) async fn extend_to(&mut self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
-        let numbers: Vec<_> = (self.routes..scenario.routes + scenario.changes).collect();
-        for batch in numbers.chunks(BATCH) {
-            let mut objects = Vec::new();
-            for &number in batch {
-                if number == self.services.len() {
-                    self.services.push(ServiceState { unused_pod: number % PODS, certificate: None });
-                    let [service, ..] = template(env, number);
-                    objects.extend([service, self.slice(env, number)]);
-                    if self.form == RouteForm::TlsIngress {
-                        objects.push(self.renew_certificate(env, number)?.object);
-                    }
-                }
-                if number < scenario.routes {
-                    objects.push(self.new_route(env, number).object);
+    /// Returns the objects to create: the scenario's missing routes, and the Services and Secrets of those that it adds.
+    pub(super) fn extend_to(&mut self, env: &TestEnv, scenario: &Scenario) -> Result<Vec<Value>> {
+        let mut objects = Vec::new();
+        for number in self.routes..scenario.routes + scenario.changes {
+            if number == self.services.len() {
+                self.services.push(ServiceState { unused_pod: number % PODS, certificate: None });
+                let [service, ..] = template(env, number);
+                objects.extend([service, self.slice(env, number)]);
+                if self.form == RouteForm::TlsIngress {
+                    objects.push(self.renew_certificate(env, number)?.object);
                 }
             }
-            env.objects.create_all(objects).await?;
+            if number < scenario.routes {
+                objects.push(self.new_route(env, number).object);
+            }
         }
         self.routes = scenario.routes;
-        Ok(())
+        Ok(objects)
+    }
+
+    /// Returns whether haptic has written the status of a route.
+    pub(super) async fn has_status(&self, env: &TestEnv, number: usize) -> Result<bool> {
+        let route = env.objects.get(self.kind(), &namespace(number), &name(number)).await?;
+        Ok(["/status/loadBalancer/ingress/0", "/status/parents/0"].iter().any(|field| route.pointer(field).is_some()))
     }
 
     pub(super) async fn delete_new_routes(&self, env: &TestEnv, scenario: &Scenario) -> Result<()> {
-        let kind = if self.form == RouteForm::HttpRoute { HTTP_ROUTE } else { INGRESS };
         for number in self.routes..self.routes + scenario.changes {
-            env.objects.delete(kind, &namespace(number), &name(number)).await?;
+            env.objects.delete(self.kind(), &namespace(number), &name(number)).await?;
         }
         Ok(())
     }
@@ -138,7 +136,7 @@ impl Workload {
                     "rules": [{ "backendRefs": [{ "name": name, "port": 80 }] }],
                 },
             });
-        } else if self.annotations && number.is_multiple_of(3) {
+        } else if number.is_multiple_of(3) {
             object["metadata"]["annotations"] = json!({
                 "haptic.rs/max-body-size": "8m",
                 "haptic.rs/response-timeout": "120s",
@@ -165,6 +163,10 @@ impl Workload {
         object["metadata"]["namespace"] = namespace(number).into();
         self.services[number].certificate = Some(certificate.der.to_vec());
         Ok(Change { object, host, expected: Expected::Certificate(certificate.der.to_vec()) })
+    }
+
+    fn kind(&self) -> Kind {
+        if self.form == RouteForm::HttpRoute { HTTP_ROUTE } else { INGRESS }
     }
 
     fn slice(&self, env: &TestEnv, number: usize) -> Value {

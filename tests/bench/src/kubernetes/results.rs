@@ -1,0 +1,110 @@
+//! Turns the measurements into tables, and into ratios with their targets.
+
+use std::{path::Path, time::Duration};
+
+use anyhow::Result;
+
+use super::{
+    changes::{ChangeKind, ChangeTimes, Measurement},
+    options::{Product, Scenario},
+};
+use crate::report::{Table, Target, print_ratio, ratio, thousands};
+
+#[derive(Default)]
+pub(super) struct Results {
+    pub(super) creations: Vec<(Scenario, Duration)>,
+    pub(super) changes: Vec<(Scenario, Measurement)>,
+}
+
+fn find<'a, T>(results: &'a [(Scenario, T)], name: &str) -> Option<&'a T> {
+    results.iter().find(|(scenario, _)| scenario.name == name).map(|(_, result)| result)
+}
+
+/// Returns `None` for the median of no samples.
+fn milliseconds(time: Duration) -> Option<String> {
+    (!time.is_zero()).then(|| format!("{} ms", thousands((time.as_micros() + 500) / 1_000)))
+}
+
+fn seconds(time: Duration) -> String {
+    format!("{:.0} s", time.as_secs_f64())
+}
+
+// === impl Results ===
+
+impl Results {
+    pub(super) fn print(&self) {
+        self.tables().iter().for_each(Table::print);
+        println!();
+        self.print_ratios();
+        for (scenario, Measurement { reloads, failed_requests, .. }) in &self.changes {
+            println!("{}: {reloads} reloads, {failed_requests} failed requests", scenario.name);
+        }
+    }
+
+    pub(super) fn write_to(&self, page: &Path) -> Result<()> {
+        self.tables().iter().try_for_each(|table| table.write_to(page))
+    }
+
+    /// The previous release is only in the ratios.
+    fn tables(&self) -> [Table; 3] {
+        let headings =
+            ["Routes", "New route", "Endpoint change", "Certificate renewal", "haptic's share: new route", "endpoint"];
+        let mut changes = Table::new("changes", &headings);
+        let mut sizing =
+            Table::new("sizing", &["Routes", "Controller", "HAProxy master and worker", "Agent", "Cold start"]);
+        let mut writes =
+            Table::new("writes", &["Routes", "Creating all", "Writing one more", "Controller CPU per change"]);
+        for (scenario, measurement) in self.changes.iter().filter(|(scenario, _)| scenario.product != Product::Baseline)
+        {
+            let cell =
+                |kind, figure: fn(&ChangeTimes) -> Duration| milliseconds(figure(measurement.changes.get(&kind)?));
+            let latencies = ChangeKind::ALL.map(|kind| cell(kind, |times| times.latency.median()));
+            let shares =
+                [ChangeKind::NewRoute, ChangeKind::Endpoint].map(|kind| cell(kind, |times| times.own_share.median()));
+            changes.push(&scenario.label(), latencies.into_iter().chain(shares));
+            if scenario.product == Product::Haptic {
+                let memory = measurement.memory_kib.map(|kib| kib.map(|kib| format!("{} MiB", kib / 1024)));
+                sizing.push(&scenario.label(), memory.into_iter().chain([Some(seconds(measurement.cold_start))]));
+                let creation = self.creations.iter().find(|(created, _)| created.label() == scenario.label());
+                let write = cell(ChangeKind::NewRoute, |times| times.write.median());
+                let cpu = measurement.cpu.and_then(milliseconds);
+                writes.push(&scenario.label(), [creation.map(|(_, time)| seconds(*time)), write, cpu]);
+            }
+        }
+        for (scenario, time) in self.creations.iter().filter(|(scenario, _)| !scenario.webhook) {
+            writes.push(&scenario.label(), [Some(seconds(*time)), None, None]);
+        }
+        [changes, writes, sizing]
+    }
+
+    fn print_ratios(&self) {
+        let times = |name, kind| find(&self.changes, name)?.changes.get(&kind);
+        let latency = |name, kind| times(name, kind).map(|times| times.latency.median());
+        let own_share = |name, kind| times(name, kind).map(|times| times.own_share.median());
+        for (kind, limit) in [(ChangeKind::NewRoute, 2.0), (ChangeKind::Endpoint, 1.5)] {
+            let value = ratio(own_share("large", kind), own_share("plain", kind));
+            print_ratio(
+                &format!("{}, haptic's share: large against plain", kind.label()),
+                value,
+                Target::AtMost(limit),
+            );
+        }
+        for (kind, limit) in [(ChangeKind::NewRoute, 2.0), (ChangeKind::Endpoint, 1.3)] {
+            let value = ratio(latency("tls", kind), latency("plain", kind));
+            print_ratio(&format!("{}: tls against plain", kind.label()), value, Target::AtMost(limit));
+        }
+        let cpu = |name| find(&self.changes, name)?.cpu;
+        let value = ratio(cpu("tls"), cpu("tls-baseline"));
+        print_ratio("controller CPU per change: tls against tls-baseline", value, Target::AtMost(0.25));
+        let creation = |name| find(&self.creations, name).copied();
+        let value = ratio(creation("create"), creation("create-no-webhook"));
+        print_ratio("creating the routes: with the webhook against without", value, Target::AtMost(1.5));
+        let memory = |name| find(&self.changes, name)?.memory_kib[0].map(f64::from);
+        let value = memory("large").zip(memory("large-baseline")).map(|(large, baseline)| large / baseline);
+        print_ratio("controller memory: large against large-baseline", value, Target::AtMost(0.7));
+        for kind in ChangeKind::ALL {
+            let value = ratio(latency("traefik", kind), latency("tls", kind));
+            print_ratio(&format!("{}: traefik against tls", kind.label()), value, Target::None);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Sends a round of requests with h2load, and measures the proxy's CPU time and the latency.
+
+use std::{fs, net::SocketAddr, time::Duration};
+
+use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::Curl;
+use tokio::{process::Command, time::sleep};
+
+use super::{Case, kinds::PATH, proxies::Testbed};
+use crate::{processes::ThreadTimes, stats::Samples};
+
+/// The headers of a browser.
+const HEADERS: [&str; 8] = [
+    "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0",
+    "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8",
+    "Accept-Language: en-US,en;q=0.5",
+    "Accept-Encoding: gzip, deflate, br, zstd",
+    "Referer: http://www.example.com/products/42",
+    "Cookie: session=3f9c2a7be1d04c58a6b0e7d2915c4f83; theme=dark; consent=necessary",
+    "Upgrade-Insecure-Requests: 1",
+    "Priority: u=0, i",
+];
+/// The first responses wait for connections and handshakes, so their latency does not count.
+const FIRST_RESPONSES: usize = 128;
+/// The time for the work that follows the last response, such as counting its log record.
+const AFTERMATH: Duration = Duration::from_millis(25);
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Protocol {
+    Http1,
+    Http2,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Sample {
+    /// The CPU time of all the proxy's processes per request.
+    pub(super) cpu: Duration,
+    pub(super) p99: Duration,
+}
+
+/// Keeps 32 requests in flight. Fails unless each gets the route's status.
+pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Result<Sample> {
+    let (log, pid) = (testbed.file("latencies"), testbed.pid(case.proxy)?);
+    // h2load appends to the file.
+    fs::write(&log, "")?;
+    let mut h2load = Command::from(testbed.beside_proxies("h2load"));
+    h2load.args(match case.protocol {
+        Protocol::Http1 => ["--h1", "--clients=32", "--max-concurrent-streams=1"],
+        Protocol::Http2 => ["--npn-list=h2", "--clients=4", "--max-concurrent-streams=8"],
+    });
+    h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--connection-inactivity-timeout=10s"]);
+    h2load.args([format!("--requests={requests}"), format!("--connect-to={}", testbed.address(case))]);
+    h2load.args(HEADERS.into_iter().chain(case.kind.header().as_deref()).flat_map(|header| ["--header", header]));
+    h2load.arg("--log-file").arg(&log).arg(case.protocol.url(&case.kind.host(), PATH));
+
+    let before = ThreadTimes::read(pid);
+    let output = h2load.output().await.context("running h2load")?;
+    sleep(AFTERMATH).await;
+    let cpu = ThreadTimes::read(pid).since(&before) / u32::try_from(requests)?;
+
+    let expected = case.kind.status().to_string();
+    let latency = |line: &str| match line.split('\t').collect::<Vec<_>>()[..] {
+        [_, status, micros, ..] if status == expected => micros.parse().ok().map(Duration::from_micros),
+        _ => None,
+    };
+    let latencies: Vec<_> = fs::read_to_string(&log)?.lines().filter_map(latency).collect();
+    ensure!(
+        latencies.len() == requests,
+        "only {} of {requests} requests got the status {expected}:\n{}",
+        latencies.len(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
+    Ok(Sample { cpu, p99: latencies.into_iter().skip(FIRST_RESPONSES).collect::<Samples>().p99() })
+}
+
+// === impl Protocol ===
+
+impl Protocol {
+    pub(super) const ALL: [Self; 2] = [Self::Http1, Self::Http2];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Http1 => "h1",
+            Self::Http2 => "h2",
+        }
+    }
+
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Http1 => "HTTP/1.1",
+            Self::Http2 => "HTTP/2 over TLS",
+        }
+    }
+
+    pub(super) fn curl(self, address: SocketAddr, host: &str, path: &str) -> Curl {
+        Curl::new(address, &self.url(host, path))
+    }
+
+    fn url(self, host: &str, path: &str) -> String {
+        format!("{}://{host}{path}", if self == Self::Http1 { "http" } else { "https" })
+    }
+}

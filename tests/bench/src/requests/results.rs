@@ -1,0 +1,90 @@
+//! Turns the samples into tables, and into ratios with their targets.
+
+use std::{collections::BTreeMap, path::Path, time::Duration};
+
+use anyhow::Result;
+
+use super::{
+    Case,
+    kinds::Kind,
+    load::{Protocol, Sample},
+    proxies::Proxy,
+};
+use crate::{
+    report::{Table, Target, print_ratio, ratio},
+    stats::Samples,
+};
+
+/// The proxies that are compared on every kind of route.
+pub(super) const COMPARED: [Proxy; 3] = [Proxy::Haptic, Proxy::Nginx, Proxy::Traefik];
+
+/// The samples of each case, one per round.
+pub(super) struct Results(pub(super) BTreeMap<Case, Vec<Sample>>);
+
+// === impl Results ===
+
+impl Results {
+    /// Returns the medians of all rounds. For the peers, an HTTPRoute is a plain route.
+    pub(super) fn median(&self, protocol: Protocol, kind: Kind, proxy: Proxy) -> Option<Sample> {
+        let is_plain = kind == Kind::HttpRoute && self.0.contains_key(&Case { protocol, kind, proxy: Proxy::Haptic });
+        let kind = if is_plain && proxy != Proxy::Haptic { Kind::Plain } else { kind };
+        let samples = self.0.get(&Case { protocol, kind, proxy })?;
+        let median = |figure: fn(&Sample) -> Duration| samples.iter().map(figure).collect::<Samples>().median();
+        Some(Sample { cpu: median(|sample| sample.cpu), p99: median(|sample| sample.p99) })
+    }
+
+    pub(super) fn print(&self) {
+        self.tables().iter().for_each(Table::print);
+        for protocol in Protocol::ALL {
+            println!();
+            self.print_ratios(protocol);
+        }
+    }
+
+    pub(super) fn write_to(&self, page: &Path) -> Result<()> {
+        self.tables().iter().try_for_each(|table| table.write_to(page))
+    }
+
+    fn tables(&self) -> [Table; 2] {
+        let cell = |protocol, kind, proxy| {
+            let sample = self.median(protocol, kind, proxy)?;
+            Some(format!("{:.0} ({:.1})", sample.cpu.as_secs_f64() * 1e6, sample.p99.as_secs_f64() * 1e3))
+        };
+        let headings = ["Route", "HTTP/1.1: haptic", "nginx", "Traefik", "HTTP/2 over TLS: haptic", "nginx", "Traefik"];
+        let mut kinds = Table::new("requests", &headings);
+        for kind in Kind::ALL {
+            let cells = Protocol::ALL.map(|protocol| COMPARED.map(|proxy| cell(protocol, kind, proxy)));
+            kinds.push(kind.label(), cells.concat());
+        }
+        let mut plain =
+            Table::new("plain-requests", &["Plain route", Protocol::Http1.label(), Protocol::Http2.label()]);
+        for proxy in [Proxy::Haproxy, Proxy::HaproxyWithHeaders, Proxy::Haptic, Proxy::HapticWithLog] {
+            plain.push(proxy.label(), Protocol::ALL.map(|protocol| cell(protocol, Kind::Plain, proxy)));
+        }
+        [kinds, plain]
+    }
+
+    fn print_ratios(&self, protocol: Protocol) {
+        let cpu = |kind, proxy| self.median(protocol, kind, proxy).map(|sample| sample.cpu);
+        let p99 = |kind, proxy| self.median(protocol, kind, proxy).map(|sample| sample.p99);
+        let print = |kind: Kind, text: &str, value, target| {
+            print_ratio(&format!("{} {}: {text}", protocol.name(), kind.name()), value, target);
+        };
+        for kind in [Kind::Plain, Kind::HttpRoute] {
+            for (proxy, target) in [(Proxy::Haproxy, Target::AtMost(1.4)), (Proxy::HaproxyWithHeaders, Target::None)] {
+                let value = ratio(cpu(kind, Proxy::Haptic), cpu(Kind::Plain, proxy));
+                print(kind, &format!("CPU against {}", proxy.label()), value, target);
+            }
+        }
+        for kind in Kind::ALL.into_iter().skip(1) {
+            let is_native = matches!(kind, Kind::AddressList | Kind::Rewrite | Kind::Redirect | Kind::Cors);
+            let value = ratio(cpu(kind, Proxy::Haptic), cpu(Kind::Plain, Proxy::Haptic));
+            print(kind, "CPU against a plain route", value, if is_native { Target::AtMost(1.3) } else { Target::None });
+        }
+        for kind in Kind::ALL {
+            let below = Target::Below(1.0);
+            print(kind, "CPU against Traefik", ratio(cpu(kind, Proxy::Haptic), cpu(kind, Proxy::Traefik)), below);
+            print(kind, "p99 against Traefik", ratio(p99(kind, Proxy::Haptic), p99(kind, Proxy::Traefik)), below);
+        }
+    }
+}
