@@ -6,6 +6,8 @@ mod clients;
 mod external_name;
 mod limits;
 mod listeners;
+mod plain_route;
+mod policy_cost;
 mod responses;
 mod settings;
 mod tcp;

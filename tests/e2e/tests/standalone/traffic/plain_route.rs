@@ -1,0 +1,145 @@
+//! Counts the work of a request on a route without annotations, and tests the rules that such a request skips.
+
+use anyhow::{Context as _, Result};
+use haptic_e2e::{CONFIG, Curl, HaproxyBuild, Haptic, RunOptions, Shop, ingress, on_haproxy};
+use serde_json::{Value, json};
+
+use super::reconfigure;
+
+const HOST: &str = "plain.test";
+const GATEWAY_PORT: u16 = 8090;
+const LIBRARIES: [&str; 6] = ["tcp", "ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "metrics"];
+/// The limit for the rules that a request and its response pass in each frontend, with the access log.
+const MAX_RULES: [(&str, usize); 3] = [("http", 89), ("https", 89), ("gateway", 104)];
+
+/// Adds the fetch `has_run`, which returns whether an action, fetch or converter has run since its last call.
+const MARKER: &str = r#"
+local has_run = false
+for _, name in ipairs({ "register_action", "register_fetches", "register_converters" }) do
+  local register = core[name]
+  if name == "register_fetches" then
+    register("has_run", function()
+      local result = has_run
+      has_run = false
+      return tostring(result)
+    end)
+  end
+  core[name] = function(...)
+    local arguments = { ... }
+    local position = name == "register_action" and 3 or 2
+    local body = arguments[position]
+    arguments[position] = function(...) has_run = true return body(...) end
+    register(table.unpack(arguments))
+  end
+end
+"#;
+const REPORT: &str = "http-after-response set-header X-Work lua=%[lua.has_run],filters=%[var(txn.filtered,0)]\n";
+
+/// Each of these is removed or replaced even if it is the only such header of a request.
+const UNTRUSTED: [&str; 14] = [
+    "Forwarded",
+    "Proxy",
+    "X-Forwarded-For",
+    "X-Forwarded-Other",
+    "X-Forwarded-Scheme",
+    "X-Original-Forwarded-For",
+    "X-Original-Forwarded-Host",
+    "X-Real-IP",
+    "X-Request-ID",
+    "X-Scheme",
+    "X-SSL-Client-CN",
+    "X_Forwarded_For",
+    "X-Real_IP",
+    "Any_Name",
+];
+
+async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = open().await?;
+    // With nginx's defaults, the shop's own hosts redirect to HTTPS, so `Haptic::serve` would not see them.
+    let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
+    shop.curl(HOST, "/").until(200).await;
+    let config = haptic.config()?;
+    assert!(!config.contains("always_true #if-headers"), "a library's rule makes every request search its headers");
+    for (frontend, limit) in MAX_RULES {
+        let rules = passed_rules(&config, frontend)?;
+        assert!(rules.len() <= limit, "{} rules in {frontend}: {rules:#?}", rules.len());
+    }
+
+    let http = || shop.curl(HOST, "/a?b");
+    let https = || shop.curl_tls(HOST, "/a?b").arguments(&["--http2"]);
+    let gateway = Curl::new((shop.http().ip(), GATEWAY_PORT).into(), &format!("http://{HOST}/a?b"));
+    for request in [http(), https(), gateway] {
+        assert_eq!(request.until(200).await.header("x-work"), Some("lua=false,filters=0"));
+    }
+    let response = shop.curl(HOST, "/a%2Fb").arguments(&["--data", "c"]).send().await?;
+    assert_eq!(response.header("x-work"), Some("lua=true,filters=1"), "the report shows work");
+
+    for name in UNTRUSTED {
+        for request in [http(), https()] {
+            let received = request.header(&format!("{name}: not trusted")).reflect().await?;
+            let is_kept = |(key, value): &(String, String)| key.eq_ignore_ascii_case(name) && value == "not trusted";
+            assert!(!received.headers.iter().any(is_kept), "{name}: {received:?}");
+        }
+    }
+    // Some versions of HAProxy drop such a header themselves.
+    let response = http().header("Bad(Name): 1").header("X-Reflect: 1").send().await?;
+    assert!(!response.body.to_lowercase().contains("bad(name)"), "{response:?}");
+
+    // The rules also apply to the headers that a snippet adds before them.
+    edit_spec(&shop, |spec| {
+        let rules = "http-request set-header X-Real-IP own\nhttp-request set-header Own_Name 1\n";
+        spec["templateSnippets"]["frontend/05-own"] = json!({ "template": rules });
+    })?;
+    reconfigure(&shop, json!({})).await?;
+    let received = http().reflect().await?;
+    assert!(received.header("x-real-ip") != Some("own") && received.header("own_name").is_none(), "{received:?}");
+    Ok(())
+}
+
+on_haproxy!(plain_route:
+    passes_few_rules_and_no_lua_on_3_0 = "3.0",
+    passes_few_rules_and_no_lua_on_3_4 = "3.4",
+);
+
+/// Returns the filters of a frontend, and its rules of each kind up to the first `allow`.
+fn passed_rules<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
+    let (_, rest) = config.split_once(&format!("\nfrontend {frontend} ")).context("the frontend is missing")?;
+    let section = rest.lines().skip(1).take_while(|line| !line.starts_with(char::is_alphabetic)).map(str::trim);
+    let (mut rules, mut kinds) =
+        (Vec::new(), vec!["http-request", "http-response", "http-after-response", "use_backend"]);
+    for line in section {
+        assert!(!line.starts_with("filter "), "a filter slows down every request: {line}");
+        let (kind, action) = line.split_once(' ').unwrap_or_default();
+        if kinds.contains(&kind) {
+            rules.push(line);
+            kinds.retain(|other| *other != kind || !action.starts_with("allow "));
+        }
+    }
+    Ok(rules)
+}
+
+async fn open() -> Result<Shop> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&LIBRARIES)?;
+    shop.add_gateway(GATEWAY_PORT)?;
+    shop.configure(&json!({ "threads": 1 }))?;
+    edit_spec(&shop, |spec| {
+        spec["files"]["marker.lua"] = json!({ "template": MARKER });
+        spec["templateSnippets"] = json!({
+            "global/01-marker": { "template": "lua-load-per-thread general/marker.lua\n" },
+            "frontend/01-report": { "template": REPORT },
+        });
+    })?;
+    let route = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": { "name": "plain", "namespace": "shop" },
+        "spec": { "parentRefs": [{ "name": "edge" }], "rules": [{ "backendRefs": [{ "name": "web", "port": 80 }] }] },
+    });
+    shop.apply("plain", &[ingress("plain", HOST, "/", &[], "web"), route.to_string()])?;
+    Ok(shop)
+}
+
+fn edit_spec(shop: &Shop, edit: impl FnOnce(&mut Value)) -> Result<()> {
+    let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
+    edit(&mut config["spec"]);
+    shop.write(CONFIG, &serde_norway::to_string(&config)?)
+}
