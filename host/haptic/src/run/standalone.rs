@@ -206,7 +206,7 @@ impl LocalAgent {
 }
 
 async fn work(task: AgentTask, shutdown: CancellationToken) -> anyhow::Result<()> {
-    Ok(task.run(shutdown).await?)
+    Ok(Box::pin(task.run(shutdown)).await?)
 }
 
 /// Reads the fault that recovery tests inject through `HAPTIC_FAULT`. It kills a process at a named step of an apply.
