@@ -1,7 +1,9 @@
 //! Counts the work of a request on a route without annotations, and tests the rules that such a request skips.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result};
-use haptic_e2e::{CONFIG, Curl, HaproxyBuild, Haptic, RunOptions, Shop, ingress, on_haproxy};
+use haptic_e2e::{CONFIG, Curl, HaproxyBuild, Haptic, RunOptions, Shop, ingress, on_haproxy, within};
 use serde_json::{Value, json};
 
 use super::reconfigure;
@@ -57,7 +59,7 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open().await?;
     // With nginx's defaults, the shop's own hosts redirect to HTTPS, so `Haptic::serve` would not see them.
     let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
-    shop.curl(HOST, "/").until(200).await;
+    within(Duration::from_mins(1), "a deployment", async || haptic.deployed_plan()).await;
     let config = haptic.config()?;
     assert!(!config.contains("always_true #if-headers"), "a library's rule makes every request search its headers");
     for (frontend, limit) in MAX_RULES {
