@@ -72,6 +72,11 @@ pub(super) async fn measure(testbed: &mut Testbed, scenario: &Scenario, options:
     );
 
     let (controller, server) = (probe.proxy.controller.pid, probe.proxy.server.pid);
+    stats::print(
+        "memory (RSS): controller after the start",
+        &format!("{} MiB", usage::memory_kib(controller)? / 1024),
+        "",
+    );
     let reloads_before = probe.reloads().await?;
     let (cpu_before, own_cpu_before) = (probe.cpu_time(), usage::cpu_time(controller)?.own);
     let load = probe.network.load(&Workload::targets());

@@ -14,8 +14,8 @@ use super::{
 /// The colours of the proxies, and that of the text. All have enough contrast on white and on black.
 const COLOURS: [&str; 3] = ["#2f7de1", "#8f98a1", "#d97b16"];
 const TEXT: &str = "#727b85";
-const WIDTH: f64 = 800.0;
-const LABELS: f64 = 160.0;
+const WIDTH: f64 = 820.0;
+const LABELS: f64 = 180.0;
 const PANEL: f64 = 320.0;
 const LONGEST_BAR: f64 = 275.0;
 const BAR: f64 = 12.0;
