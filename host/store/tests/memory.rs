@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 const OBJECTS: u32 = 20_000;
 
-/// An object with 1.2 KB of JSON takes 3.6 KB on x86-64 with glibc, including allocator overhead.
-const MAX_BYTES: u64 = 4_000;
+/// An object with 1.2 KB of JSON takes 1.3 KB on x86-64 with glibc, including allocator overhead.
+const MAX_BYTES: u64 = 1_600;
 
 #[test]
-fn object_takes_less_than_four_kilobytes() {
+fn object_takes_little_more_than_its_json() {
     let file: Arc<str> = "dir/slices.yaml".into();
     let store_of = |count: u32| {
         let mut store = Store::new(vec![resource()]);

@@ -228,14 +228,15 @@ fn incremental_selection_matches_fresh_selection() {
         store.sync(changes);
         let snapshot = store.snapshot();
         let selection = snapshot.select("slices", &path, &wanted, &[], previous.as_ref()).unwrap();
-        let names: Vec<_> = selection.objects().map(|object| object.reference().name.to_string()).collect();
+        let names: Vec<_> = selection.objects().iter().map(|object| object.reference().name.to_string()).collect();
         assert_eq!(names.join(" "), found);
-        assert_eq!(selection.len(), names.len());
+        assert_eq!(selection.objects().len(), names.len());
         let first = snapshot.select("slices", &path, &wanted, &[], None).unwrap();
-        assert!(selection.objects().eq(first.objects()));
+        assert!(selection.objects().iter().eq(first.objects().iter()));
         // The result of a different query must not be reused.
         let other = snapshot.select("slices", &path, &[2.into()], &[], Some(&selection)).unwrap();
-        assert!(other.objects().eq(snapshot.select("slices", &path, &[2.into()], &[], None).unwrap().objects()));
+        let cold = snapshot.select("slices", &path, &[2.into()], &[], None).unwrap();
+        assert!(other.objects().iter().eq(cold.objects().iter()));
         previous = Some(selection);
     }
     let unknown = store.snapshot().select("nothing", &path, &wanted, &[], previous.as_ref()).unwrap_err();
