@@ -104,7 +104,8 @@ async fn schedules_only_passed_renders_until_latch_opens() {
         }
         respond.send(passed()).unwrap();
         let Event::DeploymentScheduled { render, .. } = next(&mut scheduled).await else { panic!() };
-        assert_eq!(render.output.rendered.files[CONFIG_PATH].content, text, "the checked render is scheduled");
+        let scheduled = render.output.rendered.files[CONFIG_PATH].content.bytes();
+        assert_eq!(*scheduled, text, "the checked render is scheduled");
         assert!(render.seq > last, "{} after {last}", render.seq);
         last = render.seq;
     }
