@@ -69,9 +69,8 @@ fn review_reuses_the_units_that_reconciliations_rendered() {
     };
     let reviewed = compiled.pipeline.renderer.render(&inputs, admission.memo.lock().as_mut().unwrap()).unwrap();
     let is_shared = |rendered: &haptic_model::Rendered| {
-        let origins =
-            |it: &haptic_model::Rendered| Vec::from_iter(it.sources.files["haproxy.cfg"].origins.iter().cloned());
-        let pairs = origins(rendered).into_iter().zip(origins(&reconciled.rendered));
+        let [ours, theirs] = [rendered, &reconciled.rendered].map(|it| &it.sources.files["haproxy.cfg"].origins);
+        let pairs = ours.iter().zip(theirs);
         pairs.filter(|(ours, theirs)| ours.unit.is_some() && Arc::ptr_eq(ours, theirs)).count()
     };
     assert!(is_shared(&reviewed) >= 21, "admission rendered the stored objects itself");
