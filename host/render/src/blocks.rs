@@ -170,7 +170,7 @@ pub(crate) fn keywords(kwargs: &Kwargs, known: &[&str]) -> Result<Vec<Keyword>, 
         match value.kind() {
             ValueKind::Undefined | ValueKind::None => {}
             ValueKind::Bool if value.is_true() => {
-                keywords.push(Keyword { name: strings::shared(&keyword), value: None })
+                keywords.push(Keyword { name: strings::shared(&keyword), value: None });
             }
             ValueKind::Bool => {}
             ValueKind::Number | ValueKind::String => {

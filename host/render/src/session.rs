@@ -47,7 +47,8 @@ pub(crate) struct Frame {
     pub(crate) values: ValueUse,
     pub(crate) object: Option<ObjectRef>,
     pub(crate) is_unit: bool,
-    pub(crate) is_snippet: bool,
+    /// The limit for `reads`. It is 0 for the top-level templates, which always run.
+    max_reads: usize,
     /// The lists of units that `render_each` has emitted so far.
     pub(crate) lists: Vec<UnitList>,
     /// The lists of the last render that no call has taken yet.
@@ -193,10 +194,7 @@ impl Session {
     pub(crate) fn read(&mut self, read: Read) -> Arc<Snapshot> {
         let snapshot = Arc::clone(&self.inputs.snapshot);
         let frame = self.frame();
-        if frame.is_unit || frame.is_snippet {
-            let limit = if frame.is_unit { usize::MAX } else { MAX_SNIPPET_READS };
-            frame.reads.add(read, &snapshot, limit);
-        }
+        frame.reads.add(read, &snapshot, frame.max_reads);
         snapshot
     }
 
@@ -250,11 +248,11 @@ impl Session {
 
 impl Frame {
     pub(crate) fn of_unit(object: Option<ObjectRef>) -> Self {
-        Self { object, is_unit: true, ..Self::default() }
+        Self { object, is_unit: true, max_reads: usize::MAX, ..Self::default() }
     }
 
     pub(crate) fn of_snippet(earlier: Vec<UnitList>) -> Self {
-        Self { is_snippet: true, earlier: earlier.into(), ..Self::default() }
+        Self { max_reads: MAX_SNIPPET_READS, earlier: earlier.into(), ..Self::default() }
     }
 }
 

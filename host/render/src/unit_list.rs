@@ -135,7 +135,9 @@ impl UnitList {
     fn apply(&mut self, session: &mut Session, edits: &[Edit]) -> bool {
         let removed = edits.iter().filter(|edit| edit.removes).map(|edit| self.order[edit.position]);
         let removed: Vec<_> = removed.collect::<Vec<_>>().into_iter().map(|slot| self.remove(slot)).collect();
-        removed.iter().for_each(|unit| session.memo.release(unit.key()));
+        for unit in &removed {
+            session.memo.release(unit.key());
+        }
         for Edit { position, removes, unit } in edits.iter().rev() {
             let slot = unit.as_ref().map(|unit| self.add(Arc::clone(unit)));
             self.order.splice(*position..*position + usize::from(*removes), slot);
@@ -148,7 +150,9 @@ impl UnitList {
                 None => drop(self.outputs.remove(*position)),
             }
         }
-        removed.iter().for_each(|unit| session.memo.withdraw_if_released(unit.key()));
+        for unit in &removed {
+            session.memo.withdraw_if_released(unit.key());
+        }
         edits.iter().filter_map(|edit| edit.unit.as_ref()).for_each(|unit| session.memo.values.update(unit));
         session.memo.count_present(self.id);
         self.accesses.iter().for_each(|(access, units)| session.count_values(*access, *units));

@@ -209,7 +209,9 @@ impl Session {
     pub(crate) fn extend_replay(&mut self, access: Option<AccessId>) -> bool {
         let values = &mut self.memo.values;
         let Some(mut replay) = values.replay.take() else { return false };
-        access.into_iter().for_each(|access| replay.add(values.access(access)));
+        if let Some(access) = access {
+            replay.add(values.access(access));
+        }
         let continues = replay.is_order_irrelevant(values);
         values.replay = Some(replay);
         continues
