@@ -15,7 +15,6 @@ mod file;
 mod file_summary;
 mod finding;
 mod guards;
-mod list_diff;
 mod object;
 mod op;
 mod plan;
@@ -31,7 +30,6 @@ pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use file_summary::FileSummary;
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};
 pub use guards::{GuardChanges, MapKeys};
-pub use list_diff::common_prefix_suffix;
 pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
 pub use plan::{

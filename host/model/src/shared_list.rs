@@ -276,8 +276,8 @@ mod tests {
 
     #[test]
     fn an_insertion_copies_one_leaf() {
-        let items = vec![Arc::new(()); 20_000];
-        let (counter, old) = (Arc::clone(&items[0]), SharedList::from(items));
+        let counter = Arc::new(());
+        let old = SharedList::from(vec![Arc::clone(&counter); 20_000]);
         let mut new = old.clone();
         new.insert(5_000, Arc::default());
         assert_eq!(Arc::strong_count(&counter), 1 + 20_000 + LEAF);

@@ -19,7 +19,7 @@ use crate::{
     tree::{Changes, write_file},
 };
 
-/// Fewer bytes are written in less than a millisecond.
+/// Fewer bytes are written in a millisecond or two.
 const MIN_BYTES: usize = 1 << 20;
 
 /// The part of an apply that is written after its operations.
