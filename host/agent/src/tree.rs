@@ -187,6 +187,8 @@ impl Tree {
             match self.content(file, part) {
                 Ok(written) if self.files.get(&file.path) == Some(&written.digest) => {}
                 Ok(written) => changes.written.push(written),
+                // An interrupted late write has already put the file in place.
+                Err(ContentError::Missing(_)) if self.has_by_sha256(file) => {}
                 Err(ContentError::Missing(paths)) => missing.extend(paths),
                 Err(error) => return Err(error),
             }

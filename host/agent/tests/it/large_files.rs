@@ -73,6 +73,25 @@ async fn crash_at_any_step_keeps_an_acknowledged_patch() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn crash_between_two_files_keeps_an_acknowledged_patch_by_sha256() {
+    let mut pod = Pod::new("3.4").await;
+    let (small, _) = sets(&pod).await;
+    let [old, new] = [1, 22].map(|mark| {
+        let entries: String = (0..10_000).map(|number| format!("host-{number}.test be_one\n")).collect();
+        padded(&small, 1_100, mark).with("maps/large.map", FileKind::Map, format!("{entries}{mark}.test be_one\n"))
+    });
+    assert!(pod.reload(&old).await.ok);
+    pod.close().await;
+    pod.open(Some(Arc::new(ScriptedFault::new(ApplyStep::FileRenamed, FaultAction::Crash)))).await;
+    let ops = vec![Op::MapSet { map: path("maps/hosts.map"), key: "old.test".into(), value: "be_one".into() }];
+    let (manifest, parts) = patching(&mut pod, (&old, &new), ops, Content::sha256).await;
+    assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
+    pod.reopen_after_crash().await;
+    pod.until_state("the acknowledged set", |state| state.running_plan == Some(new.plan())).await;
+    pod.assert_on_disk(&new);
+}
+
 /// This is also what an earlier release does, which ignores the patches.
 #[tokio::test(flavor = "multi_thread")]
 async fn previous_set_is_restored_if_the_stored_patches_are_lost() {
