@@ -325,6 +325,8 @@ spec:
         tune.bufsize {{ max_header_bytes + 6144 + 16384 }}
         {# In a buffer that a snippet has sized, the full reserve would take room from the headers. #}
         tune.maxrewrite {{ 2048 if global | regex_match("(?m)^\\s*tune\\.bufsize\\s") else 16384 }}
+        {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
+        tune.memory.hot-size 2097152
         {{ global }}
 
       defaults haptic-tcp
@@ -383,6 +385,53 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
+    _header-hints:
+      template: |
+        {# Every rule for a header searches all headers. `acl NAME always_true #if-headers PREFIX…` marks rules that matter only if
+           a header's name starts with a PREFIX, or has a character other than a letter, a digit or `-`. One search then decides all
+           such ACLs, up to the first rule that may add a header. `#keeps-hints` marks a rule that adds none for a later ACL. #}
+        {% macro with_header_hints(rules) %}
+          {% set hint = "(?m)^[ \\t]*acl (?-u:\\w)+ always_true #if-headers.*" %}
+          {% set harmless = ["", "#.*", ".* #keeps-hints", "(?:acl|log|option|filter|compression|http-response|http-after-response) .*",
+              "http-request (?:(?:un)?set-var|set-src|set-log-level|set-path|normalize-uri|del-header|replace-header|deny|return).*"] %}
+          {% set span = rules | regex_search(hint ~ "\\n(?:[ \\t]*(?:" ~ harmless | join("|") ~ ")\\n)*") %}
+          {% set text = namespace(rules=rules, rest=rules.partition(span)[2] if span else "") %}
+          {% set hints = (span or "") | regex_findall(hint) | map("split") | list %}
+          {% set names = (span or "") | regex_findall("always_true #if-headers(.*)") | join | lower | split %}
+          {% set prefixes = names | map("regex_search", "^[a-z0-9-]+$") | select | unique | join("|") %}
+          {% set ordinary = "^(?:(?!" ~ (prefixes or ":") ~ ")[a-z0-9-]++:?)*+\\z" %}
+          {# The second copy of a snippet must see the headers that the first one has added. #}
+          {% for words in hints if words[1] not in text.rest and span.count("acl " ~ words[1] ~ " ") == 1 %}
+            {% set always %}acl {{ words[1] }} always_true #if-headers{% endset %}
+            {% set decided %}
+              {% if loop.first %}
+        http-request set-var(req.hinted_headers) bool(1) unless { req.hdr_names(:) -m reg {{ ordinary | literal }} }
+              {% endif %}
+        acl {{ words[1] }} var(req.hinted_headers) -m found #if-headers
+            {%- endset %}
+            {% set text.rules = text.rules | replace(always, decided) %}
+          {% endfor %}
+          {{- text.rules -}}
+        {% endmacro %}
+    _route-lookup:
+      template: |
+        {# Returns the expressions that look up `txn.key`, and then the default backend of `host`. #}
+        {% macro lookups(host) %}
+          {{ returns(["var(txn.key),map_str(" ~ map_file("path-exact.map") ~ ")", "var(txn.key),map_str(" ~ map_file("path-prefix-exact.map") ~ ")",
+              "var(txn.key),map_beg(" ~ map_file("path-prefix.map") ~ ")", host ~ ",map_str(" ~ map_file("host-default.map") ~ ")"]) }}
+        {% endmacro %}
+
+        {# HAProxy tries the lines of an ACL until one matches, whereas it would test the condition of every later rule. #}
+        {% macro try_maps(host) %}
+        {% for expression in result_of(lookups, host) %}
+        acl haptic_finds_backend {{ expression | literal }},set-var(txn.backend) -m found
+        {% endfor %}
+        {% endmacro %}
+
+        {# This line never matches. #}
+        {% macro assign(variable, value) %}
+        acl haptic_finds_backend {{ value | literal }},set-var({{ variable }}),length lt 0
+        {% endmacro %}
     _span-record:
       template: |
         {# The record from which the agent builds a request's span: `\x1e- span KEY=VALUE,…`, with percent-encoded values. A frontend
@@ -523,9 +572,9 @@ spec:
       template: |
         {% if health_path %}
         acl haptic_health path {{ health_path }}
-        http-request set-log-level silent if haptic_health
-        http-request return status 503 content-type text/plain string "draining\n" if haptic_health { var(proc.haptic_draining) -m found }
-        http-request return status 200 content-type text/plain string "ok\n" if haptic_health
+        http-request set-log-level silent if haptic_health { bool(1),set-var(req.haptic_health) -m found }
+        http-request return status 503 content-type text/plain string "draining\n" if { var(req.haptic_health) -m found } { var(proc.haptic_draining) -m found }
+        http-request return status 200 content-type text/plain string "ok\n" if { var(req.haptic_health) -m found }
         {% endif %}
     frontend/00-identify-trace:
       template: |
@@ -549,7 +598,7 @@ spec:
         http-request set-var(req.trace_flags) var(req.traceparent),field(4,-),hex2i,and(3) if { src -f {{ trusted }} }
         http-request set-var(req.tracestate) req.fhdr(tracestate) if { src -f {{ trusted }} } { req.fhdr_cnt(tracestate) eq 1 } { req.fhdr(tracestate) -m len le 512 }
         {% endif %}
-        http-request set-header traceparent 00-%[var(txn.trace_id)]-%[var(txn.span_id)]-0%[var(req.trace_flags)]
+        http-request set-header traceparent 00-%[var(txn.trace_id)]-%[var(txn.span_id)]-0%[var(req.trace_flags)] #keeps-hints
         {% from "_span-record" import save_request %}
         {{ save_request() }} if { var(req.trace_flags),and(1) eq 1 }
         {% if "access-log" not in find_templates("_span-record") %}
@@ -560,45 +609,43 @@ spec:
     frontend/00-identify:
       template: |
         {# An incoming ID is kept, so that a request can be traced across proxies, unless it could not be logged as it is. #}
-        http-request set-var(txn.request_id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
+        acl haptic_sent_id always_true #if-headers x-request-id
+        http-request set-var(txn.request_id) req.fhdr(x-request-id) if haptic_sent_id { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
         http-request set-var(txn.request_id) uuid unless { var(txn.request_id) -m found }
-        http-request set-header X-Request-ID %[var(txn.request_id)]
+        http-request del-header X-Request-ID if haptic_sent_id
+        http-request add-header X-Request-ID %[var(txn.request_id)] #keeps-hints
     frontend/00-normalize-path:
       template: |
         {# `normalize-uri` would also rewrite the query string, so it is saved and restored. Most paths skip these rules. #}
         {% if normalize_paths %}
-        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m sub % // /. }
-        http-request set-pathq %[path] if { var(txn.raw_query) -m found }
-        http-request normalize-uri percent-decode-unreserved strict if { var(txn.raw_query) -m found }
-        http-request normalize-uri percent-to-uppercase strict if { var(txn.raw_query) -m found }
-        http-request normalize-uri path-merge-slashes if { var(txn.raw_query) -m found }
-        http-request normalize-uri path-strip-dot if { var(txn.raw_query) -m found }
-        http-request normalize-uri path-strip-dotdot full if { var(txn.raw_query) -m found }
-        http-request set-pathq %[path]%[var(txn.raw_query)] if { var(txn.raw_query) -m found }
+        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m reg '%|/[/.]' }
+        acl haptic_normalizes var(txn.raw_query) -m found
+        http-request set-pathq %[path] if haptic_normalizes
+        http-request normalize-uri percent-decode-unreserved strict if haptic_normalizes
+        http-request normalize-uri percent-to-uppercase strict if haptic_normalizes
+        http-request normalize-uri path-merge-slashes if haptic_normalizes
+        http-request normalize-uri path-strip-dot if haptic_normalizes
+        http-request normalize-uri path-strip-dotdot full if haptic_normalizes
+        http-request set-pathq %[path]%[var(txn.raw_query)] if haptic_normalizes
         {% endif %}
     frontend/10-forwarded:
       template: |
         {# Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat `_` as `-`. #}
-        http-request del-header x-forwarded -m beg
-        http-request del-header x_forwarded -m beg
-        http-request add-header X-Forwarded-For %[src]
-        http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
-        http-request add-header X-Forwarded-Host %[req.hdr(host)]
+        {% set prefixes = ["X-Forwarded", "X_Forwarded"] %}
+        {% set names = ["X-Real-IP", "X_Real_IP", "X_Real-IP", "X-Real_IP", "Forwarded", "X-Original-Forwarded-For", "X_Original-Forwarded-For",
+            "X-Scheme", "X_Scheme", "Proxy"] %}
+        {% set removed = "^(?:" ~ prefixes | join("|") ~ "|(?:" ~ names | join("|") ~ ")$)|(?:forwarded_for|_forwarded-for)$" %}
+        acl haptic_sent_forwarding always_true #if-headers {{ (prefixes + names) | words }}
+        http-request del-header {{ removed | lower | literal }} -m reg if haptic_sent_forwarding
+        http-request add-header X-Forwarded-For %[src] #keeps-hints
+        http-request add-header X-Forwarded-Proto %[var(txn.scheme)] #keeps-hints
+        http-request add-header X-Forwarded-Host %[req.hdr(host)] #keeps-hints
         {# The pod's own port is not the one that the client used. #}
         http-request set-var(req.port) req.hdr(host),port_only
         http-request set-var(req.port) int(443) if !{ var(req.port) -m int 1:65535 } { var(txn.scheme) -m str https }
         http-request set-var(req.port) int(80) if !{ var(req.port) -m int 1:65535 }
-        http-request add-header X-Forwarded-Port %[var(req.port)]
-        http-request set-header X-Real-IP %[src]
-        {% for name in ["X_Real_IP", "X_Real-IP", "X-Real_IP", "X_Original-Forwarded-For", "X_Scheme"] %}
-        http-request del-header {{ name }}
-        {% endfor %}
-        http-request del-header forwarded_for -m end
-        http-request del-header _forwarded-for -m end
-        http-request del-header Forwarded
-        http-request del-header X-Original-Forwarded-For
-        http-request del-header X-Scheme
-        http-request del-header Proxy
+        http-request add-header X-Forwarded-Port %[var(req.port)] #keeps-hints
+        http-request add-header X-Real-IP %[src] #keeps-hints
     frontend/20-responses:
       template: |
         {% if server_header %}
@@ -617,24 +664,27 @@ spec:
       template: |
         {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
            The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
+        {% from "_route-lookup" import lookups, try_maps, assign %}
+        {# Looks up `txn.key`, for snippets that try further keys. #}
         {% macro lookup(host) %}
-        http-request set-var(txn.backend) var(txn.key),map_str({{ map_file("path-exact.map") }}) if !{ var(txn.backend) -m found }
-        http-request set-var(txn.backend) var(txn.key),map_str({{ map_file("path-prefix-exact.map") }}) if !{ var(txn.backend) -m found }
-        http-request set-var(txn.backend) var(txn.key),map_beg({{ map_file("path-prefix.map") }}) if !{ var(txn.backend) -m found }
-        http-request set-var(txn.backend) {{ host | literal }},map_str({{ map_file("host-default.map") }}) if !{ var(txn.backend) -m found }
+        {% for expression in result_of(lookups, host) %}
+        http-request set-var(txn.backend) {{ expression | literal }} if !{ var(txn.backend) -m found }
+        {% endfor %}
         {% endmacro %}
         http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
         {{ hook("routing-path") }}
         http-request set-var(txn.key) var(txn.host),concat(,txn.path)
-        {{ lookup("var(txn.host)") }}
-        http-request set-var(txn.parent) var(txn.host),field(2,.,0) if !{ var(txn.backend) -m found }
-        http-request set-var(txn.wildcard) str(*.),concat(,txn.parent) if !{ var(txn.backend) -m found }
-        http-request set-var(txn.key) var(txn.wildcard),concat(,txn.path) if !{ var(txn.backend) -m found }
-        {{ lookup("var(txn.wildcard)") }}
-        http-request set-var(txn.key) var(txn.path) if !{ var(txn.backend) -m found }
-        {{ lookup("str(*)") }}
+        acl haptic_finds_backend var(txn.backend) -m found
+        {{ try_maps("var(txn.host)") }}
+        {{ assign("txn.parent", "var(txn.host),field(2,.,0)") }}
+        {{ assign("txn.wildcard", "str(*.),concat(,txn.parent)") }}
+        {{ assign("txn.key", "var(txn.wildcard),concat(,txn.path)") }}
+        {{ try_maps("var(txn.wildcard)") }}
+        {{ assign("txn.key", "var(txn.path)") }}
+        {{ try_maps("str(*)") }}
+        http-request unset-var(txn.backend) unless haptic_finds_backend
         {{ hook("routed") }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     frontend/51-routed:
@@ -650,7 +700,8 @@ spec:
         {# HAProxy can skip rules only up to the end of a section. A snippet may therefore offer `#shortcut:RULE` lines that skip the
            rules before `#end-of-shortcuts`. They are enabled unless another rule of their kind follows that line. #}
         {% macro with_shortcuts(rules) %}
-          {% set text = namespace(rules=rules, rest=rules.rpartition("#end-of-shortcuts")[2]) %}
+          {% from "_header-hints" import with_header_hints %}
+          {% set text = namespace(rules=with_header_hints(rules), rest=rules.rpartition("#end-of-shortcuts")[2]) %}
           {% for kind in ["http-request", "http-response", "http-after-response"] if not text.rest | regex_match("(?m)^\\s*" ~ kind ~ "\\s") %}
             {% set text.rules = text.rules | replace("#shortcut:" ~ kind, kind) %}
           {% endfor %}

@@ -488,10 +488,10 @@ spec:
         {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
         http-request del-header {{ prefix }} -m beg if { var(req.gateway_identifies) -m found }
         {% endfor %}
-        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates
-        http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found }
-        http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
-        http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
+        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates #keeps-hints
+        http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found } #keeps-hints
+        http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found } #keeps-hints
+        http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found } #keeps-hints
         #listener-lookup
         {% endset %}
         {% macro with_identity(rules) %}{{ rules | replace("#listener-lookup", identity) }}{% endmacro %}
@@ -567,7 +567,7 @@ spec:
         {% for label in range(2, 10) %}
         http-request set-var(req.holder) var(req.shared_host),field({{ label }},.,0),map_str({{ domains }}) unless { var(req.holder) -m found }
         {% endfor %}
-        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 }
+        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 } #keeps-hints
         http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] if { var(req.holder) -m sub / }
         {# No listener on these ports validates clients, but its backends may also be behind one that does. #}
         {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}

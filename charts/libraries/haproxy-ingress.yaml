@@ -879,4 +879,5 @@ spec:
     frontend/11-haproxy-ingress:
       template: |
         {# Backends trust these headers on every route, also without `auth-tls-secret`. CGI-style servers treat `_` as `-`. #}
-        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg
+        acl haptic_sent_certificate always_true #if-headers x-ssl-client
+        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg if haptic_sent_certificate

@@ -786,20 +786,26 @@ spec:
         http-request set-var-fmt(req.protocol) %HV if haptic_http1
         http-request deny deny_status 400 if haptic_http1 !{ var(req.protocol) -m beg HTTP/ }
         {% endif %}
-        http-request deny deny_status 400 if haptic_http1 { req.hdrs -m reg '(?m)\x00|^(?![\x21\x23-\x27*+.^_`|~0-9A-Za-z-]+: |\r$)' }
-        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if haptic_http1 !{ url_beg / }
-        http-request deny deny_status 400 if haptic_http1 !{ url_beg / } !{ url '*' } !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
+        http-request deny deny_status 400 if haptic_http1 { req.hdrs -m reg '\x00' }
+        acl haptic_odd_name always_true #if-headers
+        http-request deny deny_status 400 if haptic_odd_name haptic_http1 !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n]*+\n)*+\r\n\z' }
+        {# The first term only sets the variable. #}
+        {% set other_host %}!{ 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,),set-var(req.authority),length' lt 0 } !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }{% endset %}
+        http-request deny deny_status 400 if haptic_http1 !{ url_beg / } !{ url '*' } {{ other_host }}
         {% endif %}
     frontend/00-ingress-nginx:
       template: |
         {# Keeps what the client has sent, before later snippets replace it. The route is not known yet. #}
         {% if nginx_defaults.original_path and normalize_paths %}
-        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
+        http-request set-var(txn.sent_target) pathq if { path -m reg '%|/[/.]' }
         {% endif %}
-        {% for name in ["forwarded-for", "forwarded-proto", "forwarded-host", "forwarded-port", "forwarded-method", "forwarded-uri",
+        {% set names = ["forwarded-for", "forwarded-proto", "forwarded-host", "forwarded-port", "forwarded-method", "forwarded-uri",
             "forwarded-prefix", "real-ip"] %}
-        http-request set-var(txn.original_x_{{ name | replace("-", "_") }}) req.fhdr(x-{{ name }})
-        {% endfor %}
+        {# One rule sets all variables, so that other requests skip only one. #}
+        acl haptic_sent_originals always_true #if-headers x-forwarded x-real-ip
+        http-request set-var-fmt(req.original_lengths) {% for name in names -%}
+          %[req.fhdr(x-{{ name }}),set-var(txn.original_x_{{ name | replace("-", "_") }}),length]
+        {%- endfor %} if haptic_sent_originals
         {% if proxy_protocol_sources %}
         {# A load balancer that terminates TLS names the port that the client has used. #}
         http-request set-var(txn.scheme) str(https) if { fc_rcvd_proxy } { dst_port 443 } { fe_name -m str http }
@@ -813,26 +819,27 @@ spec:
         {# The filter `nginx` marks the routes that get nginx's defaults, and lists the exceptions. #}
         http-request set-var(txn.nginx) var(txn.filters),param(nginx)
         acl haptic_nginx var(txn.nginx) -m found
+        acl haptic_sent_nginx always_true #if-headers x-scheme x-forwarded x-original-forwarded-host x-haptic-depth
         http-request deny deny_status 405 if haptic_nginx METH_TRACE
         {% if not nginx_defaults.underscores_in_headers %}
-        http-request del-header _ -m sub if haptic_nginx !{ var(txn.nginx) -m sub underscores }
+        http-request del-header _ -m sub if haptic_sent_nginx haptic_nginx !{ var(txn.nginx) -m sub underscores }
         {% endif %}
         {% if not nginx_defaults.backend_server_header %}
         http-response del-header Server if haptic_nginx !{ var(txn.nginx) -m sub server }
         {% endif %}
-        http-request set-header X-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request set-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request del-header X-Original-Forwarded-Host if haptic_nginx
+        http-request del-header '^x-(?:scheme|forwarded-scheme|original-forwarded-host)$' -m reg if haptic_sent_nginx haptic_nginx
+        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx #keeps-hints
+        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx #keeps-hints
         {% for name in ["for", "host"] %}
         {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
-        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
+        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx #keeps-hints
         {% endfor %}
 
         {# `filters/69-ingress-nginx` passes on the headers of a trusted proxy, or of a request to an authentication URL. #}
         {% for namespace in ["var(txn.route),field(1,/),concat(|,txn.host)", "str(|),concat(,txn.host)"] %}
         acl haptic_auth_endpoint {{ namespace | literal }},concat(,txn.path),map_beg({{ map_file("auth-endpoints.map") }}) -m found
         {% endfor %}
-        http-request set-var(txn.relays) int(1) if { req.fhdr(x-haptic-depth) -m found } haptic_nginx haptic_auth_endpoint
+        http-request set-var(txn.relays) int(1) if haptic_sent_nginx { req.fhdr(x-haptic-depth) -m found } haptic_nginx haptic_auth_endpoint
         {% if trusted_proxies %}
         acl haptic_nginx_relayed var(txn.original_x_forwarded_method) -m found
         acl haptic_nginx_relayed var(txn.original_x_forwarded_uri) -m found

@@ -67,10 +67,7 @@ spec:
 
         -- An authentication URL may lead back to a route that needs authentication.
         local MAX_DEPTH = 3
-        local AUTH_HEADERS = {
-          ["x-original-url"] = "$scheme://$http_host$request_uri", ["x-original-uri"] = "$request_uri", ["x-scheme"] = "$scheme",
-          ["x-original-method"] = "$request_method", ["x-auth-request-redirect"] = "$request_uri", ["x-sent-from"] = "haptic",
-        }
+        local NONE = {}
 
         -- Returns the 4 or 16 bytes of an address, or nil.
         local function address_bytes(text)
@@ -200,7 +197,7 @@ spec:
 
         -- The checks return 200, another status with its headers, or nil if they do not apply.
         local function check_address(request, list)
-          for _, rule in ipairs(list or {}) do
+          for _, rule in ipairs(list or NONE) do
             if access.includes(rule[2], request.client) then return rule[1] == "allow" and 200 or 403 end
           end
         end
@@ -250,40 +247,76 @@ spec:
           return method, allowed
         end
 
+        -- CGI-style servers treat `_` as `-`.
+        local function dashed(name)
+          return name:find("_", 1, true) and name:gsub("_", "-") or name
+        end
+
+        local function has_spellings(request)
+          return request.txn.f:req_hdr_names():find("_", 1, true)
+        end
+
+        local function set_header(headers, name, value, may_have_spellings)
+          for other in pairs(may_have_spellings and headers or NONE) do
+            if dashed(other) == dashed(name) then headers[other] = nil end
+          end
+          headers[name] = value ~= "" and { value } or nil
+        end
+
+        local function add_original_request(request, headers, may_have_spellings)
+          local target, scheme = Request.header_value(request.target), request:variable("scheme")
+          local url = scheme .. "://" .. Request.header_value(request:variable("http_host")) .. target
+          set_header(headers, "x-original-url", url, may_have_spellings)
+          set_header(headers, "x-original-uri", target, may_have_spellings)
+          set_header(headers, "x-auth-request-redirect", target, may_have_spellings)
+          set_header(headers, "x-original-method", request:variable("request_method"), may_have_spellings)
+          set_header(headers, "x-scheme", scheme, may_have_spellings)
+          set_header(headers, "x-sent-from", "haptic", may_have_spellings)
+        end
+
         local function call_auth_service(request, auth)
           local blocks, headers, path, query = { auth, auth.block }, request:forwardable_headers(), request.path, request.query
-          rules.run(request, blocks, auth.block and auth.block.rules)
+          rules.run(request, blocks, auth.block and auth.block.rules or NONE)
           local result = request.result
           request.result, request.path, request.query = nil, path, query
           if result then return result.status, {} end
-          local depth = math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1
+          local depth = headers["x-haptic-depth"] and math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1 or 1
           if depth > MAX_DEPTH then return nil end
-          local function set(name, text)
-            local value = Request.header_value(request:expand(text))
-            for other in pairs(headers) do
-              if other:gsub("_", "-") == name:gsub("_", "-") then headers[other] = nil end
-            end
-            headers[name] = value ~= "" and { value } or nil
-          end
-          local method = auth.method or "GET"
+          local method, may_have_spellings = auth.method or "GET", has_spellings(request)
           if request.hidden_password then headers.authorization = { request.hidden_password } end
-          if auth.only then method, headers = describe_request(request, auth.only, headers) end
-          for name, text in pairs(auth.only and {} or AUTH_HEADERS) do set(name, text) end
+          if auth.only then
+            method, headers = describe_request(request, auth.only, headers)
+          else
+            add_original_request(request, headers, may_have_spellings)
+          end
           for _, block in ipairs(blocks) do
-            for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
+            for _, header in ipairs(block.request or NONE) do
+              may_have_spellings = may_have_spellings or header[1]:find("_", 1, true)
+              set_header(headers, header[1]:lower(), Request.header_value(request:expand(header[2])), may_have_spellings)
+            end
           end
           headers["x-haptic-depth"] = { tostring(depth) }
           return request:subrequest(auth.destination, method, headers, auth.relay)
         end
 
+        local parse_name = Request.cached(function(name)
+          local prefix, star = dashed(name:lower()):match("^(.-)(%*?)$")
+          return { prefix = prefix, has_star = star ~= "" }
+        end)
+
+        local function describes_message(name)
+          return name:find("^content%-") or name == "date" or name == "server" or name == "set-cookie"
+        end
+
         -- A name may end with `*`. A lone `*` stands for the headers that the service has `returned`, except those of its message.
         local function is_copied(auth, name, returned)
-          name = name:gsub("_", "-")
+          name = dashed(name)
           if Request.HOP_HEADERS[name] then return false end
-          for _, wanted in ipairs(auth.copy or {}) do
-            local prefix, star = wanted:lower():gsub("_", "-"):match("^(.-)(%*?)$")
-            local is_message = name:find("^content%-") or name == "date" or name == "server" or name == "set-cookie"
-            if name == prefix or star ~= "" and name:sub(1, prefix:len()) == prefix and (prefix ~= "" or returned and not is_message) then
+          for _, text in ipairs(auth.copy or NONE) do
+            local wanted = parse_name(text)
+            local prefix = wanted.prefix
+            if name == prefix then return true end
+            if wanted.has_star and name:sub(1, prefix:len()) == prefix and (prefix ~= "" or returned and not describes_message(name)) then
               return true
             end
           end
@@ -292,42 +325,62 @@ spec:
 
         -- A header that an earlier authentication decides on stays as it is.
         local function may_copy(request, auth, name, returned)
-          for _, earlier in ipairs(request.authentications or {}) do
-            if is_copied(earlier.auth, name, earlier.headers[name:gsub("_", "-")]) then return false end
+          if not is_copied(auth, name, returned) then return false end
+          for _, earlier in ipairs(request.authentications or NONE) do
+            if is_copied(earlier.auth, name, earlier.headers[dashed(name)]) then return false end
           end
-          return is_copied(auth, name, returned)
+          return true
+        end
+
+        -- Removes the client's own headers with the names that the service may set.
+        local function remove_forged_headers(request, auth)
+          local http, may_have_others = request.txn.http, has_spellings(request)
+          for _, text in ipairs(auth.copy) do
+            local wanted = parse_name(text)
+            may_have_others = may_have_others or wanted.has_star or wanted.prefix == ""
+            if not may_have_others and may_copy(request, auth, wanted.prefix) then http:req_del_header(wanted.prefix) end
+          end
+          for name in pairs(may_have_others and http:req_get_headers() or NONE) do
+            if may_copy(request, auth, name) then http:req_del_header(name) end
+          end
         end
 
         -- Runs before any rule, so that no variable, service or check can read an API key or an identity that the client has forged.
         function access.hide_keys(request)
-          for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
+          local reserved = request:filter("check_headers")
+          if reserved then
+            for name in reserved:gmatch("[^,]+") do reserve_header(request, name) end
+          end
           local checks_after = tonumber(request:filter("checks_after"))
           for index, level in ipairs(request.levels) do
             local key, auth = level.policy.api_key, level.policy.auth
             if key then take_key(request, key.header) end
             if key and key.consumer then request:set_header(key.consumer) end
-            for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or {}) do
+            for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or NONE) do
               -- A check may verify these two itself.
               if name ~= "authorization" and name ~= "cookie" and is_copied(auth, name) then request.txn.http:req_del_header(name) end
             end
           end
         end
 
+        local function is_exempt(auth, path)
+          return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt
+        end
+
         local function check_external(request)
           local auth = request.policy.auth
-          local function is_exempt(path) return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt end
-          if not auth or is_exempt(request.path) and is_exempt(request.target) then return nil end
+          if not auth or is_exempt(auth, request.path) and is_exempt(auth, request.target) then return nil end
           local status, headers, body = call_auth_service(request, auth)
           if not status then return 500 end
           if auth.only and status > 200 and status < 300 then return 403 end
           request.auth_headers = headers
-          for _, cookie in ipairs(headers["set-cookie"] or {}) do table.insert(request.cookies, cookie) end
+          for _, cookie in ipairs(headers["set-cookie"] or NONE) do table.insert(request.cookies, cookie) end
           request.cookie_edit = auth.always_set_cookie and "always" or request.cookie_edit or "add"
           for _, block in ipairs(request.blocks) do
-            for _, item in ipairs(block.auth_set or {}) do request.variables[item[1]] = request:expand(item[2]) end
+            for _, item in ipairs(block.auth_set or NONE) do request.variables[item[1]] = request:expand(item[2]) end
           end
           if status >= 200 and status < 300 then
-            for name, values in pairs(headers) do
+            for name, values in pairs(auth.copy and headers or NONE) do
               if may_copy(request, auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
             end
             return 200
@@ -354,28 +407,29 @@ spec:
           request:reply(status, headers, request.denial and request.denial.headers == headers and request.denial.body or nil)
         end
 
+        local function check_addresses(request, by_snippet)
+          local by_list = check_address(request, request.policy.addresses)
+          return by_snippet == 403 and 403 or by_list or by_snippet
+        end
+
+        local CHECKS = { check_addresses, check_password, check_api_key, check_external }
+
         -- Responds to the client unless the request may pass.
         function access.enforce(request)
           local policy, innermost = request.policy, nil
-          for name in pairs(policy.auth and policy.auth.copy and request.txn.http:req_get_headers() or {}) do
-            if may_copy(request, policy.auth, name) then request.txn.http:req_del_header(name) end
-          end
+          if policy.auth and policy.auth.copy then remove_forged_headers(request, policy.auth) end
           local consumer_header = policy.api_key and policy.api_key.consumer
           if consumer_header then reserve_header(request, consumer_header) end
           if policy.auth or policy.certificate or consumer_header then
             -- A proxy behind HAProxy would drop the identity headers that a client lists here.
             request:set_header("connection", request:header("upgrade") and "upgrade")
           end
-          for _, block in ipairs(request.is_inner and {} or request.blocks) do innermost = block.access or innermost end
+          for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
           local by_snippet = check_address(request, innermost)
           if by_snippet == 403 and request.in_location then request:reply(403) end
-          local function check_addresses()
-            local by_list = check_address(request, policy.addresses)
-            return by_snippet == 403 and 403 or by_list or by_snippet
-          end
           local denied, challenge
-          for _, check in ipairs({ check_addresses, check_password, check_api_key, check_external }) do
-            local status, headers = check(request)
+          for _, check in ipairs(CHECKS) do
+            local status, headers = check(request, by_snippet)
             if status == 200 and policy.satisfy_any then
               denied = nil
               break
@@ -472,6 +526,22 @@ spec:
           attempt.valid = result == "valid"
         end
 
+        -- Sets `attempt.valid` for a password that is not in the cache.
+        local function verify(request, attempt, namespace, hash, password)
+          local start, budget = milliseconds(), budgets(namespace)
+          local slow_hash = AGENT and credentials:lookup("crypt|" .. hash:sub(("%7BCRYPT%7D"):len() + 1))
+          if slow_hash then ask_agent(request, attempt, namespace, slow_hash, password) end
+          while attempt.valid == nil and budget.busy_until > milliseconds() do
+            if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
+            core.msleep(budget.busy_until - milliseconds())
+          end
+          if attempt.valid ~= nil then return end
+          local before, header = os.clock(), not request.authorization and request.txn.sf:req_fhdr("authorization")
+          attempt.valid = is_password(request.txn, Request.decode(hash), password)
+          budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
+          request:set_header("authorization", header)
+        end
+
         -- Returns whether the request has a valid user name and password of the Secret.
         package.loaded["haptic.passwords"] = function(request, secret)
           local txn = request.txn
@@ -480,20 +550,8 @@ spec:
           local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
           local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
           if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
-          local attempt, start = attempts(txn.sc:sha2(hash .. "|" .. password)), milliseconds()
-          local namespace = secret:match("^[^/]*")
-          local budget, slow_hash = budgets(namespace), credentials:lookup("crypt|" .. hash:sub(("%7BCRYPT%7D"):len() + 1))
-          if AGENT and slow_hash then ask_agent(request, attempt, namespace, slow_hash, password) end
-          while attempt.valid == nil and budget.busy_until > milliseconds() do
-            if milliseconds() - start > MAX_WAIT_MS then request:reply(429) end
-            core.msleep(budget.busy_until - milliseconds())
-          end
-          if attempt.valid == nil then
-            local before = os.clock()
-            attempt.valid = is_password(txn, Request.decode(hash), password)
-            budget.busy_until = milliseconds() + math.floor((os.clock() - before) * 1000 / CPU_SHARE)
-            request:set_header("authorization", not request.authorization and header)
-          end
+          local attempt = attempts(txn.sc:sha2(hash .. "|" .. password))
+          if attempt.valid == nil then verify(request, attempt, secret:match("^[^/]*"), hash, password) end
           request.user = attempt.valid and user or nil
           return attempt.valid
         end

@@ -48,6 +48,7 @@ spec:
         local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
         local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
         local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
+        local NONE = {}
 
         local function redirect_to_https(request)
           local status = tonumber(request:filter("https")) or 0
@@ -68,7 +69,7 @@ spec:
         -- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
         local function find_levels(request)
           local levels, policy = {}, request.policy
-          for index = 1, rawlen(policy.guards or {}) + 1 do
+          for index = 1, rawlen(policy.guards or NONE) + 1 do
             local guard = policy.guards and policy.guards[index]
             local header = (guard or policy).address_header
             local address = header and read_client_address(request, header)
@@ -83,8 +84,9 @@ spec:
 
         -- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
         local function hide_password(request)
+          if not request.policy.guards then return end
           local header = request.txn.sf:req_fhdr("authorization")
-          for index, guard in ipairs(request.policy.guards or {}) do
+          for index, guard in ipairs(request.policy.guards) do
             if guard.basic and header:lower():find("^basic ") then
               request.authorization = header
               for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
@@ -125,11 +127,14 @@ spec:
           end
         end
 
-        core.register_action("start_policy", { "http-req" }, function(txn)
+        local function start_policy(txn)
           local request = Request.new(txn)
           local policy = request.policy
-          txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
-          if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+          -- Only subrequests and copies need the loop guards.
+          if policy.auth or policy.guards or policy.errors or request:filter("mirror") then
+            txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
+            if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+          end
           if policy.silent then txn:set_loglevel(-1) end
           request.levels = find_levels(request)
           hide_password(request)
@@ -145,14 +150,17 @@ spec:
             -- An encoded slash can make the decoded path leave the route.
             request.groups = Request.match(policy.pattern, request.path, request.budget) or request:reply(400)
           end
-          if request.path:find("\0", 1, true) and (policy.rules or policy.server or policy.location) then request:reply(400) end
+          if (policy.rules or policy.server or policy.location) and request.path:find("\0", 1, true) then request:reply(400) end
           rules.apply(request)
           if request.result and not policy.guards then rules.respond(request) end
           request.pending_result, request.result = request.result, nil
           if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
           start_limits(request)
           request.started = true
-        end)
+          return request
+        end
+
+        core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
         -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
         -- It continues after the levels that an earlier call has checked.
@@ -217,6 +225,7 @@ spec:
         -- that share it, the latest first, and a canary's has a suffix.
         local function select_backend(request)
           local txn, policy = request.txn, request.policy
+          if not (policy.affinity or policy.canary or policy.hash) then return end
           local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?%x*)$")
           local canary = policy.canary
           if canary and suffix ~= ".c" then suffix = suffix and "" end
@@ -238,7 +247,7 @@ spec:
         local function edit_request(request)
           local txn, policy, headers = request.txn, request.policy, {}
           for _, block in ipairs(request.blocks) do
-            for _, header in ipairs(block.request or {}) do table.insert(headers, { header[1], request:expand(header[2]) }) end
+            for _, header in ipairs(block.request or NONE) do table.insert(headers, { header[1], request:expand(header[2]) }) end
           end
           if policy.mirror then
             local host, path, remote = request:locate(policy.mirror)
@@ -246,25 +255,24 @@ spec:
           end
           if policy.basic and not policy.basic.forward then request:set_header("authorization") end
           for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
+          if not request.rewritten and not policy.replace_path then return end
           local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
-          for _, replacement in ipairs(policy.replace_path or {}) do
+          for _, replacement in ipairs(policy.replace_path or NONE) do
             local groups = Request.match(replacement[1], path, request.budget)
             path = groups and Request.encode(request:expand(replacement[2], nil, groups), "[\0- #\127-\255]") or path
             if groups and policy.replace_once then break end
           end
-          if request.rewritten or policy.replace_path then
-            local query = Request.encode(request.query, "[\0- #\127-\255]")
-            if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
-            if path:len() > MAX_TARGET_BYTES then request:reply(414) end
-            txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
-          end
+          local query = Request.encode(request.query, "[\0- #\127-\255]")
+          if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
+          if path:len() > MAX_TARGET_BYTES then request:reply(414) end
+          txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
         end
 
         -- The request's headers are gone by the time of the response.
         local function remember_request(request)
           local policy = request.policy
-          request.variables_of_request = {}
-          for _, name in ipairs(policy.replace and policy.replace.variables or {}) do
+          request.variables_of_request = policy.replace and {}
+          for _, name in ipairs(policy.replace and policy.replace.variables or NONE) do
             request.variables_of_request[name] = request:variable(name)
           end
           if not policy.errors then return end
@@ -281,10 +289,11 @@ spec:
           end
         end
 
-        core.register_action("finish_policy", { "http-req" }, function(txn)
-          local request = Request.resume(txn)
-          local policy = request.policy
+        local function finish_policy(request)
+          local txn, policy = request.txn, request.policy
           if request.replied or not request.started then return end
+          -- After an error, a second call must not admit the request.
+          request.started = false
           check_access(request, rawlen(request.levels))
           if policy.guards then txn:set_var("txn.guards_passed", 1) end
           -- Conditions see only the resolved path, but the backend may not resolve it.
@@ -298,6 +307,15 @@ spec:
           if policy.bandwidth and not request:header("upgrade") then txn:set_var("txn.bandwidth", policy.bandwidth) end
           edit_request(request)
           txn:set_var("txn.admitted", 1)
+        end
+
+        core.register_action("finish_policy", { "http-req" }, function(txn) finish_policy(Request.resume(txn)) end)
+
+        -- Starts the policy, and also finishes it unless a limit, a check or the HTTPS redirect has rules that must run first.
+        core.register_action("apply_policy", { "http-req" }, function(txn)
+          local request = start_policy(txn)
+          local may_redirect = request:filter("https") and txn:get_var("txn.scheme") ~= "https"
+          if not (request.limits[1] or request:filter("checks") or may_redirect) then finish_policy(request) end
         end)
 
         core.register_action("replace_error", { "http-res" }, function(txn)
@@ -450,6 +468,7 @@ spec:
         local checks = require("haptic.checks")
 
         local SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+        local SUBREQUEST_SOCKET = SOCKET:gsub("mirror", "subrequests")
         local ERROR_PAGES = "{{ error_pages | join(' ') }}"
         local MAX_CACHED_BYTES = 1024 * 1024
         local MAX_EXPANDED_BYTES = 512 * 1024
@@ -459,6 +478,8 @@ spec:
         -- the connections.
         local SUBREQUEST_SHARE = 8
 
+        local NONE = {}
+
         local Request = {}
         Request.__index = Request
         Request.HOP_HEADERS = {
@@ -467,12 +488,15 @@ spec:
         }
         package.loaded["haptic.request"] = Request
 
+        local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
+        local function encode_byte(character) return ("%%%02X"):format(character:byte()) end
+
         function Request.decode(text)
-          return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
+          return text:find("%", 1, true) and text:gsub("%%(%x%x)", decode_byte) or text
         end
 
         function Request.encode(text, characters)
-          return (text:gsub(characters, function(character) return ("%%%02X"):format(character:byte()) end))
+          return (text:gsub(characters, encode_byte))
         end
 
         -- Returns a function that remembers the results of `compute` by their text.
@@ -592,6 +616,7 @@ spec:
 
         -- Merges slashes and resolves dot segments.
         function Request.normalize(path)
+          if path:find("^/") and not path:find("//", 1, true) and not path:find("/.", 1, true) then return path end
           local segments, last = {}, nil
           for segment in path:gmatch("/([^/]*)") do
             last = segment
@@ -602,16 +627,25 @@ spec:
           return "/" .. table.concat(segments, "/")
         end
 
+        local find_namespace = Request.cached(checks.tenant)
+
+        local parse_filters = Request.cached(function(text)
+          local filters = {}
+          for name, value in text:gmatch("([^&=]*)=?([^&]*)") do filters[name] = filters[name] or value end
+          return filters
+        end)
+
         function Request.new(txn)
-          local request = setmetatable({ txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {} }, Request)
-          local policy = request:filter("policy")
+          local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
+          local request = setmetatable({
+            txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {}, target = fetches:pathq(), query = fetches:query(),
+            filters = parse_filters(txn:get_var("txn.filters")), path = Request.normalize(Request.decode(fetches:path())),
+            client = fetches:src():gsub("^::ffff:(%d+%.)", "%1"), namespace = namespace, budget = checks.budget(namespace),
+          }, Request)
+          local policy = request.filters.policy
           request.policy = policy and Request.parse_policy(policy) or {}
-          request.target, request.query = txn.sf:pathq(), txn.sf:query()
           request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
-          for _, item in ipairs(request.policy.variables or {}) do request.variables[item[1]] = item[2] end
-          request.path = Request.normalize(Request.decode(txn.sf:path()))
-          request.client = txn.sf:src():gsub("^::ffff:(%d+%.)", "%1")
-          request.budget = checks.budget(checks.tenant(txn:get_var("txn.route")))
+          for _, item in ipairs(request.policy.variables or NONE) do request.variables[item[1]] = item[2] end
           txn:set_priv(request)
           return request
         end
@@ -623,7 +657,7 @@ spec:
         end
 
         function Request:filter(name)
-          return ("&" .. self.txn:get_var("txn.filters")):match("&" .. name .. "=([^&]*)")
+          return self.filters[name]
         end
 
         local function fetch(name, ...)
@@ -668,7 +702,7 @@ spec:
         function VARIABLES.is_args(request) return request.query ~= "" and "?" end
         function VARIABLES.remote_addr(request) return request.client end
         function VARIABLES.remote_user(request) return request.user end
-        function VARIABLES.namespace(request) return checks.tenant(request.txn:get_var("txn.route")) end
+        function VARIABLES.namespace(request) return request.namespace end
         function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
         function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
         -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
@@ -695,16 +729,24 @@ spec:
           end
         end
 
+        -- Returns whether a header's name has `_`. Only then does a script need the table of all headers, which is expensive.
+        local function has_spellings(txn)
+          return txn.f:req_hdr_names():find("_", 1, true)
+        end
+
         -- Returns a header that is spelt with `_`, which CGI-style servers read as `-`.
         local function find_spelling(request, name)
-          for other, values in pairs(request.txn.http:req_get_headers()) do
+          for other, values in pairs(has_spellings(request.txn) and request.txn.http:req_get_headers() or NONE) do
             if other:gsub("-", "_") == name then return table.concat(values, ", ", 0) end
           end
         end
 
         function Request:header(name)
-          local values = self.txn.http:req_get_headers()[name:lower()]
-          return values and table.concat(values, name:lower() == "cookie" and "; " or ", ", 0)
+          local fetches = self.txn.f
+          local first = name ~= "" and fetches:req_fhdr(name, 1) or nil
+          if not first or fetches:req_fhdr_cnt(name) == 1 then return first end
+          name = name:lower()
+          return table.concat(self.txn.http:req_get_headers()[name], name == "cookie" and "; " or ", ", 0)
         end
 
         function Request:cookie(name)
@@ -726,38 +768,51 @@ spec:
             or ""
         end
 
-        -- Expands the variables of a text. In groups, it percent-encodes the `encoded` characters.
-        function Request:expand(text, encoded, groups)
+        -- Splits a text into literal parts, with the name of a variable or the number of a group between them.
+        local split_variables = Request.cached(function(text)
           local parts, position = {}, 1
           while true do
             local dollar = text:find("$", position, true)
             table.insert(parts, text:sub(position, dollar and dollar - 1))
-            if not dollar then return table.concat(parts) end
-            local name, value
+            if not dollar then return parts end
+            local name
             for _, pattern in ipairs({ "^([$%d])()", "^([%w_]+)()", "^[{]([%w_]+)}()", "^(.?)()" }) do
               name, position = text:match(pattern, dollar + 1)
               if name then break end
             end
-            if tonumber(name) then
-              value = (groups or self.groups)[tonumber(name) + 1] or ""
+            table.insert(parts, tonumber(name) or name:lower())
+          end
+        end)
+
+        -- Expands the variables of a text. In groups, it percent-encodes the `encoded` characters.
+        function Request:expand(text, encoded, groups)
+          if not text:find("$", 1, true) then return text end
+          local parts = split_variables(text)
+          local pieces = { table.unpack(parts) }
+          for index = 2, rawlen(parts), 2 do
+            local name, value = parts[index], nil
+            if type(name) == "number" then
+              value = (groups or self.groups)[name + 1] or ""
               if encoded then value = Request.encode(value, encoded) end
             end
-            value = value or name == "$" and "$" or self:variable(name:lower())
+            value = value or name == "$" and "$" or self:variable(name)
             self.expanded = (self.expanded or 0) + value:len()
             assert(self.expanded < MAX_EXPANDED_BYTES, "a route's variables expand to too much text")
-            table.insert(parts, value)
+            pieces[index] = value
           end
+          return table.concat(pieces)
         end
 
         -- Decoded paths and arguments may contain line breaks, which must not end a header.
         function Request.header_value(text)
-          return Request.encode(text, "[\0-\8\10-\31\127]")
+          return text:find("^[ -~]*$") and text or Request.encode(text, "[\0-\8\10-\31\127]")
         end
 
         -- Replaces a request header, or removes it if the value is empty. CGI-style servers treat `_` as `-`.
         function Request:set_header(name, value)
           local http, wanted = self.txn.http, name:lower():gsub("_", "-")
-          for other in pairs(http:req_get_headers()) do
+          if wanted ~= "host" then http:req_del_header(wanted) end
+          for other in pairs(wanted:find("-", 1, true) and has_spellings(self.txn) and http:req_get_headers() or NONE) do
             if other ~= "host" and other:gsub("_", "-") == wanted then http:req_del_header(other) end
           end
           if not value or value == "" then return end
@@ -767,21 +822,23 @@ spec:
           assert(self.txn.sf:req_fhdr("host") == value, "a route's Host header does not fit into the buffer")
         end
 
+        local EDIT_ORDER = { "hide", "add", "set" }
+
         -- Expands the response headers while the request is still there. As in nginx, `add` and `hide` lines replace those of
         -- outer blocks.
         function Request:prepare_response()
           local edits, inherited = {}, {}
           for _, block in ipairs(self.blocks) do
-            local own = {}
-            for _, edit in ipairs(block.response or {}) do
+            local own = block.response and {}
+            for _, edit in ipairs(block.response or NONE) do
               local kind = edit[1] == "always" and "add" or edit[1]
               own[kind] = own[kind] or (kind == "set" and inherited.set or {})
               inherited[kind] = own[kind]
               table.insert(own[kind], { edit[1], edit[2], Request.header_value(self:expand(edit[3])) })
             end
           end
-          for _, kind in ipairs({ "hide", "add", "set" }) do
-            for _, edit in ipairs(inherited[kind] or {}) do table.insert(edits, edit) end
+          for _, kind in ipairs(next(inherited) and EDIT_ORDER or NONE) do
+            for _, edit in ipairs(inherited[kind] or NONE) do table.insert(edits, edit) end
           end
           for _, cookie in ipairs(self.cookies) do table.insert(edits, { self.cookie_edit or "add", "set-cookie", cookie }) end
           self.response_edits = edits
@@ -812,11 +869,15 @@ spec:
           self:reply(status, { location = { Request.encode(location, "[\0- \127-\255]") } })
         end
 
-        -- Returns the request's headers for a subrequest.
+        -- Returns the request's headers for a subrequest. HAProxy's lists start at 0, and it would send that value last.
         function Request:forwardable_headers()
-          local headers = {}
-          for name, values in pairs(self.txn.http:req_get_headers()) do
-            headers[name] = not Request.HOP_HEADERS[name] and table.move(values, 0, rawlen(values), 1, {}) or nil
+          local headers, is_hop = self.txn.http:req_get_headers(), Request.HOP_HEADERS
+          for name, values in pairs(headers) do
+            if is_hop[name] then
+              headers[name] = nil
+            elseif values[1] then
+              headers[name] = table.move(values, 0, rawlen(values), 1, {})
+            end
           end
           return headers
         end
@@ -843,14 +904,14 @@ spec:
           local host, path, remote, unresolved = self:locate(destination)
           local token = self.txn:get_var("proc.mirror_token")
           headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
-          max_subrequests = max_subrequests or math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE)
-          headers["x-haptic-internal"] = { table.concat({
-            token, destination.backend, method, page and "page=1" or "-", self:variable("namespace") .. "/", max_subrequests,
-          }, "|") }
+          max_subrequests = max_subrequests or tostring(math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE))
+          headers["x-haptic-internal"] = {
+            token .. "|" .. destination.backend .. "|" .. method .. (page and "|page=1|" or "|-|") .. self.namespace .. "/|"
+              .. max_subrequests,
+          }
           if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
           local response = core.httpclient():get({
-            url = "http://127.0.0.1" .. path, dst = SOCKET:gsub("mirror", "subrequests"), headers = headers,
-            timeout = SUBREQUEST_TIMEOUT_MS,
+            url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
           })
           local result = response and response.status == 200 and response.headers["x-haptic-result"]
           if not result then return nil end
@@ -858,12 +919,19 @@ spec:
           if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
           local fields, text = {}, Request.decode(response.body)
           for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
-            fields[name] = fields[name] or {}
-            table.insert(fields[name], value)
+            if fields[name] then table.insert(fields[name], value) else fields[name] = { value } end
           end
           return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
         end
   templateSnippets:
+    _own-pattern:
+      template: |
+        {# No script is needed if the plain path belongs to a simple pattern without a rival. The parameter `claims` has the lengths
+           of its tail and of its prefix, which must be the longest one of the request. #}
+        {% macro line() %}lower,map_beg({{ map_file("path-regex.map") }}){% endmacro %}
+        acl haptic_longest_pattern 'var(txn.key),{{ line() }},field(1,:),concat(|,txn.backend)' -m reg '^(?<n>\d+)\|[^|?]*\|[^|]*\|(?:native=[^&]*&)?claims=\d:\k<n>&'
+        acl haptic_rival_pattern 'var(txn.backend),field(3,|),param(claims),field(1,:),concat(:,txn.key),{{ line() }}' -m found
+        http-request unset-var(txn.plain_keys) if { var(txn.plain_keys) -m found } haptic_longest_pattern !haptic_rival_pattern !{ var(txn.path) -m sub % // /. }
     _request-host-edits:
       template: |
         {# Applies the checks' edits of the headers on `side`, with rules of the kind `rule`. #}
@@ -936,6 +1004,17 @@ spec:
           mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
           server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}"{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
         {% endif %}
+    filters/00-early-policy:
+      template: |
+        {# If `plain` could skip a route's other filters, the policy runs first, and a request that needs no edit skips the rest.
+           `00-native` is absent if a user's script or filter depends on the usual order. #}
+        {% if "filters/00-native" in find_templates("native_direct") and find_templates('register_action\\("apply_policy"') %}
+        {% set skippable = "policy|guard|claims|body|hsts|https|https_port|timeout|tunnel|connect|queue|nginx" %}
+        #shortcut:http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
+        #shortcut:http-request lua.apply_policy if { var(req.early_policy) -m found }
+        #shortcut:http-request unset-var(txn.filtered) if { var(txn.admitted) -m found } !{ var(txn.new_target) -m found } !{ var(txn.edits_response) -m found } !{ var(txn.replaces_errors) -m found }
+        #shortcut:http-request allow if { var(txn.admitted) -m found } !{ var(txn.filtered) -m found }
+        {% endif %}
     filters/60-client-ca:
       template: |
         {# A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again. #}
@@ -951,11 +1030,45 @@ spec:
         acl haptic_too_large req.hdr_val(content-length),sub(txn.body_limit) gt 0
         http-request deny deny_status 413 if { var(txn.body_limit) -m found } haptic_too_large
         http-request unset-var(txn.body_limit) if { var(txn.body_limit) -m found } { req.hdr(content-length) -m found } || { var(txn.body_limit) -m found } { internal.htx.has_eom }
+    filters/64-native:
+      template: |
+        {# Applies the result of `00-native` in the place of the policy's script. #}
+        {% macro field(name) %}var(req.native),param({{ name }},+){% endmacro %}
+        {% macro has_part(letter) %}{ var(req.native_parts) -m sub {{ letter }} }{% endmacro %}
+        acl haptic_native var(req.native) -m found
+        http-request set-var(req.native_parts) {{ field("parts") }} if haptic_native !{ {{ field("root") }} -m found } || haptic_native { path / }
+        http-request set-var(req.native_scheme) var(txn.scheme) if {{ has_part("s") }}
+        http-request set-var(req.native_host) req.fhdr(host) if {{ has_part("h") }}
+        http-request set-var(req.native_host) var(txn.host) if {{ has_part("n") }}
+        http-request set-var(req.native_rest) pathq if {{ has_part("u") }}
+        http-request set-var(req.native_rest) pathq,regsub('^[^?]*','') if {{ has_part("q") }}
+        acl haptic_native_return var(req.native_parts) -m found
+        http-request set-var-fmt(req.native_location) %[var(req.native_scheme)]%[{{ field("start") }},url_dec]%[var(req.native_host)]%[{{ field("end") }},url_dec]%[var(req.native_rest)] if haptic_native_return
+        http-request set-var(req.native_status) {{ field("status") }} if haptic_native_return
+
+        {# The filter `https` needs no script if the policy needs none. #}
+        http-request set-var(req.native_status) var(txn.filters),param(https) if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 } !haptic_native_return
+        http-request set-var-fmt(req.native_location) 'https://%[req.fhdr(host),regsub(":\d*$","")]%[var(txn.filters),param(https_port)]%[pathq]' if { var(req.native_status) -m found } !haptic_native_return { path_beg / } !{ path_beg /.well-known/acme-challenge/ }
+
+        {# The script escapes other characters, and knows the target and host that the client has sent. #}
+        acl haptic_native_location var(req.native_location) -m reg '^[!-~]{1,4096}\z'
+        http-request unset-var(req.native_location) if { var(req.native_location) -m found } !haptic_native_location || { var(req.native_location) -m found } { var(txn.needs_filters) -m found } || { var(req.native_location) -m found } !haptic_native { var(txn.filters),param(policy) -m found }
+        {% for status in [301, 302, 303, 307, 308] %}
+        http-request return status {{ status }} hdr location %[var(req.native_location)] if { var(req.native_location) -m found } { var(req.native_status) -m str {{ status }} }
+        {% endfor %}
+        http-request unset-var(req.native) if { var(req.native_status) -m found }
+
+        http-request return status 403 {% if "403" in error_pages %}default-errorfiles{% else %}content-type text/plain string "forbidden\n"{% endif %} if haptic_native { var(req.native_denied) -m found }
+        http-request set-var(txn.new_target) var(req.native_target) if haptic_native !{ {{ field("filter") }} -m found }
+        http-request set-var(txn.backend) var(req.native_backend) if haptic_native
+        {# The later rules see a route without a policy. #}
+        http-request set-var(txn.filters) var(txn.filters),regsub(&policy=,&applied=) if haptic_native
     filters/65-policy:
       template: |
         {# HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit. #}
         acl haptic_policy var(txn.filters),param(policy) -m found
-        http-request lua.start_policy if haptic_policy
+        {# An override of the script may lack the action that does both steps in one call. #}
+        http-request lua.{{ "apply" if find_templates('register_action\\("apply_policy"') else "start" }}_policy if haptic_policy !{ var(req.early_policy) -m found }
         http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
         http-request track-sc3 var(txn.connection_key) table haptic-connections
         {# By the time of the script, the count could include later requests of other threads. #}
@@ -964,7 +1077,7 @@ spec:
         {% if emitted_anywhere("_request-checks") %}
         {% include "_request-host-rules" %}
         {% endif %}
-        http-request lua.finish_policy if haptic_policy
+        http-request lua.finish_policy if haptic_policy !{ var(txn.admitted) -m found }
         {% for status in error_pages | sort %}
         http-request return status {{ status }} default-errorfiles if { var(txn.error_page) -m int {{ status }} }
         {% endfor %}
@@ -1022,8 +1135,9 @@ spec:
       template: |
         {# The next snippets replace these headers, but the option `client-address-header` may name one of them. #}
         {% if not trusted_proxies %}
-        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1)
-        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1)
+        acl haptic_sent_address always_true #if-headers x-forwarded x-real-ip
+        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1) if haptic_sent_address
+        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1) if haptic_sent_address
         {% endif %}
     frontend/49-metered:
       template: |
@@ -1158,7 +1272,8 @@ spec:
         acl haptic_patterns var(txn.wildcard),concat(,txn.path),{{ found }} -m found
         acl haptic_patterns var(txn.wildcard),regsub(.*,),concat(,txn.host),concat(,txn.path),{{ found }} -m found
         http-request set-var-fmt(txn.plain_keys) '%[var(txn.key),map_str_key(maps/path-exact.map)]?%[var(txn.key),map_str_key(maps/path-prefix-exact.map)]?%[var(txn.key),map_beg_key(maps/path-prefix.map)]' if haptic_patterns !{ var(txn.listener) -m found }
-        http-request lua.match_patterns if { var(txn.plain_keys) -m found }
+        {% include "_own-pattern" ignore missing %}
+        http-request lua.match_patterns if { var(txn.plain_keys) -m found } #keeps-hints
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
@@ -1171,4 +1286,4 @@ spec:
       template: |
         {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
            Raw bytes above 127 get the route of their escapes. #}
-        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }
+        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' } #keeps-hints

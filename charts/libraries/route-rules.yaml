@@ -292,6 +292,7 @@ spec:
           local policy = request.policy
           local outer = { policy, policy.server }
           request.blocks = outer
+          if not (policy.server or policy.location or policy.rules) then return end
           if policy.server and rules.run(request, outer, policy.server.rules) == "return" then return end
           request.server_path = request.moved and request.path
           for round = 1, MAX_REWRITE_ROUNDS do

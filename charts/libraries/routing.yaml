@@ -985,15 +985,75 @@ spec:
       template: |
         {# An old worker gets the access control of new routes, but not their backends. The client must connect again. #}
         http-request reject if { stopping } { var(txn.filters),param(guard) -m found } !{ var(txn.backend) -m str haptic-default }
+    defaults/00-small-buffers:
+      template: |
+        {# Otherwise HAProxy copies the whole buffer of each request that it may retry. This is not in `base`, whose text is the same
+           for every version, so that a pod with an older HAProxy causes no reload in the others. #}
+        {% if haproxy.at_least(3, 4) %}
+        option use-small-buffers l7-retries
+        {% endif %}
+    filters/00-native:
+      template: |
+        {# Evaluates the parameter `native`, which docs/development/routing.md describes. Without `req.native`, the scripts decide.
+           Only `req.native_direct` has an effect here. Other requests pass the filters, and `64-native` applies the result. #}
+        {% macro field(name) %}var(req.native),param({{ name }},+){% endmacro %}
+        http-request set-var(req.native) var(txn.filters),param(native) if { var(txn.filters) -m beg native= } { capture.req.method -m str GET HEAD POST PUT PATCH DELETE OPTIONS } { src -m found } !{ var(sess.ca_version) -m found }
+
+        {# The subject is the client's address in hexadecimal digits, followed by the list. Only a match admits. #}
+        {% macro is_listed(allow, deny) %}(?!(?=[^+]*,{{ deny }})(?<d>\w*)[^+]*,{{ deny }}\k<d>,)(?<a>\w*)[^+]*,{{ allow }}\k<a>,{% endmacro %}
+        acl haptic_native_client 'src,hex,concat(,req.native)' -m reg '^(?:0{20}FFFF)?(?=\w{8},){{ is_listed("a", "d") }}'
+        acl haptic_native_client 'src,hex,concat(,req.native)' -m reg '^(?!0{20}FFFF)(?=\w{32},){{ is_listed("A", "D") }}'
+        http-request set-var(req.native_denied) int(1) if { var(req.native) -m beg , } !haptic_native_client
+
+        {# The subject is `MODE,FROM,TO,` and the target. It stays as it is if the target needs decoding or lacks the start. #}
+        {% macro is_simple() %}(?=.{1,4096}\z)(?=(?:/(?![/.])|\.(?!\.)|[\w~!&()*+,=:@-])++(?:\?[!$-~]++)?\z){% endmacro %}
+        http-request set-var-fmt(req.native_target) %[{{ field("rewrite") }}]%[pathq] if { {{ field("rewrite") }} -m found }
+        http-request set-var(req.native_target) 'var(req.native_target),regsub("^(?:k|(s)|(w)|(d)),([^,]*),([^,]*),{{ is_simple() }}\4(?(1)(?![^/?]))(?(2)/?+)(?(3)[^?]*+)","\5")'
+        acl haptic_native_target var(req.native_target) -m found
+        http-request unset-var(req.native) if haptic_native_target !{ var(req.native_target) -m beg / } || haptic_native_target !{ path,strcmp(txn.path) eq 0 }
+
+        {# The script answers preflight requests. #}
+        acl haptic_native_preflight method OPTIONS
+        acl haptic_native_preflight req.fhdr(access-control-request-method) -m found
+        acl haptic_native_preflight req.fhdr(access-control-request-headers) -m found
+        acl haptic_native_preflight req.fhdr(origin) -m len 0
+        http-request unset-var(req.native) if { {{ field("origins") }} -m found } haptic_native_preflight
+        http-request set-var(txn.native_cors) var(req.native) if { {{ field("origins") }} -m found }
+        acl haptic_native_origin var(txn.native_cors),param(origins,+) -m str echo
+        acl haptic_native_origin 'req.fhdr(origin,-1),lower,hex,concat(:,txn.native_cors)' -m reg '^(?<o>\w+):.*\+origins=[\w,]*,\k<o>,'
+        http-request set-var(txn.native_origin) str(*) if { var(txn.native_cors),param(origins,+) -m str star }
+        http-request set-var(txn.native_origin) req.fhdr(origin,-1) if { var(txn.native_cors) -m found } !{ var(txn.native_origin) -m found } haptic_native_origin
+
+        http-request set-var(req.native_draw) rand(1000000000) if { {{ field("share") }} -m found }
+        http-request set-var(req.native_backend) {{ field("canary") }} if { var(req.native_draw) -m found } { {{ field("share") }},sub(req.native_draw) gt 0 }
+
+        acl haptic_native_direct {{ field("direct") }} -m str any
+        acl haptic_native_direct {{ field("direct") }},strcmp(txn.scheme) eq 0
+        #shortcut:http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
+        http-request set-pathq %[var(req.native_target)] if haptic_native_target { var(req.native_direct) -m found }
+        http-request set-var(txn.backend) var(req.native_backend) if { var(req.native_backend) -m found } { var(req.native_direct) -m found }
+        http-request unset-var(txn.filtered) if { var(req.native_direct) -m found } !{ var(txn.native_cors) -m found }
+        #shortcut:http-request allow if { var(req.native_direct) -m found }
     filters/59-method:
       template: |
         {# Some frameworks read `delete` as `DELETE`, which a route's conditions would not. #}
         http-request deny deny_status 400 if { var(txn.filters) -m found } { capture.req.method -m reg [a-z] }
     filters/60-cors:
       template: |
-        http-request lua.cors_request if { var(txn.filters),param(cors) -m found }
+        http-request lua.cors_request if { var(txn.filters),param(cors) -m found } !{ var(txn.native_cors) -m found }
         http-request return status 204 if { var(txn.cors_preflight) -m found }
         http-after-response lua.cors_response if { var(txn.cors_headers) -m found }
+        {# These do the same as the script, with the result of `00-native`. #}
+        acl haptic_native_cors var(txn.native_cors) -m found
+        http-after-response del-header access-control-allow-origin if haptic_native_cors
+        http-after-response del-header access-control-allow-credentials if haptic_native_cors
+        http-after-response del-header access-control-expose-headers if haptic_native_cors !{ var(txn.nginx) -m found }
+        http-after-response add-header access-control-allow-origin %[var(txn.native_origin)] if { var(txn.native_origin) -m found }
+        {% for name in ["allow-credentials", "expose-headers", "allow-methods", "allow-headers", "max-age"] %}
+        {% set value = "var(txn.native_cors),param(" ~ name ~ ",+)" %}
+        http-after-response set-header access-control-{{ name }} %[{{ value }},url_dec] if { var(txn.native_origin) -m found } { {{ value }} -m found }
+        {% endfor %}
+        http-after-response add-header vary Origin if haptic_native_cors
     filters/62-quiet-streams:
       template: |
         {# The client of a gRPC stream may be as quiet as its server. The timeout belongs to this request, not to the connection. #}
@@ -1146,12 +1206,25 @@ spec:
           {% include "routed/99-nearby" ignore missing %}
           use_backend %[var(txn.backend)]
           default_backend haptic-invalid
+    global/00-buffer-size:
+      template: |
+        {# With the default of 1 KiB, few requests of browsers would fit the buffers of `defaults/00-small-buffers`. #}
+        {% if haproxy.at_least(3, 4) %}
+        tune.bufsize.small 4096
+        {% endif %}
     global/00-routing:
       template: |
         {# HAProxy warns unless this is set before a script loads. The value is its default, and later snippets may change it. #}
         .if version_atleast(3.1)
         tune.lua.bool-sample-conversion pre-3.1-bug
         .endif
+    global/01-rule-yields:
+      template: |
+        {# By default, HAProxy pauses a request after 50 rules. If a script has slept before, the worker then loops until its watchdog
+           aborts it. HAProxy 3.0 never pauses. #}
+        {% if haproxy.at_least(3, 2) %}
+        tune.max-rules-at-once 100000
+        {% endif %}
     global/89-route-checks:
       template: |
         {% for name in ["checks", "readings", "spellings"] %}
@@ -1170,6 +1243,12 @@ spec:
     global/92-deadlines:
       template: |
         lua-load-per-thread general/route-deadlines.lua
+    routed/00-native-weights:
+      template: |
+        {# Draws one of two weighted targets if the first candidate has no tests and no fragments. A negative number selects the first. #}
+        http-request set-var(req.native_weight) var(txn.backend),field(2,>),field(1,*) if { var(txn.backend) -m beg ? } { var(txn.backend) -m reg '^\?\d+>\d+\*[^!^@]{1,2000}+!\d+\*[^!^@]{1,2000}+(?:\^|\z)' }
+        http-request set-var(req.native_total) var(txn.backend),field(2,!),field(1,*),add(req.native_weight) if { var(req.native_weight) -m found }
+        http-request set-var(txn.backend) 'rand,mod(req.native_total),sub(req.native_weight),concat(,txn.backend),regsub("^(?:-|[^!]*!)[^*]*\*([^!^]*).*","\1")' if { var(req.native_total) -m found }
     routed/00-select-target:
       template: |
         {% from "routing-rules" import select_target, http_rule %}
@@ -1181,7 +1260,7 @@ spec:
         {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
         acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
         {% endfor %}
-        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host
+        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host #keeps-hints
     routed/60-filters:
       template: |
         {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
@@ -1212,7 +1291,7 @@ spec:
         {% set lookup %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
         {# On the ports of the Ingresses, a connection can serve any host, also while that host moves. #}
-        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
+        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found } #keeps-hints
         http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
         {% endset %}
         {% macro with_listeners(rules) %}{{ rules if "#has-listeners" in rules else rules | replace("#listener-lookup", lookup) }}{% endmacro %}
@@ -1234,7 +1313,7 @@ spec:
         {{ rule }} set-var(txn.listener) var(txn.socket),concat(|*.,txn.parent),map_str({{ listeners }}) unless { var(txn.listener) -m found }
         {{ rule }} set-var(txn.listener) var(txn.socket),concat(|/),map_str({{ listeners }}) unless { var(txn.listener) -m found }
         {{ rule }} set-var(txn.listener) var(txn.socket),concat(|),map_str({{ listeners }},-) unless { var(txn.listener) -m found }
-        {{ rule }} lua.find_listener if { var(txn.listener) -m str ? }
+        {{ rule }} lua.find_listener if { var(txn.listener) -m str ? } #keeps-hints
         {{ rule }} set-var(txn.route_path) {{ path | literal }},concat(/?) if { var(txn.listener) -m found }
         {{ rule }} set-var(txn.backend) var(txn.listener),concat(|,txn.host,|),concat(,txn.route_path),map_beg({{ routes }})
         {{ rule }} set-var(txn.backend) var(txn.listener),concat(|*.,txn.parent,|),concat(,txn.route_path),map_beg({{ routes }}) unless { var(txn.backend) -m found }
@@ -1242,13 +1321,14 @@ spec:
         {{ rule }} set-var(txn.backend) var(txn.listener),concat(||,txn.route_path),map_beg({{ routes }},{{ otherwise }}) unless { var(txn.backend) -m found }
         {% endmacro %}
 
-        {# Splits a map value into `txn.backend`, `txn.route` and `txn.filters`. A plain backend name stays as it is. #}
+        {# Splits a map value into `txn.backend`, `txn.route` and `txn.filters`. A plain backend name stays as it is.
+           On long text, `regsub` is faster than `field`. #}
         {% macro select_target(rule, otherwise) %}
-        {{ rule }} lua.select_target {{ otherwise }} if { var(txn.backend) -m beg ? }
-        {{ rule }} set-var(txn.target) var(txn.backend),field(1,^) if { var(txn.backend) -m sub | } !{ var(txn.backend) -m beg ? }
+        {{ rule }} lua.select_target {{ otherwise }} if { var(txn.backend) -m beg ? } #keeps-hints
+        {{ rule }} set-var(txn.target) var(txn.backend),regsub('\^.*','') if { var(txn.backend) -m sub | } !{ var(txn.backend) -m beg ? }
         {{ rule }} set-var(txn.backend) var(txn.target),field(1,|)
         {{ rule }} set-var(txn.route) var(txn.target),field(2,|)
-        {{ rule }} set-var(txn.filters,ifnotempty) var(txn.target),field(3,|)
+        {{ rule }} set-var(txn.filters,ifnotempty) 'var(txn.target),regsub("^[^|]*+[|][^|]*+[|]?","")'
         {% endmacro %}
 
         {% macro http_rule() %}http-request{% endmacro %}
