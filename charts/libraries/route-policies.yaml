@@ -1010,7 +1010,7 @@ spec:
            `00-native` is absent if a user's script or filter depends on the usual order. #}
         {% if "filters/00-native" in find_templates("native_direct") and find_templates('register_action\\("apply_policy"') %}
         {% set skippable = "policy|guard|claims|body|hsts|https|https_port|timeout|tunnel|connect|queue|nginx" %}
-        #shortcut:http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
+        #shortcut:http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
         #shortcut:http-request lua.apply_policy if { var(req.early_policy) -m found }
         #shortcut:http-request unset-var(txn.filtered) if { var(txn.admitted) -m found } !{ var(txn.new_target) -m found } !{ var(txn.edits_response) -m found } !{ var(txn.replaces_errors) -m found }
         #shortcut:http-request allow if { var(txn.admitted) -m found } !{ var(txn.filtered) -m found }
@@ -1067,8 +1067,9 @@ spec:
       template: |
         {# HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit. #}
         acl haptic_policy var(txn.filters),param(policy) -m found
-        {# An override of the script may lack the action that does both steps in one call. #}
-        http-request lua.{{ "apply" if find_templates('register_action\\("apply_policy"') else "start" }}_policy if haptic_policy !{ var(req.early_policy) -m found }
+        {# An override of the script or its loader may lack the action that does both steps in one call. #}
+        {% set has_apply = "filters/00-native" in find_templates("native_direct") and find_templates('register_action\\("apply_policy"') %}
+        http-request lua.{{ "apply" if has_apply else "start" }}_policy if haptic_policy !{ var(req.early_policy) -m found }
         http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
         http-request track-sc3 var(txn.connection_key) table haptic-connections
         {# By the time of the script, the count could include later requests of other threads. #}

@@ -1029,7 +1029,7 @@ spec:
 
         acl haptic_native_direct {{ field("direct") }} -m str any
         acl haptic_native_direct {{ field("direct") }},strcmp(txn.scheme) eq 0
-        #shortcut:http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
+        #shortcut:http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
         http-request set-pathq %[var(req.native_target)] if haptic_native_target { var(req.native_direct) -m found }
         http-request set-var(txn.backend) var(req.native_backend) if { var(req.native_backend) -m found } { var(req.native_direct) -m found }
         http-request unset-var(txn.filtered) if { var(req.native_direct) -m found } !{ var(txn.native_cors) -m found }
@@ -1268,7 +1268,7 @@ spec:
         acl haptic_filters var(txn.filters) -m found
         acl haptic_plain var(txn.filters),param(plain) -m str any
         acl haptic_plain var(txn.filters),param(plain),strcmp(txn.scheme) eq 0
-        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ var(txn.needs_filters) -m found }
+        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
         http-request set-var(txn.filtered) int(1)
         #shortcut:http-response allow unless { var(txn.filtered) -m found }
         #shortcut:http-after-response allow unless { var(txn.filtered) -m found }

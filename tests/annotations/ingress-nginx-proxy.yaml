@@ -127,6 +127,16 @@ cases:
         general: large-chunked-body
         expect: {saw: {body: 200000, headers: {content-length: null}}}
 
+  - name: empty-chunked-body
+    ingresses:
+      - {paths: [/]}
+      - {paths: [/listed], annotations: {whitelist-source-range: 127.0.0.0/8}}
+      - {paths: [/hashed], annotations: {upstream-hash-by: $request_uri}}
+    nginx: location / { proxy_pass http://app; }
+    compare: {backend: [content-length, transfer-encoding]}
+    requests:
+      - {path: [/, /listed, /hashed], body: 0, chunked: true, expect: {saw: {headers: {content-length: 0, transfer-encoding: null}}}}
+
   - name: no-request-buffering
     annotations: {proxy-request-buffering: "off"}
     requests: [{body: 20000, chunked: true, expect: {saw: {body: 20000, headers: {content-length: null, transfer-encoding: chunked}}}}]
