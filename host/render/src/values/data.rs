@@ -12,6 +12,8 @@ use crate::{failure::Cause, sink::MARK};
 
 const MAX_DEPTH: usize = 64;
 const MAX_ELEMENTS: usize = 1_000_000;
+/// Packing would copy a longer string for each emission that shares it.
+const MAX_PACKED_STRING: usize = 256;
 
 /// An emitted value. Two are equal only if no template can distinguish them, so `1`, `1.0` and `true` all differ.
 #[derive(Clone, Debug)]
@@ -64,9 +66,11 @@ impl PartialEq for Data {
     }
 }
 
-/// Converts a copy, unless it contains a watched object, a safe string, a float or a name that is not a string.
+/// Converts a copy, unless it contains a watched object, a safe or long string, a float or a name that is not a string.
 fn exact_json(value: &Value) -> Option<Json> {
-    let text = |value: &Value| value.as_str().filter(|_| !value.is_safe()).map(str::to_owned);
+    let text = |value: &Value| {
+        value.as_str().filter(|text| !value.is_safe() && text.len() <= MAX_PACKED_STRING).map(str::to_owned)
+    };
     match value.kind() {
         ValueKind::None => Some(Json::Null),
         ValueKind::Bool => Some(value.is_true().into()),
@@ -132,5 +136,18 @@ impl Copier {
                     .into())
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn emissions_share_a_long_string() {
+        let long: Arc<str> = "x".repeat(100_000).into();
+        let value = Value::from(vec![Value::from(1), Value::from(Arc::clone(&long))]);
+        let kept = Data::copy(&value).unwrap().value().get_item_by_index(1).unwrap();
+        assert_eq!(kept.as_str().unwrap().as_ptr(), long.as_ptr());
     }
 }

@@ -16,6 +16,8 @@ pub struct Interner {
     names: HashSet<Arc<str>>,
     /// The sets by their hash.
     sets: HashMap<u64, Arc<[Arc<str>]>>,
+    /// The number of names in all sets.
+    members: usize,
     hasher: foldhash::quality::RandomState,
     /// The size at which unused entries are next removed.
     sweep_at: usize,
@@ -32,6 +34,7 @@ impl Interner {
         let set = known.cloned().unwrap_or_else(|| {
             self.sweep();
             let set: Arc<[_]> = names.iter().map(|name| self.name(name)).collect();
+            self.members += set.len();
             self.sets.insert(hash, Arc::clone(&set));
             set
         });
@@ -55,12 +58,13 @@ impl Interner {
     /// Removes unused entries once the interner has grown enough. Otherwise changing annotation names would accumulate
     /// forever.
     pub(crate) fn sweep(&mut self) {
-        if self.len() < self.sweep_at.max(4096) {
+        if self.len() + self.members < self.sweep_at.max(4096) {
             return;
         }
         self.sets.retain(|_, set| Arc::strong_count(set) > 1);
         self.names.retain(|name| Arc::strong_count(name) > 1);
-        self.sweep_at = 2 * self.len();
+        self.members = self.sets.values().map(|set| set.len()).sum();
+        self.sweep_at = 2 * (self.len() + self.members);
     }
 }
 
@@ -74,5 +78,20 @@ fn collect_names<'a>(value: &'a Json, names: &mut Vec<&'a str>) {
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_unused_sets_do_not_accumulate() {
+        let (mut interner, mut live) = (Interner::default(), None);
+        for round in 0..50 {
+            let value: Json = (round..round + 5_000).map(|name| (name.to_string(), Json::Null)).collect();
+            live.replace(interner.pack(&value));
+            assert!(interner.sets.len() < 10, "{}", interner.sets.len());
+        }
     }
 }
