@@ -36,7 +36,7 @@ pub enum ConfigReason {
     ValidatorRefused,
     /// A plugin failed, or its module is unavailable.
     PluginFailed,
-    /// HAProxy accepts the latest output.
+    /// HAProxy accepts the last render that it checked.
     ValidationSucceeded,
     /// The controller has no HAProxy binary of the pods' version to run the check with.
     NoCheckerForVersion,

@@ -87,7 +87,11 @@ pub(super) fn validated(inputs: &StatusInputs, gate: Gate, generation: Option<i6
         None => ConditionDraft::pending(Kind::Validated, Reason::Pending, "no render has been checked yet", generation),
         Some((outcome, GateVerdict::Passed)) => {
             let builds = outcome.checked_by.join(", ");
-            draft(True, Reason::ValidationSucceeded, format!("HAProxy {builds} accepts the last render that it checked"))
+            draft(
+                True,
+                Reason::ValidationSucceeded,
+                format!("HAProxy {builds} accepts the last render that it checked"),
+            )
         }
         Some((_, GateVerdict::Rejected { findings })) => {
             let message = format!("HAProxy rejects the latest render, so no pod loads it: {}", summarize(findings));
