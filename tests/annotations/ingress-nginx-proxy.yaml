@@ -135,7 +135,7 @@ cases:
     nginx: location / { proxy_pass http://app; }
     compare: {backend: [content-length, transfer-encoding]}
     requests:
-      - {path: [/, /listed, /hashed], body: 0, chunked: true, expect: {saw: {headers: {content-length: 0, transfer-encoding: null}}}}
+      - {path: [/, /listed, /hashed], http2: false, body: 0, chunked: true, expect: {saw: {headers: {content-length: 0, transfer-encoding: null}}}}
 
   - name: no-request-buffering
     annotations: {proxy-request-buffering: "off"}
