@@ -299,12 +299,20 @@ bench-tools: ## Install h2load, nginx and Traefik for the benchmarks; TRAEFIK se
 
 .PHONY: bench-requests
 bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests against HAProxy, nginx and Traefik; see ARGS=--help
-	PATH=$$PATH:/usr/sbin $(BENCH) requests $(ARGS)
+	PATH=$$PATH:/usr/sbin $(BENCH) requests $(ROUNDS:%=--rounds=%) $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
 	tests/tools/install-previous-release.sh $(BASELINE) release
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
+
+.PHONY: bench-gateway
+bench-gateway: ## Run the scenarios of bench-kubernetes that compare HTTPRoutes with Ingresses
+	$(MAKE) bench-kubernetes ARGS="httproute plain"
+
+.PHONY: bench-admission
+bench-admission: ## Run the scenarios of bench-kubernetes that measure the admission webhook
+	$(MAKE) bench-kubernetes ARGS="create-no-webhook create tls"
 
 .PHONY: fmt
 fmt: toolchain ## Format all code
