@@ -102,7 +102,7 @@ static SHARED: OnceLock<Result<Arc<Cluster>, String>> = OnceLock::new();
 
 /// A script that runs the cluster until its stdin closes, then stops it and removes its directory.
 const SUPERVISOR_SCRIPT: &str = r#"
-"$1" up --dir "$2/c" --images "$2/images.json" --nodes 2 <&- &
+"$1" up --dir "$2/c" --images "$2/images.json" --nodes 2 $3 <&- &
 cluster=$!
 cat >/dev/null
 kill "$cluster" 2>/dev/null
@@ -131,6 +131,15 @@ impl Cluster {
 
     /// Like [`Self::start`], with further entries for the image table.
     pub fn start_with_images(images: Map<String, Value>) -> Result<Self> {
+        Self::start_with_flags(images, "")
+    }
+
+    /// Like [`Self::start_with_images`], and each `LoadBalancer` Service gets an address that the proxy can reach.
+    pub fn start_with_load_balancers(images: Map<String, Value>) -> Result<Self> {
+        Self::start_with_flags(images, "--load-balancers")
+    }
+
+    fn start_with_flags(images: Map<String, Value>, flags: &str) -> Result<Self> {
         let program = tool("haptic-cluster")?;
         // Pods run as other users and need access to their volumes in this directory.
         let world_readable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
@@ -145,6 +154,7 @@ impl Cluster {
         let mut supervisor = Command::new("sh")
             .args(["-c", SUPERVISOR_SCRIPT, "supervisor"])
             .args([&program, directory.path()])
+            .arg(flags)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -174,6 +184,11 @@ impl Cluster {
 
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
+    }
+
+    /// Returns the address and port of the HTTP proxy that leads into the cluster.
+    pub fn proxy(&self) -> &str {
+        &self.proxy
     }
 
     /// Opens a tunnel to an address in the cluster, such as `10.88.0.7:8080` or `web.shop.svc:80`.
