@@ -81,7 +81,7 @@ package: $(PACKAGED_BUILD) ## Build the release archive and its checksum in OUT
 	host/haptic/packaging/archive.sh $(PACKAGED) $(OUT)
 
 .PHONY: install
-install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions and systemd unit under DESTDIR and PREFIX
+install: $(PACKAGED_BUILD) ## Install the binary, man pages, completions, systemd unit and charts under DESTDIR and PREFIX
 	host/haptic/packaging/install.sh $(PACKAGED) "$(PREFIX)" "$(DESTDIR)"
 
 .PHONY: image-haproxies

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs a haptic binary with its man pages, shell completions, licence and systemd unit.
+# Installs a haptic binary with its man pages, shell completions, licence, systemd unit and Helm charts.
 #
 # usage: install.sh HAPTIC PREFIX [DESTDIR]
 #
@@ -28,3 +28,9 @@ install -D -m 644 "$WORK/fish" "$into/share/fish/vendor_completions.d/haptic.fis
 install -D -m 644 -t "$into/share/doc/haptic" "$REPOSITORY/LICENSE" "$REPOSITORY/host/haptic/packaging/NOTICE"
 install -D -m 644 "$WORK/haptic.service" "$into/lib/systemd/system/haptic.service"
 install -D -m 644 "$REPOSITORY/host/haptic/packaging/sysusers.conf" "$into/lib/sysusers.d/haptic.conf"
+
+# Helm renders every file of a chart, so each version has its own directory, without the templates of an older one.
+charts=$into/share/haptic/charts-$(source_version)
+(cd "$REPOSITORY/charts" && find -L haptic haptic-crds -type f) | while read -r file; do
+  install -D -m 644 "$REPOSITORY/charts/$file" "$charts/$file"
+done
