@@ -332,7 +332,8 @@ fn service_spec(translation: &mut Translation, service: &str) -> Value {
 
 fn missing_secret(secret: &str) -> Finding {
     let message = format!("Secret {secret} does not exist");
-    Finding::warning(Reason::UnresolvedReference, message, "create the Secret, and load the library ssl")
+    let hint = "correct the name or create the Secret; Secrets are watched only if the library ssl is loaded";
+    Finding::warning(Reason::UnresolvedReference, message, hint)
 }
 
 fn decode(value: &Value) -> Option<String> {
