@@ -62,17 +62,21 @@ toolchain:
 	  find host plugins sdk tests -name target -prune -o -name '*.rs' -exec touch {} +; \
 	  mkdir -p $(CARGO_TARGET_DIR); echo "$(CURDIR)" >$(CARGO_TARGET_DIR)/checkout; fi
 
+.PHONY: announce-release announce-dist announce-debug announce-test
+announce-release announce-dist announce-debug announce-test:
+	@tests/tools/announce-build.sh $(@:announce-%=%)
+
 .PHONY: run
 run: build ## Serve the example shop through a real HAProxy on http://shop.localhost:8080
 	@tests/tools/run-shop.sh $(RELEASE)
 
 .PHONY: build
-build: plugins ## Build the release binary with the built-in plugins
+build: toolchain announce-release plugins ## Build the release binary with the built-in plugins
 	$(CARGO) build --release -p haptic
 	@echo "built $(RELEASE)"
 
 .PHONY: dist
-dist: plugins ## Build the binary for the archive and the images
+dist: toolchain announce-dist plugins ## Build the binary for the archive and the images
 	$(DIST_BUILD) -p haptic
 	@echo "built $(DIST)"
 
@@ -102,7 +106,7 @@ version: ## Set VERSION in the crates, lock files and charts, and regenerate the
 	$(MAKE) generate-charts
 
 .PHONY: build-bench
-build-bench: plugins
+build-bench: toolchain announce-dist plugins
 	$(DIST_BUILD) -p haptic -p haptic-bench
 
 .PHONY: plugins
@@ -148,7 +152,7 @@ conformance-tools: ## Build the Gateway API conformance suite from its Go module
 	tests/tools/install-conformance.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
 .PHONY: cluster
-cluster: haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
+cluster: announce-debug haproxies cluster-tools build-debug ## Start a local Kubernetes cluster
 	@tests/tools/cluster.sh up $(HAPTIC_CLUSTER) $(DEBUG)
 
 .PHONY: cluster-shop
@@ -175,7 +179,7 @@ check: check-prerequisites haproxies lint build-debug check-generated test-side 
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --local $(FILTER:%=--filter %) $(SUITES)
 
 .PHONY: test
-test: test-tools build-debug authors-tools test-side ## Run every test (needs root); SUITES=e2e/cluster selects suites
+test: test-prerequisites $(if $(SUITES)$(FILTER),announce-debug,announce-test) test-tools build-debug authors-tools test-side ## Run every test (needs root); SUITES=e2e/cluster selects suites
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py $(FILTER:%=--filter %) $(SUITES)
 
 .PHONY: test-libraries
@@ -260,6 +264,21 @@ deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
 .PHONY: docs
 docs: plugins ## Build the API documentation; warnings are errors
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --document-private-items
+
+SITE ?= $(HAPTIC_CACHE)/manual
+.PHONY: site-tools
+site-tools:
+	@tests/tools/prerequisites.sh site
+	@tests/tools/install-mdbook.sh $(HAPTIC_CACHE)/site
+	@tests/tools/install-npm-tool.sh site $(HAPTIC_CACHE)
+
+.PHONY: site
+site: site-tools ## Build the manual as a searchable site in SITE, and check every link and anchor
+	@tests/tools/build_site.py $(HAPTIC_CACHE)/site "$(SITE)"
+
+.PHONY: test-site
+test-site: site-tools ## Test the checks of `make site`
+	SITE_TOOLS=$(HAPTIC_CACHE)/site python3 -B tests/tools/test_site.py
 
 # The binary embeds the packed libraries, so this target uses an existing one.
 .PHONY: libraries

@@ -2,13 +2,13 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|check|test|images|bench      check includes build, and test includes check
+# usage: prerequisites.sh build|check|test|images|bench|site      check includes build, and test includes check
 set -euo pipefail
 
 level=${1:-}
 case $level in
-  build | check | test | images | bench) ;;
-  *) echo "usage: prerequisites.sh build|check|test|images|bench" >&2; exit 2 ;;
+  build | check | test | images | bench | site) ;;
+  *) echo "usage: prerequisites.sh build|check|test|images|bench|site" >&2; exit 2 ;;
 esac
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -21,6 +21,12 @@ find_missing_packages() {
     need buildah buildah
     need patchelf patchelf
     need update-ca-certificates ca-certificates
+    return 0
+  fi
+  if [ "$level" = site ]; then
+    need python3 python3
+    need node nodejs
+    need npm npm ca-certificates
     return 0
   fi
   if [ "$level" = bench ]; then
@@ -55,6 +61,7 @@ find_missing_packages() {
   need strip binutils
   need patchelf patchelf
   need systemd-analyze systemd
+  need ip iproute2
   need nft nftables
   need conntrack conntrack
   need chromium chromium fonts-dejavu-core
@@ -99,7 +106,7 @@ fi
 
 problems=()
 [ ${#packages[@]} = 0 ] || problems+=("install these Debian packages or their equivalents: ${packages[*]}")
-if [[ $level =~ check|test ]] && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
+if [[ $level =~ check|test|site ]] && command -v python3 >/dev/null && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
   problems+=("install Python 3.10 or newer (found $(python3 --version))")
 fi
 if [ "$level" = test ]; then
