@@ -147,7 +147,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
     ignored.sort_by_key(|key| key.to_ascii_lowercase());
     for keys in ignored.chunks(12).filter(|_| input.origin == Origin::Ingress) {
         let message = format!("annotations without effect: {}", keys.join(", "));
-        let hint = "remove them; docs/reference/annotations.md gives the reasons";
+        let hint = "remove them; `haptic docs reference/annotations` gives the reasons";
         reading.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, hint));
     }
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
@@ -208,7 +208,8 @@ impl Reading {
         };
         let Some(problem) = checks::problem_of(&self.summary.own, &input.defaults, label) else { return };
         if !self.summary.closed && !matches!(input.origin, Origin::Service { .. }) {
-            self.findings.push(Finding::invalid(problem, "docs/authentication.md lists the options of each check"));
+            let hint = "`haptic docs authentication` lists the options of each check";
+            self.findings.push(Finding::invalid(problem, hint));
         }
         self.summary.closed = true;
     }

@@ -24,7 +24,7 @@ const REPLACEMENTS: [(&str, &str); 8] = [
     ("routing-macros", "declare_route in the snippet `route-declarations`"),
     ("route-declarations", "another name for your snippet"),
     ("annotated-", "an override of `ingress-path` or `ingress-backend`, which also applies to annotated Ingresses"),
-    ("ingress", "an override of one of the snippets in docs/ingress.md"),
+    ("ingress", "an override of one of the snippets that `haptic docs ingress#overriding-a-part` lists"),
     ("gateway-", "the plugin `gateway-api`"),
     ("global/", "spec.requires"),
     ("", "the tables in the setting annotation_vocabularies, which the plugin `routes` reads"),
@@ -65,7 +65,7 @@ pub(super) fn select(config: &RawObject, libraries: &mut [Library]) -> (Edition,
             if let Some(owner) = unchanged.iter().flatten().find(|it| it.spec().template_snippets.contains_key(name)) {
                 let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);
                 let hint =
-                    Some("it may change in any release; docs/reference/snippets.md lists the public ones".into());
+                    Some("it may change in any release; `haptic docs reference/snippets` lists the public ones".into());
                 warnings.push(warning(raw, FieldError { path: path(&["templateSnippets", name]), message, hint }));
             }
         }

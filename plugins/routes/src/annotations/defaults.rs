@@ -52,13 +52,14 @@ pub(crate) fn read(translation: &mut Translation, defaults: Defaults) -> Result<
     let reading = super::read(translation, &mut input)?;
     if !reading.rejected.is_empty() {
         let problem = "spec.extraContext.default_annotations has keys that are unknown, unsupported or invalid";
-        let hint = "fix or remove them; docs/reference/annotations.md lists the forms";
+        let hint = "fix or remove them; `haptic docs reference/annotations#value-forms` lists the forms";
         return Err(Stop::invalid(format!("{problem}: {}", reading.rejected.join(", ")), hint));
     }
     if reading.summary.closed {
         let messages: Vec<_> = reading.findings.iter().map(|finding| finding.message.as_str()).collect();
         let problem = format!("spec.extraContext.default_annotations would close every route: {}", messages.join("; "));
-        return Err(Stop::invalid(problem, "fix or remove it; docs/annotations.md lists what is translated"));
+        let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
+        return Err(Stop::invalid(problem, hint));
     }
     translation.emit("annotation-defaults", json!([]), reading.summary.own.into());
     Ok(())

@@ -67,7 +67,7 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, igno
         let subject = if directive.is_empty() { "the snippet".to_owned() } else { format!("`{directive}`") };
         let risk = if *restricts { " and may restrict access" } else { "" };
         let message = format!("{label}, line {line}: {subject} is not translated{risk}: {message}");
-        let hint = "replace it with an annotation; docs/annotations.md lists the directives that are translated";
+        let hint = "replace it with an annotation; `haptic docs annotations#nginx-snippets` lists what is translated";
         reader.report(Finding::warning(Reason::UntranslatedSnippet, message, hint).error_if(closes));
     }
     for [variable, _] in &translation.block.auth_set {

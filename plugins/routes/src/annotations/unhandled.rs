@@ -88,7 +88,7 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool
             let names = basic::names().collect::<Vec<_>>().join(", ");
             format!("load the library annotations, or use one of haptic.rs/{names}")
         } else {
-            "docs/reference/annotations.md lists the keys".to_owned()
+            "`haptic docs reference/annotations` lists the keys".to_owned()
         };
         translation.warn(&Finding::warning(
             Reason::InvalidValue,

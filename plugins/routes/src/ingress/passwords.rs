@@ -55,7 +55,7 @@ pub(super) fn declare(
         0 => format!("no users{}", if format == "map" { "" } else { " under the key auth" }),
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
-    let hint = "create the hashes with htpasswd; docs/annotations.md lists the formats and limits";
+    let hint = "create the hashes with htpasswd; `haptic docs annotations#passwords` lists the formats and limits";
     translation.warn(&Finding::warning(Reason::UnresolvedReference, format!("Secret {secret} has {problem}"), hint));
     has_users
 }
