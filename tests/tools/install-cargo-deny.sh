@@ -16,5 +16,8 @@ if command -v micromamba >/dev/null; then
   micromamba create --quiet --yes --prefix "$ROOT" --channel conda-forge "cargo-deny=$VERSION" </dev/null ||
     echo "warning: micromamba failed; compiling cargo-deny instead" >&2
 fi
-is_installed || env -u CARGO_TARGET_DIR cargo install --quiet --locked --debug --force --root "$ROOT" --version "$VERSION" cargo-deny
+if ! is_installed; then
+  echo "compiling cargo-deny; this takes several minutes"
+  env -u CARGO_TARGET_DIR cargo install --quiet --locked --debug --force --root "$ROOT" --version "$VERSION" cargo-deny
+fi
 is_installed || { echo "error: cargo-deny does not run: try $ROOT/bin/cargo-deny --version" >&2; exit 1; }

@@ -31,7 +31,7 @@ if [ "$(cat "$target/digest" 2>/dev/null)" = "$digest" ]; then
   exit
 fi
 
-say "building the suite and its backend"
+say "building the suite and its backend; after the test cluster, this takes about a minute"
 work=$(mktemp -d "$ROOT/bin/.conformance-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 "$GO" test -c -vet=off -ldflags='-s -w' -o "$work/suite" "$API/conformance" || fail "cannot build the suite"

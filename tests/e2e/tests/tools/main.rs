@@ -3,6 +3,7 @@
 
 mod authors;
 mod browser;
+mod build_times;
 mod from_source;
 mod new_user;
 mod packaging;
