@@ -28,10 +28,11 @@ class Tier(IntEnum):
 # Each pattern is matched against the start of "SUITE TEST", and the first match counts.
 TIERS = [
     (r"e2e/charts (previous_release|published)::|e2e/tools from_source::", Tier.SELECTED),
+    (r"e2e/charts recipes::every_recipe_runs_in_a_cluster", Tier.SELECTED),
     # A test of the harness, and the repeat of a scenario with Helm 3.
     (r"e2e/standalone harness::|e2e/charts install::helm_3", Tier.LONG),
     # These take a minute or more, and shorter tests cover their parts.
-    (r"e2e/charts route_policies::|e2e/tools authors::javascript_guide", Tier.LONG),
+    (r"e2e/charts quickstart::|e2e/tools authors::javascript_guide", Tier.LONG),
     # These need root, Go, plugin toolchains or a browser.
     (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),

@@ -58,11 +58,15 @@ impl Guide {
 
     /// Runs all commands in one shell, which exits at the first failure and then stops its background jobs.
     pub fn run(&self, configure: impl FnOnce(&mut Command)) -> Result<()> {
+        self.run_in(Command::new("bash"), configure)
+    }
+
+    /// Like [`Self::run`], with a command line that ends in `bash`, such as one that enters a namespace first.
+    pub fn run_in(&self, mut shell: Command, configure: impl FnOnce(&mut Command)) -> Result<()> {
         let mut script = String::from("set -eu\nexec 2>&1\ntrap 'kill $(jobs -p) 2>/dev/null && wait || true' EXIT\n");
         for (index, Step { commands, .. }) in self.steps.iter().enumerate() {
             script.push_str(&format!("echo '{MARK} {index}'\n{commands}\n"));
         }
-        let mut shell = Command::new("bash");
         shell.args(["-c", &script]).stdin(Stdio::null());
         configure(&mut shell);
         let output = shell.output().context("run the guide in a shell")?;

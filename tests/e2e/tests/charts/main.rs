@@ -19,10 +19,11 @@ mod jail;
 mod ports;
 mod previous_release;
 mod published;
+mod quickstart;
+mod recipes;
 mod reference;
 mod release;
 mod request_plugin;
-mod route_policies;
 mod traffic;
 mod webhook;
 

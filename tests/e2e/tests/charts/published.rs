@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     helm::{Helm, root},
     install::check_admission,
+    quickstart::push_the_images,
     release::{HAPROXIES, Release},
 };
 
@@ -43,6 +44,10 @@ async fn the_pushed_charts_run_on_the_pushed_images() -> Result<()> {
         let name = format!("{registry}/haptic-haproxy:{VERSION}-{}", minor(pin));
         images.insert(name.clone(), unpack(directory.path(), &name, &[pin])?);
     }
+    let copied = storage.image("copied");
+    push_the_images(&directory.path().join("out"), &copied)?;
+    unpack(directory.path(), &format!("{copied}/haptic:{VERSION}"), &pins)?;
+    unpack(directory.path(), &format!("{copied}/haptic-haproxy:{VERSION}-3.4"), &pins[pins.len() - 1..])?;
     let helm = Helm::four()?;
     for chart in ["haptic-crds", "haptic"] {
         let source = format!("oci://{registry}/charts/{chart}");
@@ -113,7 +118,7 @@ fn minor(version: &str) -> String {
     version.split('.').take(2).collect::<Vec<_>>().join(".")
 }
 
-fn run(command: &mut Command) -> Result<String> {
+pub(crate) fn run(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("run {command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

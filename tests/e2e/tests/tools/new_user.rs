@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Network, builds, get, stop_processes_of, within};
+use haptic_e2e::{Guide, Network, builds, get, stop_processes_of, within};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -26,6 +26,26 @@ pub(crate) async fn take_first_steps(haptic: &Path) -> Result<()> {
     serve_a_request(&user).await?;
     reject_a_bad_file(&user)?;
     write_a_plugin(&user)
+}
+
+/// Runs the quick start on a release archive. HAProxy is where Debian 13 has it: in an `sbin` that is not in `PATH`.
+pub(crate) fn follow_the_quick_start(archive: &Path) -> Result<()> {
+    // The guide uses fixed ports and promises to need no root, so it gets its own network and an ordinary user.
+    const ISOLATE: &str =
+        r#"PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec unshare --map-user=1000 --map-group=1000 bash "$@""#;
+    let home = tempfile::Builder::new().prefix("u").rand_bytes(6).tempdir_in("/tmp")?;
+    let home = home.path();
+    symlink(archive, home.join(archive.file_name().context("the archive has no name")?))?;
+    fs::create_dir(home.join("sbin"))?;
+    symlink(&builds(&["3.0"])[0].path, home.join("sbin/haproxy"))?;
+    let mut shell = Command::new("unshare");
+    shell.args(["--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", ISOLATE, "sh"]);
+    let followed = Guide::read(&repository().join("docs/quickstart.md"))?.run_in(shell, |shell| {
+        shell.current_dir(home).env_clear().env("HOME", home);
+        shell.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()));
+    });
+    followed
+        .with_context(|| format!("haptic.log:\n{}", fs::read_to_string(home.join("haptic.log")).unwrap_or_default()))
 }
 
 /// Runs a command that must succeed and returns its stdout.

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::binary;
 
-use crate::new_user::{built_plugins, repository, succeed, take_first_steps};
+use crate::new_user::{built_plugins, follow_the_quick_start, repository, succeed, take_first_steps};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const FILES: [&str; 9] = [
@@ -40,7 +40,10 @@ fn make(target: &str, variables: &[(&str, &Path)], umask: &str) -> Result<String
 }
 
 fn check_files(prefix: &Path) -> Result<()> {
-    for file in FILES {
+    // In the checkout, these two are behind symbolic links.
+    let charts = ["haptic/libraries/base.yaml", "haptic-crds/definitions/haptic.rs_haproxytemplateconfigs.yaml"]
+        .map(|file| format!("share/haptic/charts-{VERSION}/{file}"));
+    for file in FILES.into_iter().chain(charts.iter().map(String::as_str)) {
         let metadata = fs::metadata(prefix.join(file)).with_context(|| format!("find {file}"))?;
         assert!(metadata.len() > 0 && metadata.permissions().mode() & 0o066 == 0o044, "{file}: {metadata:?}");
     }
@@ -74,6 +77,7 @@ async fn the_archive_is_reproducible_and_works_for_a_new_user() -> Result<()> {
     let name = format!("haptic-{VERSION}-linux-{}", std::env::consts::ARCH);
     succeed(Command::new("tar").args(["-xpzf", &format!("{name}.tar.gz")]).current_dir(&first))?;
     check_files(&first.join(&name))?;
+    follow_the_quick_start(&first.join(format!("{name}.tar.gz")))?;
     take_first_steps(&first.join(name).join("bin/haptic")).await
 }
 
