@@ -1,8 +1,12 @@
 //! `haptic demo-secret`, which prints a self-signed TLS Secret for demos and tests.
 
+use std::{fs, path::PathBuf, process::ExitCode};
+
 use anyhow::Context as _;
 use clap::Args;
 use rcgen::{CertificateParams, DnType, KeyPair};
+
+use crate::output::OutputOption;
 
 #[derive(Args, Debug)]
 pub(crate) struct DemoSecret {
@@ -12,20 +16,31 @@ pub(crate) struct DemoSecret {
     /// Name of the Secret
     #[arg(long)]
     name: String,
-    /// Host name in the certificate; can be repeated, and the first one is the common name
-    #[arg(long = "host", required = true)]
+    /// Host name in the certificate; the first one is the common name
+    #[arg(required_unless_present = "host", value_name = "HOST")]
     hosts: Vec<String>,
+    /// Same as HOST; can be repeated
+    #[arg(long)]
+    host: Vec<String>,
+    /// Also write the certificate without its key to this file, e.g. for `curl --cacert`
+    #[arg(long, value_name = "FILE")]
+    certificate_out: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl DemoSecret ===
 
 impl DemoSecret {
-    /// Generates the Secret as YAML.
-    pub(crate) fn manifest(&self) -> anyhow::Result<String> {
-        let mut params = CertificateParams::new(self.hosts.clone()).context("reading the host names")?;
-        params.distinguished_name.push(DnType::CommonName, self.hosts[0].as_str());
+    pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        let hosts = [self.hosts, self.host].concat();
+        let mut params = CertificateParams::new(hosts.clone()).context("reading the host names")?;
+        params.distinguished_name.push(DnType::CommonName, hosts[0].as_str());
         let key = KeyPair::generate().context("generating a key")?;
         let certificate = params.self_signed(&key).context("signing the certificate")?;
+        if let Some(path) = &self.certificate_out {
+            fs::write(path, certificate.pem()).with_context(|| format!("writing {}", path.display()))?;
+        }
         let secret = serde_json::json!({
             "apiVersion": "v1",
             "kind": "Secret",
@@ -33,6 +48,8 @@ impl DemoSecret {
             "type": "kubernetes.io/tls",
             "stringData": {"tls.crt": certificate.pem(), "tls.key": key.serialize_pem()},
         });
-        haptic_api::yaml::write(&secret).context("writing the manifest")
+        let yaml = haptic_api::yaml::write(&secret).context("writing the manifest")?;
+        self.output.print(&secret, || yaml)?;
+        Ok(ExitCode::SUCCESS)
     }
 }

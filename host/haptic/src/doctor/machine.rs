@@ -15,8 +15,12 @@ use crate::{
 };
 
 /// HAProxy's optional features, and what needs each.
-const FEATURES: [(&str, &str); 4] =
-    [("OPENSSL", "the library ssl"), ("PROMEX", "the library metrics"), ("QUIC", "HTTP/3"), ("LUA", "Lua scripts")];
+const FEATURES: [(&str, &str); 4] = [
+    ("OPENSSL", "the library ssl"),
+    ("PROMEX", "the library metrics"),
+    ("QUIC", "HTTP/3"),
+    ("LUA", "annotations, RoutePolicies and Gateway API"),
+];
 const MINIMAL_CONFIG: &str = "frontend test\n  timeout client 1s\n  bind 127.0.0.1:8080\n";
 /// A small built-in plugin that needs no configuration.
 const TEST_PLUGIN: &str = "error-file";

@@ -1,5 +1,5 @@
-# `haptic run --standalone DIR` applies every change to the files in this directory.
-# `haptic validate --standalone DIR` checks them without running HAProxy.
+# `haptic run DIR` applies every change to the files in this directory.
+# `haptic validate DIR` checks them without running HAProxy.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateConfig
 metadata:
@@ -22,6 +22,8 @@ spec:
     bind_address: 127.0.0.1
     http_port: 8080
     https_port: 8443
+    # The port in redirects to HTTPS. Remove this line if clients connect to 443.
+    public_https_port: 8443
   templateSnippets:
     # A snippet named HOOK/NAME is added where a library calls that hook.
     default-backend/50-welcome:
