@@ -4,22 +4,25 @@ mod bench;
 mod build;
 mod inspect;
 mod login;
+mod module;
 mod new;
+mod project;
 mod pull;
 mod push;
 mod run;
 mod serve;
 mod snippet;
 mod source;
+mod staleness;
 mod test;
 
 use std::{env, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
-use clap::{Subcommand, ValueEnum};
+use clap::Subcommand;
 use haptic_plugin_host::{CompileLimits, Compiler, CompilerProcess, HostError, PluginHost};
 
-use crate::{exit, output};
+use crate::output;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum PluginCommand {
@@ -45,13 +48,6 @@ pub(crate) enum PluginCommand {
     Serve(serve::ServeOptions),
 }
 
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
-pub(crate) enum Output {
-    #[default]
-    Text,
-    Json,
-}
-
 // === impl PluginCommand ===
 
 impl PluginCommand {
@@ -60,40 +56,34 @@ impl PluginCommand {
             Self::New(options) => options.run(),
             Self::Build(options) => options.run(),
             Self::Inspect(options) => options.run(),
-            Self::Run(options) => crate::blocking(options.run()).or_else(unverified),
+            Self::Run(options) => crate::blocking(options.run()),
             Self::Test(options) => options.run(),
             Self::Bench(options) => options.run(),
             Self::Push(options) => crate::blocking(options.run()),
-            Self::Pull(options) => crate::blocking(options.run()).or_else(unverified),
+            Self::Pull(options) => crate::blocking(options.run()),
             Self::Toolchain(options) => options.run(),
             Self::Serve(options) => crate::blocking(options.run()),
         }
     }
 }
 
-/// Reports a wrong digest or signature as a failed check. Other errors mean that the command could not run.
-fn unverified(error: anyhow::Error) -> anyhow::Result<ExitCode> {
-    error.downcast::<source::Unverified>().map(|error| fail_with(&error.to_string()))
-}
-
-/// Prints an error, and returns the exit code of a failed check.
-fn fail_with(message: &str) -> ExitCode {
-    output::print_error(&format!("error: {message}"));
-    ExitCode::from(exit::CHECK_FAILED)
-}
-
 /// Creates the plugin host for short-lived commands, with the user's compilation cache. If there is no usable cache
 /// directory, e.g. in a container without a home, plugins are compiled on every run.
 pub(crate) fn host() -> anyhow::Result<PluginHost> {
+    Ok(host_and_cache()?.0)
+}
+
+/// Returns [`host()`] and the cache directory that it uses.
+fn host_and_cache() -> anyhow::Result<(PluginHost, Option<PathBuf>)> {
     let host = match PluginHost::with_compiler(cache_dir(), compiler()) {
         Err(HostError::Cache(error)) => {
             output::print_error(&format!(
                 "warning: compiled plugins will not be cached: {:#}",
                 anyhow::Error::from(error)
             ));
-            PluginHost::with_compiler(None, compiler())
+            PluginHost::with_compiler(None, compiler()).map(|host| (host, None))
         }
-        host => host,
+        host => host.map(|host| (host, cache_dir())),
     };
     host.context("setting up the plugin host")
 }

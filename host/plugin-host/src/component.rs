@@ -29,6 +29,11 @@ pub(crate) type CompiledOnce = Mutex<Weak<Component>>;
 // === impl PluginHost ===
 
 impl PluginHost {
+    /// Returns whether the cache has an image of the module. A load still compiles the module if the image is invalid.
+    pub fn is_cached(&self, bytes: &[u8]) -> bool {
+        self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::of(bytes)).is_file())
+    }
+
     pub(crate) fn component(&self, digest: Digest, bytes: &[u8]) -> Result<(Arc<Component>, Origin), LoadErrorReason> {
         let slot = {
             let mut compiled = self.compiled.lock();
@@ -68,6 +73,10 @@ pub(crate) fn compile(
 ) -> Result<(Component, Vec<u8>), LoadErrorReason> {
     check_before_compiling(bytes)?;
     let image = compiler.image(engine, bytes).map_err(|none| match none {
+        // The parser's message for this is a dump of bytes.
+        CompileError::Rejected(_) if !bytes.starts_with(b"\0asm") => {
+            LoadErrorReason::NotAComponent(wasmtime::Error::msg("it is not a WebAssembly file"))
+        }
         CompileError::Rejected(error) => LoadErrorReason::NotAComponent(error),
         CompileError::Failed(failure) => LoadErrorReason::Compile(failure),
     })?;

@@ -20,6 +20,7 @@ use haptic_model::{
     ports::{Contract, Now},
 };
 use haptic_protocol_v1::Subject;
+use haptic_util::ErrorChain;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use thiserror::Error;
@@ -37,6 +38,15 @@ pub struct Case {
     pub name: String,
     path: PathBuf,
     kind: CaseKind,
+}
+
+/// A directory under `cases/` that is not a valid case.
+#[derive(Clone, Debug)]
+pub struct UnreadableCase {
+    /// The directory name.
+    pub name: String,
+    /// The error, with the file that caused it.
+    pub error: String,
 }
 
 #[derive(Clone, Debug)]
@@ -89,11 +99,11 @@ pub enum CaseError {
     Read { path: PathBuf, source: io::Error },
     #[error("writing {path}")]
     Write { path: PathBuf, source: io::Error },
-    #[error("{path}: {source}")]
+    #[error("{path}")]
     Decode { path: PathBuf, source: serde_json::Error },
     #[error("{path}: {what}")]
     Invalid { path: PathBuf, what: String },
-    #[error("{path}: {source}")]
+    #[error("{path}")]
     FilePath { path: PathBuf, source: InvalidFilePath },
     #[error(
         "{path} contains neither a case.json nor a transcript.json; add one, or move the directory out of `cases/`"
@@ -102,35 +112,39 @@ pub enum CaseError {
 }
 
 /// Reads all cases in a directory, sorted by name. A missing directory has no cases.
-pub(crate) fn read_all(dir: &Path) -> Result<Vec<Case>, CaseError> {
-    if !dir.is_dir() {
-        return Ok(Vec::new());
-    }
-    let mut cases = Vec::new();
-    for path in list(dir)?.into_iter().filter(|path| path.is_dir()) {
+pub(crate) fn read_all(dir: &Path) -> Result<(Vec<Case>, Vec<UnreadableCase>), CaseError> {
+    let (mut cases, mut unreadable) = (Vec::new(), Vec::new());
+    let paths = if dir.is_dir() { list(dir)? } else { Vec::new() };
+    for path in paths.into_iter().filter(|path| path.is_dir()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let before = cases.len();
-        let document = path.join("case.json");
-        if document.is_file() {
-            let text = read_text(&document)?;
-            let kind = if RequestDocument::is_format_of(&text) {
-                CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
-            } else {
-                CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: read_files(&path)? }
-            };
-            cases.push(Case { name: name.clone(), path: document, kind });
-        }
-        let transcript = path.join("transcript.json");
-        if transcript.is_file() {
-            let name = if cases.len() == before { name } else { format!("{name} (transcript)") };
-            let kind = CaseKind::Transcript(Transcript::read(&transcript)?);
-            cases.push(Case { name, path: transcript, kind });
-        }
-        if cases.len() == before {
-            return Err(CaseError::Empty { path });
+        match read(&name, path) {
+            Ok(read) => cases.extend(read),
+            Err(error) => unreadable.push(UnreadableCase { name, error: ErrorChain(&error).to_string() }),
         }
     }
-    Ok(cases)
+    Ok((cases, unreadable))
+}
+
+/// Reads the `case.json` and the `transcript.json` of one directory.
+fn read(name: &str, path: PathBuf) -> Result<Vec<Case>, CaseError> {
+    let mut cases = Vec::new();
+    let document = path.join("case.json");
+    if document.is_file() {
+        let text = read_text(&document)?;
+        let kind = if RequestDocument::is_format_of(&text) {
+            CaseKind::Requests(Box::new(parse_requests(&document, &text)?))
+        } else {
+            CaseKind::Document { document: Box::new(parse_document(&document, &text)?), files: read_files(&path)? }
+        };
+        cases.push(Case { name: name.to_owned(), path: document, kind });
+    }
+    let transcript = path.join("transcript.json");
+    if transcript.is_file() {
+        let name = if cases.is_empty() { name.to_owned() } else { format!("{name} (transcript)") };
+        let kind = CaseKind::Transcript(Transcript::read(&transcript)?);
+        cases.push(Case { name, path: transcript, kind });
+    }
+    if cases.is_empty() { Err(CaseError::Empty { path }) } else { Ok(cases) }
 }
 
 // === impl Case ===

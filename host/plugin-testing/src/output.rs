@@ -145,6 +145,7 @@ mod tests {
             input_bytes: 77,
         };
         Report {
+            has_file_errors: false,
             plugin: "maps".to_owned(),
             haptic: "0.1.0",
             module: Some(module),

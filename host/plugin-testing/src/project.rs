@@ -7,7 +7,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 use crate::{
-    case::{self, Case, CaseError},
+    case::{self, Case, CaseError, UnreadableCase},
     manifest::{Language, MANIFEST, Manifest, ManifestError, ManifestLimits, ManifestRequest},
 };
 
@@ -26,12 +26,14 @@ pub struct Project {
     pub request: ManifestRequest,
     /// Sorted by name.
     pub cases: Vec<Case>,
+    /// Sorted by name. A test run reports each as a failure.
+    pub unreadable_cases: Vec<UnreadableCase>,
 }
 
 /// An error opening a project.
 #[derive(Debug, Error)]
 pub enum ProjectError {
-    #[error("{0} is not a directory; specify the directory that contains `{MANIFEST}` or `cases/`")]
+    #[error("{0} is not a directory; specify one that contains `{MANIFEST}` or `cases/`, or a .wasm file")]
     NotADirectory(PathBuf),
     #[error(
         "{0} contains no `{MANIFEST}`; create one with `haptic plugin new`, or specify the component with --module \
@@ -69,6 +71,7 @@ impl Project {
             purity: Purity::Wasi,
             request: ManifestRequest::without_project(),
             cases: Vec::new(),
+            unreadable_cases: Vec::new(),
         }
     }
 
@@ -86,6 +89,7 @@ impl Project {
                 language: Some(manifest.language),
                 config: if manifest.config.is_empty() { Value::Null } else { Value::Object(manifest.config) },
                 cases: Vec::new(),
+                unreadable_cases: Vec::new(),
             },
             (None, Some(module)) => {
                 let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
@@ -93,7 +97,7 @@ impl Project {
             }
             (None, None) => return Err(ProjectError::NoManifest(dir.to_owned())),
         };
-        project.cases = case::read_all(&dir.join("cases"))?;
+        (project.cases, project.unreadable_cases) = case::read_all(&dir.join("cases"))?;
         Ok(project)
     }
 }

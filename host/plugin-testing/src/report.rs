@@ -19,6 +19,9 @@ pub struct Report {
     pub results: Vec<CheckResult>,
     /// One row per case. Empty if the plugin fails to load.
     pub costs: Vec<CaseCost>,
+    /// Whether a case failed because its file could not be read or written.
+    #[serde(skip)]
+    pub has_file_errors: bool,
 }
 
 /// Metadata of the component.

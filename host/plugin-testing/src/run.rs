@@ -1,16 +1,17 @@
 //! Runs the cases and checks of a project.
 
-use std::{fs, io, path::PathBuf};
+use std::{fs, io, path::PathBuf, time::Duration};
 
 use haptic_plugin_host::HostError;
+use haptic_util::ErrorChain;
 use thiserror::Error;
 
 use crate::{
     CHECKS, Project,
-    case::{CaseError, Expectations},
+    case::{Expectations, UnreadableCase},
     checks::Context,
     probe::{self, Probe},
-    report::{CheckResult, Group, ModuleFacts, Report, Summary},
+    report::{CheckOutcome, CheckResult, Group, ModuleFacts, Report, Summary},
 };
 
 /// Options for [`run()`].
@@ -41,8 +42,6 @@ pub enum RunError {
     Module { path: PathBuf, source: io::Error },
     #[error("starting the plugin host")]
     Host(#[from] HostError),
-    #[error("writing an expectation")]
-    Case(#[from] CaseError),
     #[error("no case or check matches `{filter}`; cases: {cases}; checks: {checks}")]
     NothingToRun { filter: String, cases: String, checks: String },
 }
@@ -51,27 +50,41 @@ pub enum RunError {
 pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
     let chosen = |name: &str| options.filter.as_ref().is_none_or(|filter| name.contains(filter.as_str()));
     let cases: Vec<_> = project.cases.iter().filter(|case| chosen(&case.name)).collect();
+    let unreadable: Vec<_> = project.unreadable_cases.iter().filter(|case| chosen(&case.name)).collect();
     let mut checks: Vec<_> = CHECKS.iter().filter(|check| !options.bless && chosen(check.name)).collect();
     if let Some(filter) = &options.filter
         && cases.is_empty()
+        && unreadable.is_empty()
         && checks.is_empty()
     {
-        let cases = haptic_util::join(project.cases.iter().map(|case| case.name.as_str()), ", ");
+        let names = project.cases.iter().map(|case| &case.name);
+        let cases = haptic_util::join(names.chain(project.unreadable_cases.iter().map(|case| &case.name)), ", ");
         let checks = haptic_util::join(CHECKS.iter().map(|check| check.name), ", ");
         return Err(RunError::NothingToRun { filter: filter.clone(), cases, checks });
     }
     let bytes =
         fs::read(&project.module).map_err(|source| RunError::Module { path: project.module.clone(), source })?;
     let probe = Probe::new(project, bytes, options.cache_dir.clone())?;
+    let mut has_file_errors = !unreadable.is_empty();
     let mut results = Vec::new();
+    for UnreadableCase { name, error } in unreadable {
+        results.push(result(Group::Case, name, CheckOutcome::fail(error), Duration::ZERO));
+    }
     let mut costs = Vec::new();
     let expectations = if options.bless { Expectations::Write } else { Expectations::Compare };
     for case in cases {
         let (ran, elapsed) = probe::time(|| case.run(&probe, expectations));
-        let ran = ran?;
-        costs.extend(ran.cost);
-        let (status, says) = (ran.outcome.status, ran.outcome.says);
-        results.push(CheckResult { group: Group::Case, name: case.name.clone(), status, says, elapsed });
+        let outcome = match ran {
+            Ok(ran) => {
+                costs.extend(ran.cost);
+                ran.outcome
+            }
+            Err(error) => {
+                has_file_errors = true;
+                CheckOutcome::fail(ErrorChain(&error).to_string())
+            }
+        };
+        results.push(result(Group::Case, &case.name, outcome, elapsed));
     }
     if !checks.is_empty() {
         let ctx = Context::new(&probe, options.thoroughness, &costs);
@@ -82,8 +95,7 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
         }
         for check in checks {
             let (outcome, elapsed) = probe::time(|| check.run(&ctx));
-            let (status, says) = (outcome.status, outcome.says);
-            results.push(CheckResult { group: Group::Check, name: check.name.to_owned(), status, says, elapsed });
+            results.push(result(Group::Check, check.name, outcome, elapsed));
         }
     }
     Ok(Report {
@@ -93,5 +105,10 @@ pub fn run(project: &Project, options: &Options) -> Result<Report, RunError> {
         summary: Summary::of(&results),
         results,
         costs,
+        has_file_errors,
     })
+}
+
+fn result(group: Group, name: &str, CheckOutcome { status, says }: CheckOutcome, elapsed: Duration) -> CheckResult {
+    CheckResult { group, name: name.to_owned(), status, says, elapsed }
 }

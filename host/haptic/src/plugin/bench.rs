@@ -4,44 +4,38 @@ use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_plugin_testing::{BenchOptions as Settings, Project, bench};
+use haptic_plugin_testing::{BenchOptions as Settings, bench};
 
 use crate::{
-    output,
-    plugin::{Output, cache_dir, test::open},
+    exit,
+    output::{self, OutputOption},
+    plugin::{module, test::Target},
 };
 
 #[derive(Args, Debug)]
 pub(crate) struct BenchOptions {
-    /// Project directory or component file
-    #[arg(default_value = ".", value_name = "DIR|FILE")]
-    plugin: PathBuf,
-    /// Use this component instead of the one named in plugin.yaml
-    #[arg(long, value_name = "FILE")]
-    module: Option<PathBuf>,
+    #[command(flatten)]
+    target: Target,
     /// Measure validation of this file instead of inputs of several sizes generated from the cases
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
-    #[arg(long, value_enum, default_value_t)]
-    output: Output,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl BenchOptions ===
 
 impl BenchOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let project = if self.plugin.is_file() {
-            Project::of_module(&self.plugin)
-        } else {
-            open(&self.plugin, self.module.as_deref())?
-        };
-        let scratch = tempfile::tempdir().context("creating a temporary compilation cache")?;
-        let settings = Settings { input: self.input, scratch: scratch.path().to_owned(), cache_dir: cache_dir() };
-        let costs = bench(&project, &settings)?;
-        match self.output {
-            Output::Text => output::print(&costs.text()),
-            Output::Json => output::print(&format!("{}\n", serde_json::to_string_pretty(&costs)?)),
+        let (project, cache_dir) = self.target.open()?;
+        module::warn_if_stale(&project.module);
+        for case in &project.unreadable_cases {
+            output::print_error(&format!("error: {}; the case is skipped", case.error));
         }
-        Ok(ExitCode::SUCCESS)
+        let scratch = tempfile::tempdir().context("creating a temporary compilation cache")?;
+        let settings = Settings { input: self.input, scratch: scratch.path().to_owned(), cache_dir };
+        let costs = bench(&project, &settings)?;
+        self.output.print(&costs, || costs.text())?;
+        Ok(if project.unreadable_cases.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(exit::FAILED) })
     }
 }

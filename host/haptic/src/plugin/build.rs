@@ -12,15 +12,19 @@ use std::{
     process::ExitCode,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use haptic_api::PluginModule;
-use haptic_plugin_testing::manifest::{Language, MANIFEST, Manifest};
+use haptic_plugin_testing::manifest::{Language, MANIFEST};
 use haptic_util::AtomicFile;
+use serde::Serialize;
+use serde_json::json;
 
 use crate::{
-    exit, output,
-    plugin::{self, snippet::Snippet, tools_dir},
+    exit,
+    failure::{self, CheckFailed},
+    output::{self, OutputOption},
+    plugin::{module, project::Project, snippet::Snippet, tools_dir},
 };
 
 #[derive(Args, Debug)]
@@ -31,6 +35,8 @@ pub(crate) struct BuildOptions {
     /// Build a component that imports only haptic's own interfaces, like `pure: true` in plugin.yaml
     #[arg(long)]
     pure: bool,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 #[derive(Args, Debug)]
@@ -38,10 +44,13 @@ pub(crate) struct ToolchainOptions {
     /// Languages to install tools for
     #[arg(value_enum, default_values_t = [Toolchain::Python, Toolchain::JavaScript])]
     languages: Vec<Toolchain>,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 /// A language whose build tools haptic installs.
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
 enum Toolchain {
     Python,
     #[value(name = "javascript")]
@@ -60,6 +69,7 @@ enum BuildOutcome {
 impl BuildOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let Project { dir, manifest } = Project::open(&self.dir)?;
+        let dir = dir.canonicalize().with_context(|| format!("resolving {}", dir.display()))?;
         let pure = self.pure || manifest.pure;
         let grants = manifest.request.clone().unwrap_or_default().grants;
         if grants.clock || grants.random {
@@ -76,30 +86,21 @@ impl BuildOptions {
             Language::JavaScript => javascript::build(&dir, &tools()?, &grants)?,
         };
         let BuildOutcome::Built(bytes) = outcome else {
-            output::print_error(&format!("error: failed to build {}; see the errors above", manifest.name));
-            return Ok(ExitCode::from(exit::CHECK_FAILED));
+            bail!(CheckFailed::new(format!("failed to build {}; see the errors above", manifest.name)));
         };
+        let inspection = module::inspect("the built module", &bytes)?;
+        if inspection.contracts.is_empty() {
+            bail!(CheckFailed::new("the built component exports no haptic:plugin contract; export at least one"));
+        }
         let path = dir.join(manifest.module());
-        let host = plugin::host()?;
-        let inspection = match host.inspect(&bytes) {
-            Ok(inspection) if inspection.contracts.is_empty() => {
-                output::print_error(
-                    "error: the built component exports no haptic:plugin contract; export at least one",
-                );
-                return Ok(ExitCode::from(exit::CHECK_FAILED));
-            }
-            Ok(inspection) => inspection,
-            Err(reason) => {
-                output::print_error(&format!("error: the built module is not a plugin: {reason}"));
-                return Ok(ExitCode::from(exit::CHECK_FAILED));
-            }
-        };
         write(&path, &bytes)?;
         let path = path.canonicalize().with_context(|| format!("resolving {}", path.display()))?;
-        let file = haptic_api::FileModule { path: path.display().to_string() };
-        let module = PluginModule { file: Some(file), ..PluginModule::default() };
-        output::print_error(&format!("built {}", path.display()));
-        output::print(&Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None }.text()?);
+        let path = path.display().to_string();
+        output::print_error(&format!("built {path}"));
+        let result = json!({ "path": path });
+        let module = PluginModule { file: Some(haptic_api::FileModule { path }), ..PluginModule::default() };
+        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        snippet.print(self.output, "", result)?;
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -109,36 +110,29 @@ impl BuildOptions {
 impl ToolchainOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let tools = tools()?;
+        let (mut toolchains, mut code) = (Vec::new(), ExitCode::SUCCESS);
         for language in self.languages {
-            let install_dir = match language {
-                Toolchain::Python => python::install(&tools)?,
-                Toolchain::JavaScript => javascript::install(&tools)?,
+            let installed = match language {
+                Toolchain::Python => python::install(&tools),
+                Toolchain::JavaScript => javascript::install(&tools),
             };
-            output::print_error(&format!("ready: {}", install_dir.display()));
+            match installed {
+                Ok(dir) => {
+                    output::print_error(&format!("ready: {}", dir.display()));
+                    toolchains.push(json!({ "language": language, "directory": dir.display().to_string() }));
+                }
+                Err(error) => {
+                    let error = failure::without_repeats(&format!("{error:#}"));
+                    output::print_error(&format!("error: {error}"));
+                    toolchains.push(json!({ "language": language, "error": error }));
+                    code = ExitCode::from(exit::FAILED);
+                }
+            }
         }
-        Ok(ExitCode::SUCCESS)
-    }
-}
-
-/// A project without its cases, which `build` and `push` do not need.
-pub(crate) struct Project {
-    /// An absolute path.
-    pub(crate) dir: PathBuf,
-    pub(crate) manifest: Manifest,
-}
-
-// === impl Project ===
-
-impl Project {
-    pub(crate) fn open(dir: &Path) -> anyhow::Result<Self> {
-        let manifest = Manifest::read(dir)?.with_context(|| {
-            format!(
-                "{} contains no {MANIFEST}; specify a project directory, or create one with `haptic plugin new`",
-                dir.display()
-            )
-        })?;
-        let directory = dir.canonicalize().with_context(|| format!("resolving {}", dir.display()))?;
-        Ok(Self { dir: directory, manifest })
+        if self.output.is_json() {
+            output::print_json(&json!({ "toolchains": toolchains }))?;
+        }
+        Ok(code)
     }
 }
 

@@ -1,43 +1,33 @@
 //! `haptic plugin inspect`, which describes a component without running it.
 
-use std::{fmt::Write as _, fs, path::PathBuf, process::ExitCode};
+use std::{fmt::Write as _, path::PathBuf, process::ExitCode};
 
-use anyhow::Context as _;
 use clap::Args;
 use haptic_plugin_host::Inspection;
 
 use crate::{
-    exit, output,
-    plugin::{self, Output},
+    exit,
+    output::OutputOption,
+    plugin::{module, project::Project},
 };
 
 #[derive(Args, Debug)]
 pub(crate) struct InspectOptions {
-    /// Component file (.wasm)
-    file: PathBuf,
-    #[arg(long, value_enum, default_value_t)]
-    output: Output,
+    /// Project directory or component file
+    #[arg(default_value = ".", value_name = "DIR|FILE")]
+    plugin: PathBuf,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl InspectOptions ===
 
 impl InspectOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { file, output } = self;
-        let bytes = fs::read(&file).with_context(|| format!("reading {}", file.display()))?;
-        // Use the compilation cache, because a Python component takes seconds to compile.
-        let host = plugin::host()?;
-        let inspection = match host.inspect(&bytes) {
-            Ok(inspection) => inspection,
-            Err(reason) => {
-                output::print_error(&format!("error: {} is not a plugin: {reason}", file.display()));
-                return Ok(ExitCode::from(exit::CHECK_FAILED));
-            }
-        };
-        match output {
-            Output::Text => output::print(&text(&inspection)),
-            Output::Json => output::print(&format!("{}\n", serde_json::to_string_pretty(&inspection)?)),
-        }
+        let Self { plugin, output } = self;
+        let path = if plugin.is_dir() { Project::open(&plugin)?.module() } else { plugin };
+        let inspection = module::inspect(&path.display().to_string(), &module::read(&path)?)?;
+        output.print(&inspection, || text(&inspection))?;
         let loads = inspection.refused_imports.is_empty() && inspection.generation.is_some();
         Ok(if loads { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
     }

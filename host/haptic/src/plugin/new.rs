@@ -11,9 +11,10 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use haptic_plugin_testing::manifest::check_name;
+use serde_json::json;
 
 use crate::{
-    output,
+    output::OutputOption,
     plugin::new::template::{ProjectFile, Template},
 };
 
@@ -21,6 +22,7 @@ use crate::{
 pub(crate) struct NewOptions {
     /// Plugin name: lower-case letters, digits and `-`, starting with a letter
     name: String,
+    /// Source language
     #[arg(long, value_enum)]
     language: NewLanguage,
     /// Initial contract of the plugin; more can be added later
@@ -28,6 +30,8 @@ pub(crate) struct NewOptions {
     contract: NewContract,
     /// Target directory, which must be new or empty [default: ./NAME]
     dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -121,7 +125,7 @@ const RESERVED_RUST_NAMES: [&str; 61] = [
 
 impl NewOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { name, language, contract, dir } = self;
+        let Self { name, language, contract, dir, output } = self;
         check_name(&name).with_context(|| format!("invalid plugin name `{name}`"))?;
         ensure!(
             language != NewLanguage::Rust
@@ -132,17 +136,20 @@ impl NewOptions {
         let dir = dir.unwrap_or_else(|| PathBuf::from(&name));
         ensure_empty(&dir)?;
         let template = Template { name: &name, language, contract };
-        for ProjectFile { path, content } in template.parts() {
+        let parts = template.parts();
+        for ProjectFile { path, content } in &parts {
             let path = dir.join(path);
             let parent = path.parent().expect("the path is inside the project");
             fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
             fs::write(&path, content).with_context(|| format!("writing {}", path.display()))?;
         }
-        output::print(&format!(
-            "wrote the plugin `{name}` to {}\nnext:\n  cd {}\n  haptic plugin build\n  haptic plugin test\n",
-            dir.display(),
-            dir.display()
-        ));
+        let dir = dir.display().to_string();
+        let files: Vec<_> = parts.iter().map(|part| &part.path).collect();
+        output.print(&json!({ "name": name, "directory": dir, "files": files }), || {
+            format!(
+                "wrote the plugin `{name}` to {dir}\nnext:\n  cd {dir}\n  haptic plugin build\n  haptic plugin test\n"
+            )
+        })?;
         Ok(ExitCode::SUCCESS)
     }
 }

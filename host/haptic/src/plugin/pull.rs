@@ -7,11 +7,13 @@ use clap::Args;
 use haptic_api::{FileModule, OciModule, PluginModule};
 use haptic_plugin_testing::manifest::check_name;
 use haptic_util::AtomicFile;
+use serde_json::json;
 
 use crate::{
-    output,
+    failure::CheckFailed,
+    output::{self, OutputOption},
     plugin::{
-        self, fail_with, login,
+        login, module,
         snippet::{Snippet, default_manifest},
         source::{Module, Origin, Verification},
     },
@@ -27,13 +29,15 @@ pub(crate) struct PullOptions {
     out: Option<PathBuf>,
     #[command(flatten)]
     verification: Verification,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl PullOptions ===
 
 impl PullOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
-        let Self { plugin, out, verification } = self;
+        let Self { plugin, out, verification, output: format } = self;
         let Module { name, bytes, origin } = Module::open(&plugin, &verification).await?;
         let path = out.unwrap_or_else(|| format!("{name}.wasm").into());
         let (module, cosign_key) = match origin {
@@ -50,13 +54,10 @@ impl PullOptions {
                 bail!("{plugin} is already on this machine; specify an OCI reference or a built-in plugin")
             }
         };
-        let inspection = match plugin::host()?.inspect(&bytes) {
-            Ok(inspection) if inspection.contracts.is_empty() => {
-                return Ok(fail_with(&format!("{plugin} exports no haptic:plugin contract; check the reference")));
-            }
-            Ok(inspection) => inspection,
-            Err(reason) => return Ok(fail_with(&format!("{plugin} is not a plugin: {reason}"))),
-        };
+        let inspection = module::inspect(&plugin, &bytes)?;
+        if inspection.contracts.is_empty() {
+            bail!(CheckFailed::new(format!("{plugin} exports no haptic:plugin contract; check the reference")));
+        }
         AtomicFile::new(&path).mode(0o644).write(&bytes).with_context(|| format!("writing {}", path.display()))?;
         let digest = if verification.sha256.is_some() { "matches --sha256" } else { "not pinned (see --sha256)" };
         let signature = if cosign_key.is_some() { "verified" } else { "not checked (see --cosign-key)" };
@@ -64,7 +65,8 @@ impl PullOptions {
         // A repository name may contain `.` and `_`, which a plugin name may not.
         let name = Some(name.replace(['.', '_'], "-")).filter(|name| check_name(name).is_ok());
         let manifest = default_manifest(name.unwrap_or_else(|| "plugin".to_owned()));
-        output::print(&Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key }.text()?);
+        let result = json!({ "path": path.display().to_string(), "signatureVerified": cosign_key.is_some() });
+        Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key }.print(format, "", result)?;
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -1,7 +1,7 @@
 //! `haptic plugin push`, which uploads a component to an OCI registry.
 
 use std::{
-    env, fs,
+    env,
     io::{self, Read as _},
     path::{Path, PathBuf},
     process::ExitCode,
@@ -10,16 +10,16 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::Args;
 use haptic_api::{OciModule, PluginModule};
-use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Pushed, Transport, push};
-use haptic_plugin_host::Inspection;
+use haptic_plugin_fetch::{ComponentNames, Credentials, FetchError, ImageReference, Limits, Transport, push};
 use haptic_plugin_testing::manifest::{MANIFEST, Manifest, check_name};
+use serde_json::json;
 
 use crate::{
-    output,
+    failure::CheckFailed,
+    output::{self, OutputOption},
     plugin::{
-        self,
-        build::Project,
-        fail_with, login,
+        login, module,
+        project::Project,
         snippet::{Snippet, default_manifest},
     },
 };
@@ -41,6 +41,8 @@ pub(crate) struct PushOptions {
     /// Read the password from standard input
     #[arg(long, requires = "username")]
     password_stdin: bool,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl PushOptions ===
@@ -48,31 +50,31 @@ pub(crate) struct PushOptions {
 impl PushOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
         let (path, manifest) = component(&self.plugin)?;
-        let bytes = fs::read(&path).with_context(|| {
-            let next_step = if self.plugin.is_dir() { "; run `haptic plugin build` first" } else { "" };
-            format!("reading {}{next_step}", path.display())
-        })?;
-        let inspection = match plugin::host()?.inspect(&bytes) {
-            Ok(inspection) => inspection,
-            Err(reason) => return Ok(fail_with(&format!("{} is not a plugin: {reason}", path.display()))),
-        };
+        let bytes = module::read(&path)?;
+        let path = path.display().to_string();
+        let inspection = module::inspect(&path, &bytes)?;
         if inspection.contracts.is_empty() || !inspection.refused_imports.is_empty() {
-            let path = path.display();
-            return Ok(fail_with(&format!(
+            bail!(CheckFailed::new(format!(
                 "{path} would fail to load; run `haptic plugin inspect {path}` for details"
             )));
         }
         let credentials = self.credentials().await?;
         let names = ComponentNames { exports: inspection.exports.clone(), imports: inspection.imports.clone() };
         let transport = Transport::new(Limits::default())?;
-        output::print_error(&format!("pushing {} ({} bytes) to {}", path.display(), bytes.len(), self.image));
-        match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {
-            Ok(pushed) => {
-                output::print(&published(&self.image, &pushed, &manifest, &inspection)?);
-                Ok(ExitCode::SUCCESS)
-            }
+        output::print_error(&format!("pushing {path} ({} bytes) to {}", bytes.len(), self.image));
+        let image = match push(&transport, &self.image, bytes.into(), &names, credentials.as_ref()).await {
+            Ok(pushed) => pushed.image.to_string(),
             Err(FetchError { message, next_step, .. }) => bail!("pushing to {}: {message}; {next_step}", self.image),
-        }
+        };
+        let heading = format!(
+            "# pushed {image}\n# To sign it: cosign sign --key cosign.key {image}\n#   and set `cosignKey` below to the \
+             contents of cosign.pub\n"
+        );
+        let oci = OciModule { image: self.image.to_string(), pull_secret: None };
+        let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
+        let snippet = Snippet { manifest: &manifest, inspection: &inspection, module, cosign_key: None };
+        snippet.print(self.output, &heading, json!({ "image": image }))?;
+        Ok(ExitCode::SUCCESS)
     }
 
     async fn credentials(&self) -> anyhow::Result<Option<Credentials>> {
@@ -96,8 +98,8 @@ impl PushOptions {
 /// Returns the component's path and its manifest, which is synthesized for a bare component file.
 fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
     if plugin.is_dir() {
-        let Project { manifest, .. } = Project::open(plugin)?;
-        return Ok((plugin.join(manifest.module()), manifest));
+        let project = Project::open(plugin)?;
+        return Ok((project.module(), project.manifest));
     }
     let name = plugin.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     check_name(&name).with_context(|| {
@@ -107,20 +109,4 @@ fn component(plugin: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
         )
     })?;
     Ok((plugin.to_owned(), default_manifest(name)))
-}
-
-fn published(
-    image: &ImageReference,
-    pushed: &Pushed,
-    manifest: &Manifest,
-    inspection: &Inspection,
-) -> anyhow::Result<String> {
-    let oci = OciModule { image: image.to_string(), pull_secret: None };
-    let module = PluginModule { oci: Some(oci), ..PluginModule::default() };
-    let object = Snippet { manifest, inspection, module, cosign_key: None }.text()?;
-    Ok(format!(
-        "# pushed {}\n# To sign it: cosign sign --key cosign.key {}\n#   and set `cosignKey` below to the contents \
-         of cosign.pub\n{object}",
-        pushed.image, pushed.image
-    ))
 }

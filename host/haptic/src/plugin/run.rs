@@ -16,14 +16,17 @@ use haptic_plugin_testing::{
     manifest::{ManifestLimits, ManifestRequest},
     request::DecisionText,
 };
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::{
     exit,
+    failure::CheckFailed,
     logging::{self, LogFormat},
-    offline, output,
+    offline,
+    output::{self, OutputOption},
     plugin::{
-        self, Output, fail_with, login,
+        self, login, module,
         serve::{self, ValidatorContract},
         source::{Module, Origin, Verification},
     },
@@ -71,8 +74,8 @@ pub(crate) struct RunOptions {
     limits: Option<ManifestLimits>,
     #[command(flatten)]
     verification: Verification,
-    #[arg(long, value_enum, default_value_t)]
-    output: Output,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 /// The result of the calls.
@@ -85,6 +88,14 @@ struct CallOutcome {
     decision: Option<DecisionText>,
     /// One line per validated file, or the decision as text.
     summary: String,
+    skipped: Vec<SkippedFile>,
+}
+
+/// A file that could not be passed to the validator.
+#[derive(Serialize)]
+struct SkippedFile {
+    file: String,
+    error: String,
 }
 
 // === impl RunOptions ===
@@ -98,11 +109,10 @@ impl RunOptions {
             _ => ManifestRequest::without_project(),
         };
         let settings = self.settings(origin);
-        let plugin = match plugin::host()?.load(&name, &bytes, None, &settings) {
-            Ok(plugin) => plugin,
-            Err(error) => return Ok(fail_with(&error.to_string())),
-        };
-        let CallOutcome { findings, value, decision, summary } = if let Some(filter) = &self.call.filter {
+        let host = plugin::host()?;
+        module::announce_compilation(&host, &bytes);
+        let plugin = host.load(&name, &bytes, None, &settings).map_err(|error| CheckFailed::new(error.to_string()))?;
+        let CallOutcome { findings, value, decision, summary, skipped } = if let Some(filter) = &self.call.filter {
             self.call.run(&plugin, filter)?
         } else if let Some(url) = &self.http.request {
             let timeout = self.limits.and_then(|limits| limits.timeout).or(request.timeout);
@@ -112,22 +122,25 @@ impl RunOptions {
             let inputs = validator::Inputs { files: &self.files, data: &self.data, base: &self.base };
             inputs.validate(&plugin, self.contract, self.now.map_or_else(serve::wall_clock, Now))?
         };
-        let passed = findings.iter().all(|finding| finding.severity != Severity::Error);
-        match self.output {
-            Output::Text => {
-                offline::print_findings(&findings);
-                output::print(&value.map_or(summary, |value| format!("{value:#}\n")));
+        let passed = skipped.is_empty() && findings.iter().all(|finding| finding.severity != Severity::Error);
+        for file in &skipped {
+            output::print_error(&format!("error: {}", file.error));
+        }
+        if self.output.is_json() {
+            let mut report = json!({ "passed": passed, "findings": findings, "skipped": skipped });
+            if let Some(value) = value {
+                report["value"] = value;
             }
-            Output::Json => {
-                let mut report = json!({ "passed": passed, "findings": findings });
-                if let Some(value) = value {
-                    report["value"] = value;
-                }
-                if let Some(decision) = decision {
-                    report["decision"] = json!(decision);
-                }
-                output::print(&format!("{report:#}\n"));
+            if let Some(decision) = decision {
+                report["decision"] = json!(decision);
             }
+            output::print_json(&report)?;
+        } else {
+            offline::print_findings(&findings);
+            output::print(&value.map_or(summary, |value| format!("{value:#}\n")));
+        }
+        if !skipped.is_empty() {
+            return Ok(ExitCode::from(exit::FAILED));
         }
         Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
     }

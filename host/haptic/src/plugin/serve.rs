@@ -14,24 +14,25 @@ use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use haptic_model::ports::{Contract, FailurePolicy, Now};
 use haptic_plugin_host::{LoadedPlugin, PluginHost, PluginSettings, Purity};
-use haptic_plugin_testing::manifest::{Manifest, ManifestLimits};
+use haptic_plugin_testing::manifest::ManifestLimits;
 use haptic_protocol_v1::serve::{Clock, Service, Socket, Timeouts, serve};
 use serde_json::{Map, Value};
 
 use crate::{
-    logging::{self, LogFormat},
-    plugin, stop,
+    logging::{self, LogOptions},
+    plugin::{self, module, project::Project},
+    stop,
 };
 
 #[derive(Args, Debug)]
 pub(crate) struct ServeOptions {
-    /// Component file (.wasm); optional with --project
-    #[arg(required_unless_present = "project")]
-    module: Option<PathBuf>,
+    /// Project directory, or component file (.wasm)
+    #[arg(required_unless_present = "project", value_name = "DIR|FILE")]
+    plugin: Option<PathBuf>,
     /// Unix socket to listen on; a stale socket is replaced
     #[arg(long, value_name = "PATH")]
     socket: PathBuf,
-    /// Project directory whose plugin.yaml provides defaults for the module, config, limits and purity
+    /// Project directory whose plugin.yaml provides the config, limits and purity for a component file
     #[arg(long, value_name = "DIR")]
     project: Option<PathBuf>,
     /// Plugin config as JSON, or @FILE to read it from a file
@@ -58,8 +59,8 @@ pub(crate) struct ServeOptions {
     /// Timeout for receiving a request and for sending a response [default: 10s]
     #[arg(long, value_name = "DURATION")]
     transfer_timeout: Option<haptic_api::Duration>,
-    #[arg(long, value_enum, default_value_t)]
-    log_format: LogFormat,
+    #[command(flatten)]
+    log: LogOptions,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -72,7 +73,7 @@ pub(super) enum ValidatorContract {
 
 impl ServeOptions {
     pub(crate) async fn run(self) -> anyhow::Result<ExitCode> {
-        logging::start(self.log_format);
+        logging::start(self.log.format());
         let stop = stop::on_signal()?;
         let plugin = self.load()?;
         let contract = served(&plugin, self.contract)?;
@@ -96,19 +97,18 @@ impl ServeOptions {
     }
 
     fn load(&self) -> anyhow::Result<Arc<LoadedPlugin>> {
-        let manifest = match &self.project {
-            None => None,
-            Some(dir) => {
-                let manifest = Manifest::read(dir)?;
-                Some(manifest.with_context(|| format!("{} has no plugin.yaml", dir.display()))?)
+        let (dir, file) = match &self.plugin {
+            Some(dir) if dir.is_dir() => {
+                ensure!(self.project.is_none(), "{} is a project directory; remove --project", dir.display());
+                (Some(dir), None)
             }
+            file => (self.project.as_ref(), file.clone()),
         };
-        let module = match (&self.module, &self.project, &manifest) {
-            (Some(module), ..) => module.clone(),
-            (None, Some(dir), Some(manifest)) => dir.join(manifest.module()),
-            _ => bail!("specify a component or --project"),
-        };
-        let bytes = fs::read(&module).with_context(|| format!("reading the component {}", module.display()))?;
+        let project = dir.map(|dir| Project::open(dir)).transpose()?;
+        let path =
+            file.or_else(|| project.as_ref().map(Project::module)).context("specify a project or a component")?;
+        let bytes = module::read(&path)?;
+        let manifest = project.map(|project| project.manifest);
         let from_manifest = manifest.as_ref().map(|manifest| (manifest.config.clone(), manifest.limits));
         let (project_config, project_limits) = from_manifest.unwrap_or_default();
         let pure = self.pure || manifest.as_ref().is_some_and(|manifest| manifest.purity() == Purity::Pure);
@@ -118,8 +118,9 @@ impl ServeOptions {
             failure_policy: FailurePolicy::Fail,
             purity: if pure { Purity::Pure } else { Purity::Wasi },
         };
-        let name = manifest.map_or_else(|| stem(&module), |manifest| manifest.name);
+        let name = manifest.map_or_else(|| stem(&path), |manifest| manifest.name);
         let host = PluginHost::with_compiler(self.cache.clone(), plugin::compiler())?;
+        module::announce_compilation(&host, &bytes);
         Ok(host.load(&name, &bytes, None, &settings)?)
     }
 }

@@ -7,6 +7,9 @@ use haptic_api::{HAProxyPlugin, HAProxyPluginSpec, PluginLimits, PluginModule};
 use haptic_model::ports::Contract;
 use haptic_plugin_host::Inspection;
 use haptic_plugin_testing::manifest::{Language, Manifest, ManifestLimits, ManifestRequest};
+use serde_json::{Value, json};
+
+use crate::output::{self, OutputOption};
 
 /// A component and the source from which the controller loads it.
 pub(crate) struct Snippet<'a> {
@@ -32,9 +35,23 @@ pub(crate) fn default_manifest(name: String) -> Manifest {
 // === impl Snippet ===
 
 impl Snippet<'_> {
-    /// Formats the HAProxyPlugin as YAML, preceded by usage hints in comments.
-    pub(crate) fn text(self) -> anyhow::Result<String> {
-        let Self { manifest, inspection, module, cosign_key } = self;
+    /// Prints the HAProxyPlugin as YAML below `heading`, or as JSON together with the fields of `result`.
+    pub(crate) fn print(self, format: OutputOption, heading: &str, mut result: Value) -> anyhow::Result<()> {
+        let (hints, inspection) = (self.hints()?, self.inspection);
+        let object = self.object();
+        if format.is_json() {
+            result["module"] = json!(inspection);
+            result["manifest"] = json!(object);
+            return output::print_json(&result);
+        }
+        let object = haptic_api::yaml::write(&object).context("writing the manifest")?;
+        output::print(&format!("{heading}{hints}{}\n", object.trim_end()));
+        Ok(())
+    }
+
+    /// Returns YAML comments that show how a configuration uses the plugin.
+    fn hints(&self) -> anyhow::Result<String> {
+        let Self { manifest, inspection, .. } = self;
         let name = &manifest.name;
         let quoted = haptic_api::yaml::write(name).context("writing the name")?;
         let quoted = quoted.trim_end();
@@ -55,6 +72,11 @@ impl Snippet<'_> {
                 Contract::Request => writeln!(text, "#   and in a RoutePolicy: plugins: [{{name: {quoted}}}]"),
             };
         }
+        Ok(text)
+    }
+
+    fn object(self) -> HAProxyPlugin {
+        let Self { manifest, inspection, module, cosign_key } = self;
         let default = PluginLimits::default();
         let limits = PluginLimits {
             timeout: manifest.limits.timeout.unwrap_or(default.timeout),
@@ -73,9 +95,6 @@ impl Snippet<'_> {
             request,
             ..HAProxyPluginSpec::default()
         };
-        let object = haptic_api::yaml::write(&HAProxyPlugin::new(name, spec)).context("writing the manifest")?;
-        text.push_str(object.trim_end());
-        text.push('\n');
-        Ok(text)
+        HAProxyPlugin::new(&manifest.name, spec)
     }
 }

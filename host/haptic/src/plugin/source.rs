@@ -11,9 +11,12 @@ use clap::Args;
 use haptic_model::Digest;
 use haptic_plugin_fetch::{FetchError, Fetcher, ImageReference, Limits, PublicKey, Reason, Stage, Transport};
 use haptic_plugin_testing::manifest::{MANIFEST, Manifest};
-use thiserror::Error;
 
-use crate::{builtin, plugin::login};
+use crate::{
+    builtin,
+    failure::CheckFailed,
+    plugin::{login, module},
+};
 
 /// The checks that a module must pass before it is used.
 #[derive(Args, Debug)]
@@ -44,15 +47,10 @@ pub(super) enum Origin {
     },
 }
 
-/// A module that does not match the required digest or signature.
-#[derive(Debug, Error)]
-#[error("{0}")]
-pub(super) struct Unverified(String);
-
 // === impl Module ===
 
 impl Module {
-    /// Reads or fetches the module that `plugin` names. A failed verification is an [`Unverified`] error.
+    /// Reads or fetches the module that `plugin` names. A failed verification is a [`CheckFailed`] error.
     pub(super) async fn open(plugin: &str, verification: &Verification) -> anyhow::Result<Self> {
         let Some(module) = Self::local(plugin)? else {
             return Self::fetch(&plugin.parse()?, verification).await;
@@ -64,7 +62,9 @@ impl Module {
         let actual = Digest::of(&module.bytes);
         match verification.sha256 {
             Some(pin) if pin != actual => {
-                bail!(Unverified(format!("{plugin} has sha256 {actual}, not {pin}; check the module, or --sha256")))
+                bail!(CheckFailed::new(format!(
+                    "{plugin} has sha256 {actual}, not {pin}; check the module, or --sha256"
+                )))
             }
             _ => Ok(module),
         }
@@ -76,9 +76,7 @@ impl Module {
         let built_in = builtin::modules();
         // A directory that is not a project, such as the rendered `maps`, does not hide a built-in plugin.
         if let Some(manifest) = path.is_dir().then(|| Manifest::read(path)).transpose()?.flatten() {
-            let module = path.join(manifest.module());
-            let bytes = fs::read(&module)
-                .with_context(|| format!("reading {}; run `haptic plugin build` first", module.display()))?;
+            let bytes = module::read(&path.join(manifest.module()))?;
             let name = manifest.name.clone();
             return Ok(Some(Self { name, bytes: bytes.into(), origin: Origin::Project(Box::new(manifest)) }));
         }
@@ -91,7 +89,7 @@ impl Module {
         }
         ensure!(!path.is_dir(), "{plugin} contains no {MANIFEST}; specify a project directory or a .wasm file");
         if path.exists() || path.extension().is_some_and(|extension| extension == "wasm") {
-            let bytes = fs::read(path).with_context(|| format!("reading {plugin}"))?;
+            let bytes = module::read(path)?;
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
             return Ok(Some(Self { name, bytes: bytes.into(), origin: Origin::File }));
         }
@@ -135,7 +133,7 @@ fn fetch_error(image: &ImageReference, FetchError { reason, message, next_step }
     };
     let text = format!("pulling {image}: {message}; {next_step}").replace("cosignKey", "--cosign-key");
     match reason.stage() {
-        Stage::Verify => Unverified(text).into(),
+        Stage::Verify => CheckFailed::new(text).into(),
         Stage::Fetch => anyhow::Error::msg(text),
     }
 }

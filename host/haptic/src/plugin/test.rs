@@ -1,26 +1,22 @@
 //! `haptic plugin test`, which runs the conformance harness on a project.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::ExitCode,
-};
+use std::{fs, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_plugin_testing::{Options, Project, Report, Thoroughness, junit, run, text};
 
-use crate::{exit, output, plugin::cache_dir};
+use crate::{
+    exit, output,
+    plugin::{self, module},
+};
 
 #[derive(Args, Debug)]
 pub(crate) struct TestOptions {
-    /// Project directory, containing plugin.yaml (or only cases/, with --module)
-    #[arg(default_value = ".", value_name = "DIR")]
-    project: PathBuf,
-    /// Use this component instead of the one named in plugin.yaml
-    #[arg(long, value_name = "FILE")]
-    module: Option<PathBuf>,
-    #[arg(long, value_enum, default_value_t)]
+    #[command(flatten)]
+    target: Target,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: TestOutput,
     /// Write the report to this file in the --output format, and print the text report
     #[arg(long, value_name = "FILE")]
@@ -36,6 +32,17 @@ pub(crate) struct TestOptions {
     bless: bool,
 }
 
+/// The plugin to test or to measure.
+#[derive(Args, Debug)]
+pub(super) struct Target {
+    /// Project directory with a plugin.yaml (or only cases/, with --module), or a component file without cases
+    #[arg(default_value = ".", value_name = "DIR|FILE")]
+    plugin: PathBuf,
+    /// Use this component instead of the one named in plugin.yaml
+    #[arg(long, value_name = "FILE")]
+    module: Option<PathBuf>,
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum TestOutput {
     #[default]
@@ -48,21 +55,26 @@ enum TestOutput {
 
 impl TestOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let project = open(&self.project, self.module.as_deref())?;
+        let (project, cache_dir) = self.target.open()?;
         let options = Options {
             filter: self.filter,
             thoroughness: if self.quick { Thoroughness::Quick } else { Thoroughness::Full },
             bless: self.bless,
-            cache_dir: cache_dir(),
+            cache_dir,
         };
         let report = run(&project, &options)?;
         let output = self.output.write(&report)?;
         match &self.report {
             Some(file) => {
-                fs::write(file, output).with_context(|| format!("writing {}", file.display()))?;
                 output::print(&text(&report));
+                fs::write(file, output).with_context(|| format!("writing {}", file.display()))?;
             }
             None => output::print(&output),
+        }
+        // After the report, which is longer than a screen.
+        module::warn_if_stale(&project.module);
+        if report.has_file_errors {
+            return Ok(ExitCode::from(exit::FAILED));
         }
         Ok(if report.passed() { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
     }
@@ -80,10 +92,24 @@ impl TestOutput {
     }
 }
 
-/// Opens the project in `dir`, optionally overriding its component.
-pub(super) fn open(dir: &Path, module: Option<&Path>) -> anyhow::Result<Project> {
-    Ok(match module {
-        Some(module) => Project::open_with_module(dir, module)?,
-        None => Project::open(dir)?,
-    })
+// === impl Target ===
+
+impl Target {
+    /// Opens the project, and returns it with the directory of the compilation cache.
+    pub(super) fn open(&self) -> anyhow::Result<(Project, Option<PathBuf>)> {
+        let project = match &self.module {
+            module if self.plugin.is_file() => {
+                if module.is_some() {
+                    output::print_error("warning: --module is ignored, because it applies only to a directory");
+                }
+                Project::of_module(&self.plugin)
+            }
+            Some(module) => Project::open_with_module(&self.plugin, module)?,
+            None => Project::open(&self.plugin)?,
+        };
+        let bytes = module::read_without_warning(&project.module)?;
+        let (host, cache_dir) = plugin::host_and_cache()?;
+        module::announce_compilation(&host, &bytes);
+        Ok((project, cache_dir))
+    }
 }

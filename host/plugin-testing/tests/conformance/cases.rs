@@ -2,11 +2,12 @@
 
 use haptic_plugin_testing::{Options, Project, RunError, Status, run, text};
 
-use crate::built::{TestProject, guest, only, plugin, quick, result_of, root};
+use crate::built::{TestProject, only, plugin, quick, result_of, root};
 
 fn open_error(project_dir: &TestProject) -> String {
-    let error = Project::open_with_module(project_dir.path.path(), &guest("fallible")).unwrap_err();
-    error.to_string().replace(&format!("{}/", project_dir.path.path().display()), "")
+    let project = project_dir.project();
+    let [case] = &project.unreadable_cases[..] else { panic!("{:?}", project.unreadable_cases) };
+    case.error.replace(&format!("{}/", project_dir.path.path().display()), "")
 }
 
 #[test]

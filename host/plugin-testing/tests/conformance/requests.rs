@@ -131,7 +131,7 @@ fn case_fails_with_the_next_step() {
         (request("url", json!("/cart")), "request 1: `/cart` is not a URL"),
         (json!({ "http": [{ "url": URL }] }), "either `response` or `error`"),
     ] {
-        let error = HandlerProject::new(changes).open().unwrap_err().to_string();
+        let error = HandlerProject::new(changes).open().unwrap().unreadable_cases.remove(0).error;
         assert!(error.contains("case.json") && error.contains(expected), "{error}");
     }
 }

@@ -1,6 +1,8 @@
 //! Tests `haptic plugin test`, `bench` and `run` as a plugin author runs them.
 
+mod batches;
 mod run;
+mod staleness;
 
 use std::{
     fs,
@@ -118,6 +120,25 @@ fn setup_errors_exit_with_2_and_give_the_next_step() -> Result<()> {
 }
 
 #[test]
+fn new_pull_and_inspect_print_json() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let json = |arguments: &[&str]| -> Result<Value> {
+        let ran = plugin(&directory, &[arguments, &["--output", "json"]].concat())?;
+        serde_json::from_str(&ran.out).with_context(|| format!("{arguments:?}: {ran:?}"))
+    };
+    let created = json(&["new", "pages", "--language", "go"])?;
+    let files = created["files"].as_array().context("the result has no files")?;
+    ensure!(created["directory"] == "pages" && files.contains(&"plugin.yaml".into()), "{created}");
+    let unbuilt = json(&["inspect", "pages"])?;
+    ensure!(unbuilt["error"].as_str().is_some_and(|error| error.contains("`haptic plugin build pages`")), "{unbuilt}");
+    fs::create_dir(directory.path().join("pages/dist"))?;
+    let pulled = json(&["pull", "error-file", "--out", "pages/dist/pages.wasm"])?;
+    ensure!(pulled["manifest"]["kind"] == "HAProxyPlugin" && pulled["signatureVerified"] == false, "{pulled}");
+    ensure!(json(&["inspect", "pages"])? == pulled["module"], "{pulled}");
+    Ok(())
+}
+
+#[test]
 fn bench_prints_a_table_or_json() -> Result<()> {
     let project = project()?;
     let benched = plugin(&project, &["bench"])?;
@@ -132,5 +153,18 @@ fn bench_prints_a_table_or_json() -> Result<()> {
     let costs: Value = serde_json::from_str(&benched.out)?;
     let last = costs["rows"].as_array().and_then(|rows| rows.last()).context("the report has no rows")?;
     ensure!(last["ended"] == "valid" && last["medianMicros"].as_f64() > Some(0.0), "{costs}");
+    Ok(())
+}
+
+#[test]
+fn a_large_module_is_announced_only_before_it_is_compiled() -> Result<()> {
+    let project = project()?;
+    let module = project.path().join("dist/error-file.wasm");
+    ensure!(!plugin(&project, &["inspect"])?.err.contains("compiling"), "a small module needs no hint");
+    // A custom section of 4 MiB with an empty name adds no code.
+    fs::write(&module, [fs::read(&module)?, vec![0, 0x80, 0x80, 0x80, 2], vec![0; 4 << 20]].concat())?;
+    let (first, second) = (plugin(&project, &["inspect"])?, plugin(&project, &["inspect"])?);
+    ensure!(first.code == 0 && first.err.contains("compiling a module of 4 MB"), "{first:?}");
+    ensure!(second.code == 0 && second.err.is_empty(), "{second:?}");
     Ok(())
 }

@@ -6,9 +6,12 @@ use anyhow::{Context as _, bail};
 use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 use wit_parser::Resolve;
 
-use crate::plugin::build::{
-    BuildOutcome,
-    tool::{self, ToolError},
+use crate::{
+    output,
+    plugin::build::{
+        BuildOutcome,
+        tool::{self, ToolError},
+    },
 };
 
 /// Implements WASI preview 1 inside the component. The standard adapter cannot be used, because Go's runtime does not
@@ -42,15 +45,24 @@ pub(super) fn build(project: &Path) -> anyhow::Result<BuildOutcome> {
     }
     let scratch = tempfile::tempdir().context("creating a build directory")?;
     let module = scratch.path().join("built.wasm");
-    let mut go = Command::new("go");
-    // Keep local paths and the state of the repository out of the component.
-    go.args(["build", "-buildmode=c-shared", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -buildid=", "-o"]);
-    go.arg(&module).current_dir(project).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
-    if !tool::run(&mut go, NO_GO)?.status.success() {
+    let is_stale = go("list", project).args(["-f", "{{.Stale}}", "runtime"]).output();
+    if is_stale.is_ok_and(|listed| listed.stdout.starts_with(b"true")) {
+        output::print_error("the first build compiles Go's standard library; this usually takes up to 15 seconds");
+    }
+    if !tool::run(go("build", project).args(["-ldflags=-s -w -buildid=", "-o"]).arg(&module), NO_GO)?.status.success() {
         return Ok(BuildOutcome::CompileFailed);
     }
     let module = fs::read(module).context("reading the output of go build")?;
     encode(module, &project.join("wit")).map(BuildOutcome::Built)
+}
+
+/// Returns a command with the settings that select the entries in Go's build cache.
+fn go(subcommand: &str, project: &Path) -> Command {
+    let mut go = Command::new("go");
+    // Keep local paths and the state of the repository out of the component.
+    go.args([subcommand, "-buildmode=c-shared", "-trimpath", "-buildvcs=false"]);
+    go.current_dir(project).env("GOOS", "wasip1").env("GOARCH", "wasm").env("CGO_ENABLED", "0");
+    go
 }
 
 fn encode(mut module: Vec<u8>, wit: &Path) -> anyhow::Result<Vec<u8>> {

@@ -10,21 +10,32 @@ use anyhow::{Context as _, bail};
 use serde_json::Value;
 use wit_component::ComponentEncoder;
 
-use crate::plugin::build::{
-    BuildOutcome,
-    tool::{self, ToolError},
+use crate::{
+    output,
+    plugin::build::{
+        BuildOutcome,
+        tool::{self, ToolError},
+    },
 };
 
 const NO_RUST: &str = "install Rust with rustup, or add its bin directory to PATH, and try again";
 
 /// Builds the project's component. With `pure`, targets `wasm32-unknown-unknown` to avoid WASI imports.
 pub(super) fn build(project: &Path, pure: bool) -> anyhow::Result<BuildOutcome> {
+    // Cargo would otherwise build a project in a parent directory.
+    if !project.join("Cargo.toml").is_file() {
+        bail!("{} has no Cargo.toml; run `haptic plugin new` to see the expected layout", project.display());
+    }
     let target = if pure { "wasm32-unknown-unknown" } else { "wasm32-wasip2" };
     let mut probe = Command::new("rustc");
     probe.args(["--print", "target-libdir", "--target", target]).current_dir(project);
     let libraries = tool::run(&mut probe, NO_RUST)?;
     if !Path::new(String::from_utf8_lossy(&libraries.stdout).trim()).is_dir() {
         bail!("the Rust target `{target}` is not installed; run `rustup target add {target}` in {}", project.display());
+    }
+    let target_dir = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    if !project.join(target_dir).join(target).is_dir() {
+        output::print_error("the first build compiles the SDK and its dependencies; this usually takes up to a minute");
     }
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--release", "--lib", "--target", target, "--message-format", "json-render-diagnostics"]);

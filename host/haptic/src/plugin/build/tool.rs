@@ -75,7 +75,10 @@ pub(super) fn install_once(
                     .with_context(|| format!("removing the incomplete installation {}", install_dir.display()))?;
             }
             fs::create_dir_all(install_dir).with_context(|| format!("creating {}", install_dir.display()))?;
-            output::print_error(&format!("installing to {} (first use only)", install_dir.display()));
+            output::print_error(&format!(
+                "installing to {} (first use only); this usually takes up to 15 seconds, plus the download",
+                install_dir.display()
+            ));
             install(install_dir)?;
             File::create(&complete).with_context(|| format!("writing {}", complete.display()))?;
         }

@@ -16,9 +16,12 @@ use haptic_model::{
 use haptic_plugin_host::LoadedPlugin;
 use haptic_protocol_v1::Subject;
 
-use crate::plugin::{
-    run::{CallOutcome, failure_finding},
-    serve::ValidatorContract,
+use crate::{
+    failure,
+    plugin::{
+        run::{CallOutcome, SkippedFile, failure_finding},
+        serve::ValidatorContract,
+    },
 };
 
 /// The file name that selects standard input.
@@ -41,7 +44,7 @@ struct Input {
 // === impl Inputs ===
 
 impl Inputs<'_> {
-    /// Validates each file in its own call, together with the data files.
+    /// Validates each file in its own call, together with the data files. A file that cannot be read is skipped.
     pub(super) fn validate(
         &self,
         plugin: &LoadedPlugin,
@@ -52,38 +55,57 @@ impl Inputs<'_> {
         ensure!(from_stdin.count() <= 1, "standard input can be read only once; specify `-` once");
         let data = self.data.iter().map(|path| Input::read(path, &self.rendered_path(path)?));
         let data = data.collect::<anyhow::Result<Vec<_>>>()?;
+        // A conflict among the data files would otherwise be reported once for each validated file.
+        by_path(&data)?;
         let mut outcome = CallOutcome::default();
         for path in self.files {
             let contract = contract(plugin, requested, path)?;
-            let is_config = contract == Contract::RenderedOutput;
-            let input = Input::read(path, &if is_config { CONFIG_PATH.to_owned() } else { self.rendered_path(path)? })?;
-            let inputs = by_path(&input, &data)?;
-            let files = inputs.values().map(|input| input.file.clone());
-            let subject = if is_config {
-                Subject::RenderedOutput { files: files.map(|file| (file.path.clone(), file)).collect() }
-            } else {
-                let data_files = files.filter(|file| file.path != input.file.path).collect();
-                Subject::AuxiliaryFile { file: input.file.clone(), data_files }
-            };
-            let report = plugin.probe(&subject.validator_request(now), plugin.limits()).report;
-            let verdict = match (&report.failure, report.errors.len(), report.warnings.len()) {
-                (Some(_), ..) => "not validated".to_owned(),
-                (None, 0, 0) => "valid".to_owned(),
-                (None, 0, warnings) => format!("valid, {}", count(warnings, "warning")),
-                (None, errors, warnings) => format!("{}, {}", count(errors, "error"), count(warnings, "warning")),
-            };
-            let _ = writeln!(outcome.summary, "{}: {verdict}", input.typed);
-            let locate = |finding: Finding, diagnostic: &Diagnostic| {
-                let file = inputs.get(diagnostic.path.as_str()).map_or(&diagnostic.path, |input| &input.typed);
-                finding.at(file.as_str(), diagnostic.line, diagnostic.column)
-            };
-            let code = FindingCode::RefusedByValidator;
-            let findings = &mut outcome.findings;
-            findings.extend(report.warnings.iter().map(|found| locate(Finding::warning(code, &found.message), found)));
-            findings.extend(report.errors.iter().map(|found| locate(Finding::error(code, &found.message), found)));
-            findings.extend(report.failure.map(|failure| failure_finding(&failure).at(input.typed.as_str(), 0, 0)));
+            if let Err(error) = self.validate_file(plugin, contract, path, &data, now, &mut outcome) {
+                let file = path.display().to_string();
+                let _ = writeln!(outcome.summary, "{file}: not validated");
+                outcome.skipped.push(SkippedFile { file, error: failure::without_repeats(&format!("{error:#}")) });
+            }
         }
         Ok(outcome)
+    }
+
+    fn validate_file(
+        &self,
+        plugin: &LoadedPlugin,
+        contract: Contract,
+        path: &Path,
+        data: &[Input],
+        now: Now,
+        outcome: &mut CallOutcome,
+    ) -> anyhow::Result<()> {
+        let is_config = contract == Contract::RenderedOutput;
+        let input = Input::read(path, &if is_config { CONFIG_PATH.to_owned() } else { self.rendered_path(path)? })?;
+        let inputs = by_path(data.iter().chain([&input]))?;
+        let files = inputs.values().map(|input| input.file.clone());
+        let subject = if is_config {
+            Subject::RenderedOutput { files: files.map(|file| (file.path.clone(), file)).collect() }
+        } else {
+            let data_files = files.filter(|file| file.path != input.file.path).collect();
+            Subject::AuxiliaryFile { file: input.file.clone(), data_files }
+        };
+        let report = plugin.probe(&subject.validator_request(now), plugin.limits()).report;
+        let verdict = match (&report.failure, report.errors.len(), report.warnings.len()) {
+            (Some(_), ..) => "not validated".to_owned(),
+            (None, 0, 0) => "valid".to_owned(),
+            (None, 0, warnings) => format!("valid, {}", count(warnings, "warning")),
+            (None, errors, warnings) => format!("{}, {}", count(errors, "error"), count(warnings, "warning")),
+        };
+        let _ = writeln!(outcome.summary, "{}: {verdict}", input.typed);
+        let locate = |finding: Finding, diagnostic: &Diagnostic| {
+            let file = inputs.get(diagnostic.path.as_str()).map_or(&diagnostic.path, |input| &input.typed);
+            finding.at(file.as_str(), diagnostic.line, diagnostic.column)
+        };
+        let code = FindingCode::RefusedByValidator;
+        let findings = &mut outcome.findings;
+        findings.extend(report.warnings.iter().map(|found| locate(Finding::warning(code, &found.message), found)));
+        findings.extend(report.errors.iter().map(|found| locate(Finding::error(code, &found.message), found)));
+        findings.extend(report.failure.map(|failure| failure_finding(&failure).at(input.typed.as_str(), 0, 0)));
+        Ok(())
     }
 
     /// Returns the path that the plugin receives: relative to the base directory, or else the file's name.
@@ -120,9 +142,9 @@ impl Input {
 }
 
 /// Indexes the files of one call by the path that the plugin receives.
-fn by_path<'a>(input: &'a Input, data: &'a [Input]) -> anyhow::Result<BTreeMap<&'a str, &'a Input>> {
+fn by_path<'a>(files: impl IntoIterator<Item = &'a Input>) -> anyhow::Result<BTreeMap<&'a str, &'a Input>> {
     let mut inputs = BTreeMap::new();
-    for input in data.iter().chain([input]) {
+    for input in files {
         if let Some(other) = inputs.insert(input.file.path.as_str(), input).filter(|other| other.typed != input.typed) {
             bail!(
                 "{} and {} would both be passed as `{}`; set --base to a directory that contains both",

@@ -1,8 +1,9 @@
 //! Startup and shutdown: the server owns its socket exclusively and loses no response.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, os::unix::net::UnixListener};
+use std::{fs, os::unix::fs::PermissionsExt as _, os::unix::net::UnixListener, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
+use haptic_e2e::binary;
 use haptic_protocol_v1::{ClientError, frame};
 use rustix::process::Signal;
 use serde_json::json;
@@ -72,7 +73,7 @@ async fn startup_errors_give_the_next_step() -> Result<()> {
         (plugin("policy")?, &["--config", "[]"], "not a JSON object"),
         (plugin("policy")?, &["--limits", "memroy=1Mi"], "unknown field `memroy`"),
         (text, &[], "the module is not a valid component"),
-        (directory.path().join("absent.wasm"), &[], "reading the component"),
+        (directory.path().join("absent.wasm"), &[], "absent.wasm: No such file"),
     ] {
         let output = run_to_failure(&module, &socket, arguments)?;
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -95,16 +96,19 @@ async fn project_manifest_provides_defaults_for_the_command_line() -> Result<()>
     let response = served.validate(&config_request).await?;
     ensure!(general_errors(&response) == ["plugin `own-name` reported an error: the moon is in the wrong house"]);
     // The command line takes precedence.
-    let served = Server::start(directory.path(), &[&contract[..], &["--config", "{}"]].concat()).await?;
+    let project = directory.path().to_string_lossy();
+    let flags = ["--config", "{}", "--project", &project];
+    let served = Server::start(&directory.path().join("dist/own-name.wasm"), &[&contract[..], &flags].concat()).await?;
     ensure!(served.validate(&config_request).await?.errors.is_empty());
     let socket = directory.path().join("v1.sock");
     fs::write(directory.path().join("plugin.yaml"), "name: own-name\nlanguage: rust\nconfg: {}\n")?;
-    let output = run_to_failure(directory.path(), &socket, &contract)?;
+    let mut command = Command::new(binary());
+    let output = command.args(["plugin", "serve", "--project", &project, "--socket"]).arg(&socket).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.code() == Some(2) && stderr.contains("unknown field `confg`"), "{stderr}");
     fs::remove_file(directory.path().join("plugin.yaml"))?;
     let stderr = String::from_utf8_lossy(&run_to_failure(directory.path(), &socket, &contract)?.stderr).into_owned();
-    ensure!(stderr.contains("has no plugin.yaml"), "{stderr}");
+    ensure!(stderr.contains("contains no plugin.yaml"), "{stderr}");
     Ok(())
 }
 

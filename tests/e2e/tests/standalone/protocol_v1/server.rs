@@ -61,13 +61,9 @@ pub(crate) fn run_to_failure(module: &Path, socket: &Path, arguments: &[&str]) -
     command(module, socket, arguments).output().context("run haptic plugin serve")
 }
 
-/// Builds the command. If `module` is a directory, it is passed as a project.
 fn command(module: &Path, socket: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(["plugin", "serve"]);
-    if module.is_dir() {
-        command.arg("--project");
-    }
     command.arg(module).arg("--socket").arg(socket).arg("--cache").arg(cache());
     command.args(["--log-format", "json"]).args(arguments).env("HAPTIC_LOG", "info,haptic_protocol_v1=debug");
     command.stdin(Stdio::null());
