@@ -17,6 +17,7 @@ use haptic_e2e::{
     CommandOutput, Guide, Network, PASSWORD, RegistryAccess, RegistryStorage, USER, binary, builds, docker_config,
     stop_processes_of,
 };
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
@@ -85,15 +86,19 @@ fn sha256(path: &Path) -> Result<String> {
     Ok(hex::encode(Sha256::digest(fs::read(path).with_context(|| format!("read {}", path.display()))?)))
 }
 
-/// Runs all commands of a guide, with a real registry and a real HAProxy.
+/// Runs all commands of a guide and of the page that it continues on, with a real registry and a real HAProxy.
 async fn run_guide(guide: &str) -> Result<()> {
     let author = Author::new()?;
     let network = Network::claim()?;
     let directory = RegistryStorage::new((network.address(1), PORT).into(), RegistryAccess::Open)?;
     let _registry = directory.start().await?;
     let image = directory.image("acme/line-length:1.0.0");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/plugins").join(guide);
-    let guide = Guide::read(&path)?;
+    let pages = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/plugins");
+    let read = |page: &str| fs::read_to_string(pages.join(page)).with_context(|| format!("read {page}"));
+    let workflow = read("workflow.md")?.replace("127.0.0.1", &network.address(2).to_string());
+    let page = read(guide)?;
+    let (before, after) = page.split_once("](workflow.md)").context("the guide does not link to workflow.md")?;
+    let guide = Guide::parse(Path::new(&format!("{guide} with workflow.md")), &format!("{before}\n{workflow}{after}"))?;
     let binaries = binary().parent().context("the haptic binary has no parent directory")?.to_owned();
     let search =
         env::join_paths([binaries].into_iter().chain(env::split_paths(&env::var_os("PATH").context("PATH")?)))?;
@@ -104,7 +109,9 @@ async fn run_guide(guide: &str) -> Result<()> {
     });
     // `run --once` leaves HAProxy running by design.
     stop_processes_of(author.directory.path());
-    result
+    result?;
+    ensure!(author.at("state").is_dir(), "the guide did not load the plugin");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -179,7 +186,9 @@ fn rust_builds_are_reproducible_and_wasi_is_opt_in() -> Result<()> {
     one.run_ok(&["build", "same-bytes"])?;
     let inspected = one.run_ok(&["inspect", module])?;
     ensure!(inspected.out.contains("pure        no: it imports WASI"), "{}", inspected.out);
-    one.run_ok(&["build", "--pure", "same-bytes"])?;
+    let built: Value = serde_json::from_str(&one.run_ok(&["build", "--pure", "same-bytes", "--output", "json"])?.out)?;
+    ensure!(built["manifest"]["spec"]["sha256"] == sha256(&one.at(module))?, "{built}");
+    ensure!(built["path"].as_str().is_some_and(|path| path.ends_with(module)), "{built}");
     ensure!(sha256(&one.at(module))? == sha256(&other.at(module))?, "--pure must be equivalent to `pure: true`");
     Ok(())
 }
@@ -250,6 +259,12 @@ fn reports_a_missing_tool_with_the_next_step() -> Result<()> {
         let built = author.run(&["build", language])?;
         ensure!(built.code == 2 && built.err == expected, "{language}: {}: {}", built.code, built.err);
         ensure!(!author.at(language).join("dist").exists(), "{language}: dist must not be created");
+    }
+    let installed = author.run(&["toolchain", "--output", "json"])?;
+    let report: Value = serde_json::from_str(&installed.out)?;
+    for (index, program) in ["`python3` is not in PATH", "`node` is not in PATH"].into_iter().enumerate() {
+        let is_reported = report["toolchains"][index]["error"].as_str().is_some_and(|error| error.contains(program));
+        ensure!(installed.code == 2 && is_reported && installed.err.matches(program).count() == 1, "{installed:?}");
     }
     let no_project = author.run(&["build"])?;
     ensure!(no_project.code == 2 && no_project.err.contains("contains no plugin.yaml"), "{}", no_project.err);
@@ -333,6 +348,9 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
     ensure!(pushed.out.contains(&format!("  sha256: {digest}\n")), "{}", pushed.out);
     ensure!(pushed.out.contains(&format!("    image: {image}\n")), "{}", pushed.out);
     ensure!(pushed.out.contains("# To sign it: cosign sign --key cosign.key"), "{}", pushed.out);
+    let pushed: Value = serde_json::from_str(&author.run_ok(&["push", &module, &image, "--output", "json"])?.out)?;
+    ensure!(pushed["image"].as_str().is_some_and(|image| image.contains("/error-file@sha256:")), "{pushed}");
+    ensure!(pushed["manifest"]["spec"]["module"]["oci"]["image"] == image, "{pushed}");
 
     fs::write(author.at("text.wasm"), "not a component")?;
     let text = author.run(&["push", "text.wasm", &image])?;
@@ -342,6 +360,6 @@ async fn push_authenticates_and_reports_errors() -> Result<()> {
     let unbuilt = author
         .run_ok(&["new", "unbuilt", "--language", "python"])
         .and_then(|_| author.run(&["push", "unbuilt", &image]))?;
-    ensure!(unbuilt.code == 2 && unbuilt.err.contains("run `haptic plugin build` first"), "{}", unbuilt.err);
+    ensure!(unbuilt.code == 2 && unbuilt.err.contains("run `haptic plugin build unbuilt` first"), "{}", unbuilt.err);
     Ok(())
 }

@@ -41,7 +41,7 @@ fn messages() -> Result<Vec<Message>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guide_transcript_matches_the_server() -> Result<()> {
     let messages = messages()?;
-    ensure!(messages.len() == 4, "{} messages", messages.len());
+    ensure!(messages.len() == 2, "{} messages", messages.len());
     for Message { value, frame } in &messages {
         let (header, body) = frame.split_at(HEADER_BYTES);
         ensure!(header == u32::try_from(body.len())?.to_be_bytes());

@@ -13,9 +13,7 @@ use crate::product::{
 
 const INTRODUCTION: &str = "\
 A configuration can [replace or include](../templates.md#hooks) these snippets of the bundled libraries, and add its own to the hooks.
-`haptic library show LIBRARY --snippet NAME` prints one. [Routes](routes.md) and [Ingress](../ingress.md#overriding-a-part) describe
-those that are meant for reuse. A release may retire any other, and then uses the
-[frozen libraries](../templates.md#frozen-libraries) for a configuration that needs it.
+`haptic library show LIBRARY --snippet NAME` prints one. [Not all of them are stable](../templates.md#stable-snippets).
 ";
 
 #[test]
