@@ -188,10 +188,22 @@ test-libraries: check-prerequisites haproxies libraries ## Run the libraries' Lu
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
 
 .PHONY: test-long
-test-long: ## Like test, but on every HAProxy version and at full length; then test-cluster and test-upgrade
+test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe and upgrade tests
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
+	$(MAKE) test-soak
 	$(MAKE) test-cluster
+	$(MAKE) test-recipes
 	$(MAKE) test-upgrade
+
+# Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
+.PHONY: test-soak
+test-soak: test-prerequisites haproxies cluster-tools build-debug ## Change routes under load for 30 minutes (needs root)
+	HAPTIC_BIN=$(DEBUG) HAPTIC_SOAK_SECONDS=$(or $(HAPTIC_SOAK_SECONDS),1800) tests/tools/run-tests.py --filter soak:: e2e/cluster
+
+.PHONY: test-recipes
+test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
+	tests/tools/install-grpcurl.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
+	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs e2e/charts
 
 .PHONY: test-cluster
 test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)

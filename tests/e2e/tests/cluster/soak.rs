@@ -1,6 +1,6 @@
 //! Steady changes of every kind under load, with a leader failover and the replacement of an HAProxy pod.
 //!
-//! The test takes 20 seconds, or 30 minutes in a long run. `HAPTIC_SOAK_SECONDS` sets another length.
+//! The test takes 20 seconds, or 30 minutes in `make test-soak`. `HAPTIC_SOAK_SECONDS` sets another length.
 
 use std::{cell::Cell, collections::BTreeMap, env, time::Duration};
 
@@ -11,7 +11,7 @@ use haptic_e2e::{
         DEPLOYMENT, ENDPOINT_SLICE, INGRESS, POD, SECRET, SERVICE, TestEnv, Tunnel,
         stack::{HAPROXY, HAPTIC, HTTP, LEASE_NAME, Stack, route},
     },
-    get, is_long_run,
+    get,
     tls::{self, Sni},
     usage, within,
 };
@@ -51,7 +51,6 @@ struct Backend {
 async fn steady_changes_and_restarts_lose_no_request_and_leak_no_memory() -> Result<()> {
     let length = match env::var("HAPTIC_SOAK_SECONDS") {
         Ok(seconds) => Duration::from_secs(seconds.parse().context("HAPTIC_SOAK_SECONDS must be a number")?),
-        Err(_) if is_long_run() => Duration::from_mins(30),
         Err(_) => Duration::from_secs(20),
     };
     let stack = Stack::apply("soak", &with_annotations).await?;
