@@ -160,6 +160,10 @@ def stage(repository: Repository, tools: Path, book: Path) -> list[str]:
         (book / "src" / name).write_bytes(content)
     for name in ["book.toml", "site.css", "diagrams.js"]:
         shutil.copy(HERE / "site" / name, book)
+    # The search covers only the manual. Test data would rank above the pages that it tests.
+    with (book / "book.toml").open("a") as settings:
+        settings.write("\n[output.html.search.chapter]\n")
+        settings.writelines(f'"{path}" = {{ enable = false }}\n' for path in [SOURCE, INDEX, *unlisted])
     return [f"{page}: the index lacks this page: add a row to {INDEX}" for page in unlisted if page.startswith("docs/")]
 
 
@@ -198,7 +202,7 @@ def source_page(repository: Repository, path: str, files: list[str]) -> str:
 
 def run_mdbook(tools: Path, book: Path) -> list[str]:
     """Returns mdBook's warnings, such as for `<name>` outside of code, which a browser would not show."""
-    command = [tools / "bin/mdbook", "build", book]
+    command = [str(tools / "bin/mdbook"), "build", str(book)]
     environment = os.environ | {"MDBOOK_LOG": "warn", "NO_COLOR": "1"}
     result = subprocess.run(command, env=environment, stderr=subprocess.PIPE, text=True, check=False)
     if result.returncode != 0:
