@@ -12,6 +12,8 @@ use axum::{
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::ports;
+
 /// One backend to serve.
 #[derive(Clone, Debug)]
 pub(crate) struct EchoBackend {
@@ -24,7 +26,8 @@ pub(crate) async fn serve(backends: Vec<EchoBackend>, stop: CancellationToken) -
     for backend in backends {
         let listener = haptic_util::listen(backend.address)
             .await
-            .with_context(|| format!("listening on {} for `{}`", backend.address, backend.name))?;
+            .with_context(|| format!("listening on {} for `{}`", backend.address, backend.name));
+        let listener = ports::name_holder(listener, backend.address, "the address")?;
         let router = Router::new().fallback(respond).with_state(backend.name.clone());
         let stop = stop.clone();
         tracing::info!(address = %backend.address, name = %backend.name, "echo backend listening");
@@ -37,16 +40,19 @@ pub(crate) async fn serve(backends: Vec<EchoBackend>, stop: CancellationToken) -
     Ok(())
 }
 
-/// Responds with 200 and the backend's name. `?delay_ms=N` delays the response by up to ten seconds.
+/// Responds with 200 and the backend's name. `?delay_ms=N` delays the response by up to ten seconds, and `?header=NAME`
+/// adds a line for each request header of that name.
 async fn respond(State(name): State<String>, request: Request) -> Response {
-    let delay = request
-        .uri()
-        .query()
-        .and_then(|query| query.split('&').find_map(|pair| pair.strip_prefix("delay_ms=")?.parse::<u64>().ok()));
-    if let Some(delay) = delay {
+    let query = request.uri().query().unwrap_or_default();
+    if let Some(delay) = query.split('&').find_map(|pair| pair.strip_prefix("delay_ms=")?.parse::<u64>().ok()) {
         tokio::time::sleep(Duration::from_millis(delay.min(10_000))).await;
     }
-    let body = format!("{name} {} {}\n", request.method(), request.uri().path());
+    let mut body = format!("{name} {} {}\n", request.method(), request.uri().path());
+    if let Some(header) = query.split('&').find_map(|pair| pair.strip_prefix("header=")) {
+        for value in request.headers().get_all(header) {
+            body.push_str(&format!("{header}: {}\n", String::from_utf8_lossy(value.as_bytes())));
+        }
+    }
     let served_by = HeaderValue::from_str(&name).unwrap_or(HeaderValue::from_static("invalid"));
     let content_type = HeaderValue::from_static("text/plain");
     ([(HeaderName::from_static("x-served-by"), served_by), (header::CONTENT_TYPE, content_type)], body).into_response()
