@@ -144,7 +144,7 @@ def compile_plugins() -> None:
     with tempfile.TemporaryDirectory() as cache:
         (Path(cache) / "haptic").mkdir()
         (Path(cache) / "haptic/plugin-cache").symlink_to(shared.resolve())
-        for name in ("routes", "gateway-api"):
+        for name in ("routes", "gateway-api", "explain"):
             command = [binary, "plugin", "inspect", f"{plugins}/{name}.wasm"]
             subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stdout=subprocess.DEVNULL, check=True)
     if os.geteuid() == 0:
