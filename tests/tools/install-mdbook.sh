@@ -17,7 +17,7 @@ is_installed() { [ "$("$ROOT/bin/mdbook" --version 2>/dev/null)" = "mdbook v$VER
 
 compile() {
   "$(dirname "$0")/prerequisites.sh" build
-  say "compiling version $VERSION; this usually takes 2 to 3 minutes on two cores"
+  say "compiling version $VERSION; this usually takes about 2 minutes on two cores"
   env -u CARGO_TARGET_DIR CARGO_PROFILE_RELEASE_OPT_LEVEL=1 "${CARGO:-cargo}" install --quiet --locked --force --root "$ROOT" \
     --no-default-features --features search --version "$VERSION" mdbook
 }
