@@ -4,6 +4,7 @@ pub(crate) mod help;
 pub(crate) mod libraries;
 pub(crate) mod listeners;
 pub(crate) mod schema;
+pub(crate) mod sources;
 pub(crate) mod templates;
 pub(crate) mod workspace;
 

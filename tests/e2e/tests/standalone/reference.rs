@@ -4,6 +4,7 @@ mod annotations;
 mod basic_annotations;
 mod cli;
 mod crds;
+mod findings;
 mod functions;
 mod metrics;
 mod settings;

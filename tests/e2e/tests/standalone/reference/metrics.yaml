@@ -23,7 +23,7 @@
     - name: haptic_render_output_bytes
     - name: haptic_renders_in_flight
     - name: haptic_findings
-      note: The [code](../troubleshooting.md#finding-codes) is also the reason of the Event.
+      note: The label is one of the [general codes](findings.md#general-codes).
     - name: haptic_rejected_watched_inputs
 - text: |
     ### Deployments and HAProxy pods
