@@ -1,7 +1,8 @@
 //! Embeds the first-party plugins, so that `builtin` modules need no extra files and no digest. They are taken from
 //! `HAPTIC_PLUGINS_DIR` if it is set, and built from `plugins/` otherwise.
 //!
-//! Also embeds the SDK, its templates and the WIT contract, so that `haptic plugin new` needs only the binary.
+//! Also embeds the SDK, its templates and the WIT contract, so that `haptic plugin new` needs only the binary, and the
+//! manual for `haptic docs`.
 
 use std::{
     env,
@@ -21,6 +22,10 @@ const AUTHORING: [&str; 6] = [
     "wit/haptic-plugin-1.1.0",
 ];
 
+/// The pages of the manual outside of `docs/`, besides the README of each plugin.
+const OTHER_PAGES: [&str; 5] =
+    ["README.md", "SECURITY.md", "charts/haptic/README.md", "plugins/README.md", "wit/README.md"];
+
 fn main() {
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let repository =
@@ -33,6 +38,7 @@ fn main() {
         return;
     }
     embed_authoring(&repository, &out);
+    embed_manual(&repository, &out);
     configure_allocator();
 }
 
@@ -58,6 +64,27 @@ fn embed_authoring(repository: &Path, out: &Path) {
     }
     table.push_str("];\n");
     write(&out.join("authoring.rs"), &table);
+}
+
+/// The pages are in this crate because no other depends on it, so an edit of a page recompiles nothing else.
+fn embed_manual(repository: &Path, out: &Path) {
+    println!("cargo::rerun-if-changed={}", repository.join("docs").display());
+    let mut files = Vec::new();
+    collect(&repository.join("docs"), "docs", &mut files);
+    let plugins = plugin_names(&repository.join("plugins")).unwrap_or_default();
+    let readmes = plugins.iter().map(|name| format!("plugins/{name}/README.md"));
+    let others = readmes.filter(|name| repository.join(name).exists()).chain(OTHER_PAGES.map(str::to_owned));
+    files.extend(others.map(|name| (name.clone(), repository.join(name))));
+    // An editor's lock file can be a broken link with the name of a page.
+    files.retain(|(name, path)| path.extension().is_some_and(|extension| extension == "md") && !name.contains("/."));
+    files.sort();
+    let mut table = String::from("static PAGES: &[(&str, &str)] = &[\n");
+    for (name, path) in files {
+        writeln!(table, "    ({name:?}, include_str!({:?})),", path.display().to_string())
+            .expect("writing to a String cannot fail");
+    }
+    table.push_str("];\n");
+    write(&out.join("manual.rs"), &table);
 }
 
 /// Collects all files under `path`. Follows symlinks, because the templates of all languages link to the same cases.

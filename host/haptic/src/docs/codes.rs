@@ -1,0 +1,89 @@
+//! Looks up finding codes and the reasons of conditions in the manual's tables.
+
+use std::{collections::BTreeSet, sync::LazyLock};
+
+use haptic_model::Finding;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::{
+    manual::{Page, Section},
+    markdown::{self, Row},
+};
+
+/// What the manual has about one code. A word can be both a finding code and a reason.
+#[derive(Serialize)]
+pub(super) struct Explanation {
+    code: &'static str,
+    entries: Vec<CodeEntry>,
+}
+
+#[derive(Serialize)]
+struct CodeEntry {
+    /// The section that has the table.
+    topic: String,
+    /// The other cells of the row, by the titles of their columns in lower case.
+    #[serde(flatten)]
+    cells: Map<String, Value>,
+    #[serde(skip)]
+    text: String,
+}
+
+const FINDINGS: &str = "docs/reference/findings.md";
+/// The pages whose tables have codes or reasons in their first column.
+const PAGES: [&str; 3] = [FINDINGS, "docs/reference/conditions.md", "docs/plugins/sources.md"];
+
+/// Returns the most specific code of a finding that `haptic docs` explains. A user's template can give any reason.
+pub(crate) fn code_of(finding: &Finding) -> &str {
+    static CODES: LazyLock<BTreeSet<&str>> = LazyLock::new(|| codes_in(&[FINDINGS]));
+    if CODES.contains(finding.reason()) { finding.reason() } else { finding.code.label() }
+}
+
+pub(super) fn all() -> BTreeSet<&'static str> {
+    codes_in(&PAGES)
+}
+
+fn codes_in(paths: &[&str]) -> BTreeSet<&'static str> {
+    let pages = paths.iter().filter_map(|path| Page::at(path));
+    pages.flat_map(|page| markdown::rows(page.text)).flat_map(|row| codes_of(&row)).collect()
+}
+
+/// Returns the CamelCase words in backticks in the first cell of a row.
+fn codes_of(row: &Row<'static>) -> Vec<&'static str> {
+    let cell: &'static str = row.first().map_or("", |(_, cell)| *cell);
+    let is_code = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().all(char::is_alphanumeric);
+    cell.split('`').skip(1).step_by(2).filter(is_code).collect()
+}
+
+// === impl Explanation ===
+
+impl Explanation {
+    pub(super) fn find(name: &str) -> Option<Self> {
+        let code = all().into_iter().find(|code| code.eq_ignore_ascii_case(name))?;
+        let mut entries = Vec::new();
+        for section in PAGES.into_iter().filter_map(Page::at).flat_map(Page::sections) {
+            let rows = markdown::rows(section.own_text).into_iter().filter(|row| codes_of(row).contains(&code));
+            entries.extend(rows.map(|row| CodeEntry::new(code, &section, &row)));
+        }
+        Some(Self { code, entries })
+    }
+
+    pub(super) fn text(&self) -> String {
+        self.entries.iter().map(|entry| entry.text.as_str()).collect::<Vec<_>>().join("\n")
+    }
+}
+
+// === impl CodeEntry ===
+
+impl CodeEntry {
+    fn new(code: &str, section: &Section, row: &Row<'_>) -> Self {
+        let topic = section.topic();
+        let mut text = format!("{code} (haptic docs {topic})\n");
+        let mut cells = Map::new();
+        for &(column, cell) in row.iter().skip(1).filter(|(_, cell)| !cell.is_empty()) {
+            text += &format!("  {column}: {}\n", section.page.for_terminal(cell));
+            cells.insert(column.to_lowercase(), cell.into());
+        }
+        Self { topic, cells, text }
+    }
+}
