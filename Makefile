@@ -48,8 +48,8 @@ SIDE_WORKSPACES := $(patsubst %/Cargo.toml,%,$(wildcard plugins/Cargo.toml sdk/C
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{printf "  make %-17s %s\n", $$1, $$2}'
 
-.PHONY: check-prerequisites test-prerequisites images-prerequisites
-check-prerequisites test-prerequisites images-prerequisites:
+.PHONY: check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites
+check-prerequisites test-prerequisites images-prerequisites test-images-prerequisites:
 	@tests/tools/prerequisites.sh $(@:-prerequisites=)
 
 .PHONY: toolchain
@@ -218,7 +218,7 @@ test-upgrade: test-prerequisites haproxies cluster-tools helm-tools previous-rel
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter previous_release:: e2e/charts
 
 .PHONY: test-images
-test-images: test-prerequisites image-haproxies haproxies registry-tools cluster-tools helm-tools build-debug ## Push the images and charts to a local registry and install from it (needs root)
+test-images: test-prerequisites test-images-prerequisites image-haproxies haproxies registry-tools cluster-tools helm-tools build-debug ## Push the images and charts to a local registry and install from it (needs root)
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter published:: e2e/charts
 
 HAPROXY_VERSION ?= 3.4

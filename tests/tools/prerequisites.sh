@@ -2,13 +2,13 @@
 # Checks the system packages that a make target needs. As root on Debian or Ubuntu it installs the missing ones. It then
 # lists everything that is still missing and fails, so that no build starts in vain.
 #
-# usage: prerequisites.sh build|check|test|images|bench|site      check includes build, and test includes check
+# usage: prerequisites.sh build|check|test|images|test-images|bench|site      check includes build, and test includes check
 set -euo pipefail
 
 level=${1:-}
 case $level in
-  build | check | test | images | bench | site) ;;
-  *) echo "usage: prerequisites.sh build|check|test|images|bench|site" >&2; exit 2 ;;
+  build | check | test | images | test-images | bench | site) ;;
+  *) echo "usage: prerequisites.sh build|check|test|images|test-images|bench|site" >&2; exit 2 ;;
 esac
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -21,6 +21,10 @@ find_missing_packages() {
     need buildah buildah
     need patchelf patchelf
     need update-ca-certificates ca-certificates
+    return 0
+  fi
+  if [ "$level" = test-images ]; then
+    need skopeo skopeo
     return 0
   fi
   if [ "$level" = site ]; then
