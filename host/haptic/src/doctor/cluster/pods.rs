@@ -39,8 +39,12 @@ fn check_pod(pod: &Value, namespace: &str, report: &mut Report) {
         let cause = causes.find(|cause| cause["reason"].is_string()).unwrap_or(&Value::Null);
         let message =
             format!("{namespace}/{name} is not ready: {} {}", text(&cause["reason"]), text(&cause["message"]));
-        let next_step =
-            format!("run `kubectl -n {namespace} describe pod {name}` and `kubectl -n {namespace} logs {name}`");
+        let next_step = match text(&cause["reason"]) {
+            "ErrImagePull" | "ImagePullBackOff" => {
+                "push the image, and check the chart's values imageRegistry and imagePullSecrets".to_owned()
+            }
+            _ => format!("run `kubectl -n {namespace} describe pod {name}` and `kubectl -n {namespace} logs {name}`"),
+        };
         return report.fail("pods", message, next_step);
     }
     for container in containers.iter().filter(|container| container["restartCount"].as_u64() > Some(0)) {
