@@ -16,7 +16,8 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::{
-    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, CheckTotals, ErrorBody, Serving,
+    APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, BackendTraffic, CheckTotals, ErrorBody,
+    Serving,
     client::pool::{Age, Pool, PooledConnection, Transport},
     tls::ClientIdentity,
 };
@@ -172,6 +173,20 @@ impl AgentClient {
     /// Fails if the agent is unreachable or its response is unexpected.
     pub async fn check_totals(&self) -> Result<Vec<CheckTotals>, ClientError> {
         self.read("/v1/checks", self.timeouts.read).await
+    }
+
+    /// Reads the figures of these backends with `POST /v1/backends`. Returns `None` if the agent is too old for it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the agent is unreachable or cannot query its worker.
+    pub async fn backend_traffic(&self, names: &[String]) -> Result<Option<Vec<BackendTraffic>>, ClientError> {
+        let (path, body) = ("/v1/backends", serde_json::Value::from(names).to_string());
+        match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
+            (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (status, response) => Err(unexpected("POST", path, status, &response)),
+        }
     }
 
     async fn read<T: DeserializeOwned>(&self, path: &str, limit: Duration) -> Result<T, ClientError> {

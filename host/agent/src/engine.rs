@@ -223,6 +223,10 @@ impl AgentTask {
         Ok(task)
     }
 
+    pub(crate) fn inspector(&self) -> Inspector {
+        self.inspector.clone()
+    }
+
     pub(crate) fn modules(&self) -> Arc<ModuleStore> {
         self.request_host.modules.clone()
     }

@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
-use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_MODULE_BYTES};
+use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_MODULE_BYTES, MAX_TRAFFIC_BACKENDS};
 use haptic_model::{Digest, PlanId};
 use haptic_util::ErrorChain;
 use serde::Deserialize;
@@ -46,6 +46,7 @@ impl Agent {
             .route("/v1/plan", put(put_plan).layer(DefaultBodyLimit::max(MAX_PLAN_BYTES)))
             .route("/v1/modules/{digest}", put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)))
             .route("/v1/checks", get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }))
+            .route("/v1/backends", post(backends))
             .route("/healthz", get(healthz))
             .route("/readyz", get(readyz))
             .with_state(self.clone())
@@ -121,6 +122,22 @@ async fn put_module(
     match agent.put_module(digest, module).await {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error @ AgentError::ModuleDigest(_)) => failure(StatusCode::BAD_REQUEST, error.to_string()),
+        Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
+    }
+}
+
+/// Bypasses the engine's queue, so that it neither waits for an apply nor delays one.
+async fn backends(State(agent): State<Agent>, CompleteBody(body): CompleteBody) -> Response {
+    let names = serde_json::from_slice::<Vec<String>>(&body).ok().filter(|names| names.len() <= MAX_TRAFFIC_BACKENDS);
+    let Some(names) = names else {
+        let error = format!("the body must be a JSON list of at most {MAX_TRAFFIC_BACKENDS} backend names");
+        return failure(StatusCode::BAD_REQUEST, error);
+    };
+    let Some(worker) = agent.serving.borrow().worker else {
+        return failure(StatusCode::SERVICE_UNAVAILABLE, "HAProxy is not running".to_owned());
+    };
+    match agent.traffic.read(worker.pid, names).await {
+        Ok(figures) => Json(figures).into_response(),
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
     }
 }

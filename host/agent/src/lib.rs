@@ -2,7 +2,7 @@
 //! that the controller requests.
 //!
 //! [`Agent`] serves the API, and [`AgentTask`] processes the requests one at a time.
-//! Both `haptic agent` and `haptic run --standalone` use this crate. Rendering, diffing, Kubernetes access and Wasm
+//! Both `haptic agent` and `haptic run PATH` use this crate. Rendering, diffing, Kubernetes access and Wasm
 //! belong to the controller, which communicates with the agent only through the messages in `haptic-agent-api`.
 //!
 //! ```text
@@ -27,12 +27,14 @@ mod sensitive;
 mod serve;
 mod sizing;
 mod step;
+mod traffic;
 mod tree;
 mod watchdog;
 
 use std::{
     collections::BTreeSet,
     io,
+    net::SocketAddr,
     num::NonZeroUsize,
     path::{Path, PathBuf},
     sync::Arc,
@@ -46,7 +48,7 @@ use haptic_otlp::SpanQueue;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::{metrics::DropReason, request_host::ModuleStore, watchdog::WorkerHealth};
+use crate::{metrics::DropReason, request_host::ModuleStore, traffic::TrafficReader, watchdog::WorkerHealth};
 
 pub use console::{Console, LineQueue};
 pub use engine::AgentTask;
@@ -68,6 +70,9 @@ pub const MAX_PLAN_BYTES: usize = 256 << 20;
 
 /// Default maximum number of old workers.
 pub const MAX_OLD_WORKERS: NonZeroUsize = NonZeroUsize::new(32).expect("not zero");
+
+/// Returns those of the addresses on which a process other than the agent's HAProxy listens, each with an error message.
+pub type PortCheck = Arc<dyn Fn(&[SocketAddr]) -> Vec<(SocketAddr, String)> + Send + Sync>;
 
 /// The agent's settings. Missing directories are created.
 #[derive(Clone)]
@@ -97,6 +102,8 @@ pub struct AgentConfig {
     pub max_old_workers: NonZeroUsize,
     /// The TCP ports on which this process listens. HAProxy gets them, with its own, in `HAPTIC_OWN_PORTS`.
     pub own_ports: BTreeSet<u16>,
+    /// Without this check, HAProxy shares a port with another process of the same user that also sets `SO_REUSEPORT`.
+    pub port_check: Option<PortCheck>,
     /// Whether the agent verifies passwords for HAProxy. Disable it if HAProxy is to keep serving after the agent exits.
     pub verify_passwords: bool,
     /// The command that runs the request host. Without it, every check fails.
@@ -119,6 +126,7 @@ pub struct Agent {
     serving: watch::Receiver<Serving>,
     health: Arc<WorkerHealth>,
     modules: Arc<ModuleStore>,
+    traffic: Arc<TrafficReader>,
     metrics: AgentMetrics,
 }
 
@@ -197,6 +205,7 @@ impl AgentConfig {
             limits: Limits::default(),
             max_old_workers: MAX_OLD_WORKERS,
             own_ports: BTreeSet::new(),
+            port_check: None,
             verify_passwords: true,
             request_host: None,
             console: None,
@@ -236,7 +245,8 @@ impl Agent {
         }
         let health = Arc::new(WorkerHealth::default());
         let task = AgentTask::open(config, inbox, serving_tx, health.clone()).await?;
-        Ok((Self { requests, serving, health, modules: task.modules(), metrics }, task))
+        let traffic = Arc::new(TrafficReader::new(task.inspector()));
+        Ok((Self { requests, serving, health, modules: task.modules(), traffic, metrics }, task))
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {

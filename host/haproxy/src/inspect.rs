@@ -3,6 +3,7 @@
 //! Every query includes `show info` to identify the responding worker. Responses are searched rather than split into
 //! one frame per command, because they quote certificate fields that a tenant controls.
 
+mod counters;
 mod files;
 mod servers;
 
@@ -20,9 +21,10 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
+pub use counters::BackendCounters;
 pub use servers::{Backend, Server};
 
-use crate::inspect::files::MapMatch;
+use crate::{inspect::files::MapMatch, runtime::check_token};
 
 /// Maximum size of a response.
 const RESPONSE_BYTES: u64 = 1 << 30;
@@ -142,6 +144,16 @@ impl Inspector {
         let statistics = self.query(worker, "show stat -1 2 -1").await?;
         let state = self.query(worker, "show servers state").await?;
         servers::parse(&statistics, &state).ok_or_else(|| InspectError::Malformed("show servers state".to_owned()))
+    }
+
+    /// Returns the counters of one backend, or `None` if `worker` lacks it. HAProxy walks its list of proxies for this,
+    /// so each backend has its own query, between which the thread serves requests.
+    pub async fn backend_counters(&self, worker: u32, name: &str) -> Result<Option<BackendCounters>, InspectError> {
+        // HAProxy reads an unknown name as a number, and -1 selects every backend.
+        if check_token(name).is_err() || name.starts_with('-') {
+            return Ok(None);
+        }
+        Ok(counters::parse(&self.query(worker, &format!("show stat {name} 2 -1")).await?, name))
     }
 
     async fn has_certificates(&self, worker: u32, leaves: &[(&FilePath, String)]) -> Result<bool, InspectError> {

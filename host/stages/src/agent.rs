@@ -6,6 +6,7 @@ use std::{future::Future, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, CheckTotals, Conflict, Serving};
+pub use haptic_agent_api::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
 use haptic_model::{Digest, Plan};
 use thiserror::Error;
 
@@ -31,6 +32,9 @@ pub trait Agent: Send + Sync {
 
     /// Returns the decisions of the pod's checks.
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>>;
+
+    /// Returns the figures of those backends that the worker has, or `None` if the agent is too old to report them.
+    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>>;
 }
 
 /// A factory that creates the client for an agent endpoint.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use haptic_agent_api::{AgentClient, AgentState, ApplyError, ApplyManifest, CheckTotals, Serving, tls::ClientIdentity};
+use haptic_agent_api::{
+    AgentClient, AgentState, ApplyError, ApplyManifest, BackendTraffic, CheckTotals, Serving, tls::ClientIdentity,
+};
 use haptic_model::{Digest, Plan, PlanId};
 use parking_lot::Mutex;
 use thiserror::Error;
@@ -141,6 +143,13 @@ impl Agent for WireAgent {
         const OPERATION: &str = "reading the decisions of checks";
         Box::pin(async move {
             self.clients(OPERATION)?.calls.check_totals().await.map_err(|error| self.error(OPERATION, error))
+        })
+    }
+
+    fn backend_traffic(&self, names: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
+        const OPERATION: &str = "reading the traffic of backends";
+        Box::pin(async move {
+            self.clients(OPERATION)?.calls.backend_traffic(&names).await.map_err(|error| self.error(OPERATION, error))
         })
     }
 }

@@ -8,9 +8,9 @@ use std::{
 
 use bytes::Bytes;
 use haptic_agent_api::{
-    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, CheckTotals, Conflict, ConflictReason,
-    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FailedCheck, HaproxyState, Inventory, Serving, Timing, Token,
-    WorkerIdentity,
+    API_VERSION, AgentState, ApplyManifest, ApplyMode, ApplyResult, BackendTraffic, CheckTotals, Conflict,
+    ConflictReason, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FailedCheck, HaproxyState, Inventory, Serving, Timing,
+    Token, WorkerIdentity,
 };
 use haptic_model::{Digest, MinorVersion, Mode, Plan, PlanId};
 use parking_lot::Mutex;
@@ -276,6 +276,10 @@ impl Agent for FakeAgent {
 
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>> {
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn backend_traffic(&self, _: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
+        Box::pin(async { Ok(None) })
     }
 }
 
