@@ -8,11 +8,13 @@
 //! Sessions are never resumed, because resumption would skip certificate verification.
 
 mod credentials;
+mod leaf;
 mod peer;
 mod reloader;
 mod server_pair;
 
 pub use credentials::{ClientIdentity, Credentials, CredentialsError, CredentialsPart, NotAfter};
+pub use leaf::LeafSummary;
 pub use peer::PeerName;
 pub use reloader::{CertificateReloader, Expiry, Reload, TlsFilesError};
 pub use server_pair::ServerPair;

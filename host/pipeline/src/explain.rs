@@ -1,12 +1,13 @@
-//! Explains a render: which object and template line produced a configuration line, and where a request for a host and
-//! path is routed.
+//! Explains a render: which object and template line produced a configuration line, where a request for a host and
+//! path is routed, and which routes exist.
 //!
-//! Both queries use the render's source map and plan records. HAProxy configuration text is searched and displayed but
+//! The queries use the render's source map and plan records. HAProxy configuration text is searched and displayed but
 //! never parsed. Results contain no secrets: passwords are redacted *before* searching, so they cannot be guessed
 //! character by character, and certificates and general files are not searched at all. The status page,
 //! `/debug/explain` and `haptic explain` return the same results.
 
 mod lines;
+mod list;
 mod lookups;
 mod notes;
 mod route;
@@ -18,6 +19,7 @@ use haptic_model::{DeclaredPart, File, ObjectRef, Origin, Rendered, SourceLocati
 use haptic_render::Renderer;
 use haptic_store::Snapshot;
 pub use lines::{LineMatch, LineResult, MAX_MATCHES};
+pub use list::{ListedRoute, ListedTarget, RouteCertificate, RouteList, RouteState};
 pub use route::{RouteQuery, RouteResult, RouteTracer};
 use serde::Serialize;
 

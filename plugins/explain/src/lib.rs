@@ -1,7 +1,8 @@
-//! The filters with which `haptic explain` and the status page trace a request through the maps of the bundled libraries.
+//! The filters with which `haptic explain` and the status page read the route maps of the bundled libraries.
 #![forbid(unsafe_code)]
 
 mod ignored;
+mod list;
 mod paths;
 mod patterns;
 mod render;
@@ -22,6 +23,9 @@ impl TemplateFilters for Explain {
     const FILTERS: &'static [Filter<Self>] = translation::filters! {
         "haptic_explain_request" => translating(request::trace): "Finds the routes of a host and path.",
         "haptic_explain_ignored" => direct(ignored::reason): "Returns why an object has no effect.",
+        "haptic_explain_sources" => translating(list::sources): "Names the maps that have routes.",
+        "haptic_explain_routes" => translating(list::routes): "Lists the routes in entries of those maps.",
+        "haptic_explain_skipped" => translating(list::skipped::rows): "Lists the hosts that objects name.",
     };
 
     fn new(_: NoConfig) -> Result<Self, String> {

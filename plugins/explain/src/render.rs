@@ -30,6 +30,15 @@ impl Render<'_> {
         self.0.value(Query::new("has-map", map, json!([]))) == true
     }
 
+    pub(crate) fn has_entries(&mut self, map: &str) -> bool {
+        self.0.value(Query::new("has-entries", map, json!([]))) == true
+    }
+
+    /// Returns the frontends whose name has this start, with their ports.
+    pub(crate) fn binds(&mut self, start: &str) -> Vec<(String, u16)> {
+        self.0.get(Query::new("binds", start, json!([]))).unwrap_or_default()
+    }
+
     pub(crate) fn config_contains(&mut self, text: &str) -> bool {
         self.0.value(Query::new("config-contains", text, json!([]))) == true
     }
@@ -47,6 +56,14 @@ impl Render<'_> {
 
     pub(crate) fn ending_with(&mut self, map: &str, end: &str) -> Vec<MapEntry> {
         self.entries("key-ends-with", map, end)
+    }
+
+    pub(crate) fn starting_with(&mut self, map: &str, start: &str) -> Vec<MapEntry> {
+        self.entries("key-starts-with", map, start)
+    }
+
+    pub(crate) fn with_value(&mut self, map: &str, value: &str) -> Vec<MapEntry> {
+        self.entries("value-equals", map, value)
     }
 
     pub(crate) fn backend(&mut self, name: &str) -> Option<Backend> {

@@ -139,11 +139,14 @@ fn pages(render: &mut Render<'_>, entry: &MapEntry) -> Vec<MapEntry> {
     entry.value.split('^').filter_map(page).collect()
 }
 
-fn expand(render: &mut Render<'_>, text: &str) -> String {
+pub(crate) fn expand(render: &mut Render<'_>, text: &str) -> String {
+    if !Fragments::are_in(text) {
+        return text.to_owned();
+    }
     Fragments::expand(text, |key| render.entry(ROUTES, key).map(|entry| entry.value).unwrap_or_default())
 }
 
-fn decode(encoded: &str) -> String {
+pub(crate) fn decode(encoded: &str) -> String {
     words::printable(&text::decode(encoded).unwrap_or_default())
 }
 

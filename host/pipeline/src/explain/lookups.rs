@@ -1,46 +1,145 @@
-//! The lookups in a render that the plugin `explain` requests.
+//! Calls a filter of the plugin `explain`, and performs the lookups in a render that it requests.
 
-use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry};
-use serde::de::IgnoredAny;
+use std::collections::HashMap;
+
+use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, Rendered, SharedList};
+use serde::{
+    Deserialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
 use serde_json::{Value, json};
 
-use crate::explain::Explainer;
+use crate::plugin_loader::{BuiltinError, BuiltinPlugin};
 
 /// Maximum number of servers listed for a backend.
 const MAX_SERVERS: usize = 50;
+/// Maximum number of calls for one input. Each call can request many lookups.
+const MAX_CALLS: usize = 64;
+
+/// The plugin, and the render that it reads.
+pub(super) struct Lookups<'a> {
+    plugin: &'a BuiltinPlugin,
+    rendered: &'a Rendered,
+    /// The positions of each value in the maps that were searched by value.
+    by_value: HashMap<String, HashMap<&'a str, Vec<usize>>>,
+}
+
+/// The entries of a map that may be displayed.
+#[derive(Clone, Copy)]
+pub(super) struct Map<'a> {
+    pub(super) entries: &'a SharedList<MapEntry>,
+    is_sorted: bool,
+}
 
 /// The kind of a lookup, the name of a map or backend, and the text that keys are compared with.
-pub(super) type Query = (String, String, Vec<String>, IgnoredAny);
+type Query = (String, String, Vec<String>, IgnoredAny);
 
-impl Explainer<'_> {
-    pub(super) fn look_up(&self, (kind, name, key, _): &Query) -> Value {
-        let text = key.first().map_or("", String::as_str);
-        let find = |matches: &dyn Fn(&str) -> bool| {
-            let entries = (1..).zip(self.entries(name).into_iter().flatten()).filter(|(_, entry)| matches(&entry.key));
-            entries
-                .map(|(line, it)| json!({ "map": name, "line": line, "key": &*it.key, "value": &*it.value }))
-                .collect()
-        };
+#[derive(Deserialize)]
+struct Response<T> {
+    #[serde(default)]
+    lookups: Vec<Value>,
+    value: Option<T>,
+}
+
+// === impl Lookups ===
+
+impl<'a> Lookups<'a> {
+    pub(super) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
+        Self { plugin, rendered, by_value: HashMap::new() }
+    }
+
+    /// Calls a filter until it has the results of all its lookups.
+    pub(super) fn call<T: DeserializeOwned>(&mut self, filter: &str, input: Value) -> Result<T, BuiltinError> {
+        let (mut arguments, mut found) = (Value::Array(vec![input, json!([])]), Vec::new());
+        for _ in 0..MAX_CALLS {
+            let response: Response<T> = self.plugin.call(filter, &arguments)?;
+            if let Some(value) = response.value {
+                return Ok(value);
+            }
+            for lookup in response.lookups {
+                let query = Query::deserialize(&lookup).map_err(|error| self.plugin.error(&error))?;
+                found.push(Value::Array(vec![lookup, self.look_up(&query)]));
+            }
+            arguments[1] = found.clone().into();
+        }
+        Err(self.plugin.error(&format!("it has no result after {MAX_CALLS} calls")))
+    }
+
+    fn look_up(&mut self, (kind, name, key, _): &Query) -> Value {
+        let (plan, map) = (&self.rendered.plan, Map::of(self.rendered, name));
         match kind.as_str() {
-            "has-map" => self.entries(name).is_some().into(),
+            "has-map" => map.is_some().into(),
+            "has-entries" => map.is_some_and(|map| !map.entries.is_empty()).into(),
             "config-contains" => {
                 let config = self.rendered.files.get(CONFIG_PATH);
                 config.is_some_and(|file| String::from_utf8_lossy(&file.content).contains(name)).into()
             }
-            "key-equals" => find(&|key| key == text),
-            "key-begins" => find(&|key| text.starts_with(key)),
-            "key-ends-with" => find(&|key| key.ends_with(text)),
-            "backend" => self.rendered.plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
-            _ => Value::Null,
+            "backend" => plan.backends.get(name.as_str()).map(|record| backend(record)).into(),
+            "binds" => {
+                let binds = plan.binds.iter().filter(|bind| bind.frontend.starts_with(name.as_str()));
+                let mut ports: Vec<_> = binds.map(|bind| json!([&*bind.frontend, bind.port])).collect();
+                ports.dedup();
+                ports.into()
+            }
+            _ => map.map_or(Value::Null, |map| self.entries(kind, name, map, key.first().map_or("", String::as_str))),
         }
     }
 
-    /// Returns the entries of a map, or `None` if the map does not exist or is sensitive.
-    fn entries(&self, map: &str) -> Option<impl Iterator<Item = &MapEntry>> {
-        match &self.rendered.plan.files.get(map).filter(|file| !file.sensitive)?.entries {
-            Entries::Map { entries, .. } => Some(entries.iter()),
+    fn entries(&mut self, kind: &str, name: &str, map: Map<'a>, text: &str) -> Value {
+        let positions = match kind {
+            "key-equals" => map.around(text, |key| key == text),
+            "key-starts-with" => map.around(text, |key| key.starts_with(text)),
+            "key-begins" if map.is_sorted => {
+                let starts = (0..=text.len()).filter_map(|end| text.get(..end));
+                starts.flat_map(|start| map.around(start, |key| key == start)).collect()
+            }
+            "key-begins" => map.scan(|key| text.starts_with(key)),
+            "key-ends-with" => map.scan(|key| key.ends_with(text)),
+            "value-equals" => {
+                let values = self.by_value.entry(name.to_owned()).or_insert_with(|| map.by_value());
+                values.get(text).cloned().unwrap_or_default()
+            }
+            _ => return Value::Null,
+        };
+        let entry = |index: usize| {
+            let MapEntry { key, value, .. } = &map.entries[index];
+            json!({ "map": name, "line": index + 1, "key": &**key, "value": &**value })
+        };
+        positions.into_iter().map(entry).collect()
+    }
+}
+
+// === impl Map ===
+
+impl<'a> Map<'a> {
+    /// Returns `None` if the map does not exist or is sensitive.
+    pub(super) fn of(rendered: &'a Rendered, path: &str) -> Option<Self> {
+        match &rendered.plan.files.get(path).filter(|file| !file.sensitive)?.entries {
+            Entries::Map { entries, ordered } => Some(Self { entries, is_sorted: !ordered }),
             _ => None,
         }
+    }
+
+    fn scan(self, matches: impl Fn(&str) -> bool) -> Vec<usize> {
+        self.entries.iter().enumerate().filter(|(_, entry)| matches(&entry.key)).map(|(index, _)| index).collect()
+    }
+
+    /// Like [`Self::scan`], for keys that a sorted map has in one run from `first`.
+    fn around(self, first: &str, matches: impl Fn(&str) -> bool) -> Vec<usize> {
+        if !self.is_sorted {
+            return self.scan(matches);
+        }
+        let (Ok(start) | Err(start)) =
+            self.entries.binary_search_by(|entry| (*entry.key).cmp(first).then(std::cmp::Ordering::Greater));
+        (start..self.entries.len()).take_while(|index| matches(&self.entries[*index].key)).collect()
+    }
+
+    fn by_value(self) -> HashMap<&'a str, Vec<usize>> {
+        let mut positions = HashMap::<_, Vec<_>>::new();
+        for (index, entry) in self.entries.iter().enumerate() {
+            positions.entry(&*entry.value).or_default().push(index);
+        }
+        positions
     }
 }
 

@@ -4,18 +4,15 @@ use std::collections::BTreeSet;
 
 use haptic_model::{ObjectRef, PlanId};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
-    explain::{Explainer, LineOrigin, lookups::Query, notes::Note},
-    plugin_loader::{BuiltinError, BuiltinPlugin, PluginLoader},
+    explain::{Explainer, LineOrigin, lookups::Lookups, notes::Note},
+    plugin_loader::{BuiltinPlugin, PluginLoader},
 };
 
-/// Maximum number of calls for one request. Each call can request many lookups.
-const MAX_CALLS: usize = 64;
-
 /// The plugin `explain`.
-pub struct RouteTracer(BuiltinPlugin);
+pub struct RouteTracer(pub(super) BuiltinPlugin);
 
 /// A host and path in the form that HAProxy matches on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -147,13 +144,6 @@ pub struct Target {
     pub backend: Option<RouteBackend>,
 }
 
-#[derive(Deserialize)]
-struct Response {
-    #[serde(default)]
-    lookups: Vec<Value>,
-    value: Option<Trace>,
-}
-
 // === impl RouteTracer ===
 
 impl RouteTracer {
@@ -184,7 +174,8 @@ impl RouteQuery {
 impl Explainer<'_> {
     /// Traces a request. If the plugin fails, the summary has its error.
     pub fn route(&self, RouteTracer(plugin): &RouteTracer, query: &RouteQuery) -> RouteResult {
-        let traced = self.trace(plugin, query).and_then(|mut trace| {
+        let traced = Lookups::new(plugin, self.rendered).call("haptic_explain_request", json!(query));
+        let traced = traced.and_then(|mut trace: Trace| {
             let objects = self.add_authors(&mut trace);
             Ok((self.notes(plugin, &objects, &trace.names)?, trace))
         });
@@ -193,21 +184,6 @@ impl Explainer<'_> {
             (Vec::new(), Trace { path: query.path.clone(), summary, ..Trace::default() })
         });
         RouteResult { host: query.host.clone(), plan: self.rendered.plan.id, trace, notes }
-    }
-
-    fn trace(&self, plugin: &BuiltinPlugin, request: &RouteQuery) -> Result<Trace, BuiltinError> {
-        let mut found = Vec::new();
-        for _ in 0..MAX_CALLS {
-            let response: Response = plugin.call("haptic_explain_request", &json!([request, found]))?;
-            if let Some(trace) = response.value {
-                return Ok(trace);
-            }
-            for lookup in response.lookups {
-                let query = Query::deserialize(&lookup).map_err(|error| plugin.error(&error))?;
-                found.push((lookup, self.look_up(&query)));
-            }
-        }
-        Err(plugin.error(&format!("it has no result after {MAX_CALLS} calls")))
     }
 
     /// Sets the author of each entry, and returns their objects.

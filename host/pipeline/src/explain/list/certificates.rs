@@ -1,0 +1,81 @@
+//! Finds the certificate that HAProxy presents for a host name.
+
+use std::collections::HashMap;
+
+use haptic_agent_api::tls::LeafSummary;
+use haptic_model::{CrtListEntry, Entries, FileKind, FilePath, Rendered};
+use serde::Serialize;
+
+use crate::clock::Timestamp;
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RouteCertificate {
+    pub file: FilePath,
+    /// `None` if the certificate cannot be parsed.
+    pub expires: Option<Timestamp>,
+    /// Whether it is the bind's default, because no certificate is configured for the host.
+    pub is_default: bool,
+}
+
+/// The certificates of a render. Each file is parsed at most once.
+pub(super) struct Certificates<'a> {
+    rendered: &'a Rendered,
+    /// The entries of each crt-list by server name.
+    lists: HashMap<&'a FilePath, HashMap<String, Vec<&'a CrtListEntry>>>,
+    expiries: HashMap<&'a FilePath, Option<Timestamp>>,
+}
+
+impl<'a> Certificates<'a> {
+    pub(super) fn new(rendered: &'a Rendered) -> Self {
+        Self { rendered, lists: HashMap::new(), expiries: HashMap::new() }
+    }
+
+    /// Searches the crt-lists and certificate files of a bind. Of several key types, the one that expires first counts.
+    pub(super) fn find(&mut self, files: &[String], host: &str) -> Option<RouteCertificate> {
+        let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+        for name in [host].into_iter().chain(wildcard.as_deref()).chain(["*"]) {
+            let found: Vec<_> = files.iter().flat_map(|file| self.serving(file, name, host)).collect();
+            let found = found.into_iter().map(|file| (self.expiry(file), file));
+            if let Some((expires, file)) = found.min() {
+                return Some(RouteCertificate { file: file.clone(), expires, is_default: name == "*" });
+            }
+        }
+        None
+    }
+
+    /// Returns the certificates that a file has under `name`, unless their entry excludes `host`.
+    fn serving(&mut self, file: &str, name: &str, host: &str) -> Vec<&'a FilePath> {
+        let rendered = self.rendered;
+        let Some((path, record)) = rendered.plan.files.get_key_value(file) else { return Vec::new() };
+        let Entries::CrtList(entries) = &record.entries else {
+            return Vec::from_iter((record.kind == FileKind::Cert && name == "*").then_some(path));
+        };
+        let by_name = self.lists.entry(path).or_insert_with(|| {
+            let mut by_name = HashMap::<_, Vec<_>>::new();
+            for entry in entries {
+                let mut names: Vec<_> = entry.sni.iter().map(|name| name.to_ascii_lowercase()).collect();
+                if names.is_empty() {
+                    names = leaf(rendered, &entry.certificate).map(|leaf| leaf.names).unwrap_or_default();
+                }
+                for name in names {
+                    by_name.entry(name).or_default().push(entry);
+                }
+            }
+            by_name
+        });
+        let excludes =
+            |entry: &CrtListEntry| name != host && entry.sni.iter().any(|it| it.strip_prefix('!') == Some(host));
+        let entries = by_name.get(name).into_iter().flatten().copied();
+        entries.filter(|entry| !excludes(entry)).map(|entry| &entry.certificate).collect()
+    }
+
+    fn expiry(&mut self, file: &'a FilePath) -> Option<Timestamp> {
+        let read = || leaf(self.rendered, file).map(|leaf| Timestamp(leaf.not_after.as_secs()));
+        *self.expiries.entry(file).or_insert_with(read)
+    }
+}
+
+fn leaf(rendered: &Rendered, file: &FilePath) -> Option<LeafSummary> {
+    LeafSummary::read(&rendered.files.get(file)?.content)
+}

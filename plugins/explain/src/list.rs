@@ -1,0 +1,112 @@
+//! Turns the entries of the route maps into the rows of the status page's route list.
+//!
+//! The host passes the entries of one object together, so that those which one route has in several maps become one row.
+
+mod entries;
+mod labels;
+mod listeners;
+pub(crate) mod skipped;
+mod targets;
+
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use translation::Translation;
+
+use crate::{paths, render::Render};
+
+const CLOSED_PATHS: &str = "maps/closed-paths.map";
+const PATTERNS: &str = "maps/path-regex-targets.map";
+const ROUTES: &str = "maps/routes.map";
+const TLS_HOSTS: &str = "maps/tls-hosts.map";
+
+/// An entry of a map, or one part of a joined entry.
+#[derive(Deserialize)]
+pub(crate) struct Entry {
+    /// The host's number for the object that has declared it.
+    owner: usize,
+    map: String,
+    key: String,
+    value: String,
+    /// The host's number for the entry, and that of the part within it.
+    position: (usize, usize),
+}
+
+#[derive(Serialize)]
+pub(crate) struct Sources {
+    /// The maps whose entries [`routes`] reads.
+    maps: Vec<&'static str>,
+    /// The routes that are in no map.
+    routes: Vec<Row>,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Row {
+    owner: Option<usize>,
+    /// Empty for any host.
+    host: String,
+    path: String,
+    /// How the path or the connection is matched, in words.
+    #[serde(rename = "match")]
+    matching: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    listener: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    conditions: Vec<String>,
+    state: State,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    policies: Vec<String>,
+    targets: Vec<targets::Target>,
+    /// The crt-lists and the default certificate of its bind, in the order in which HAProxy tries them.
+    certificates: Vec<String>,
+    position: (usize, usize),
+    /// Whether it has no tests, so that the later parts of its entry get no requests.
+    is_final: bool,
+    #[serde(skip)]
+    is_grpc: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum State {
+    #[default]
+    Active,
+    Closed,
+    /// HAProxy responds with 500 or 503 in place of a backend.
+    Failing,
+    Skipped,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translation::Result<Sources> {
+    let service = |(frontend, port): (String, u16)| {
+        let name = frontend.strip_prefix("tcp:")?;
+        Some(Row {
+            matching: "TCP",
+            listener: Some(format!("TCP service {name}, port {port}")),
+            targets: vec![targets::Target::of_backend(&format!("tcp-service:{name}"))],
+            ..Row::default()
+        })
+    };
+    Ok(Sources {
+        maps: paths::MAPS.into_iter().chain([PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS]).collect(),
+        routes: Render(translation).binds("tcp:").into_iter().filter_map(service).collect(),
+    })
+}
+
+pub(crate) fn routes(translation: &mut Translation, entries: Vec<Entry>) -> translation::Result<Vec<Row>> {
+    let render = &mut Render(translation);
+    let (maps, listeners) = (targets::SideMaps::find(render), listeners::find(render, &entries));
+    render.0.wait()?;
+    let mut rows = Vec::new();
+    for of_object in entries.chunk_by(|a, b| a.owner == b.owner) {
+        for (row, value) in entries::rows(of_object, &listeners) {
+            rows.extend(targets::complete(render, maps, row, value));
+        }
+    }
+    // A gRPC rule for all paths has two candidates: one for gRPC calls, and one for whatever no HTTPRoute takes.
+    let is_rest_of = |row: &Row, calls: &Row| {
+        (row.owner, row.position.0, &row.targets) == (calls.owner, calls.position.0, &calls.targets)
+            && calls.conditions.split_last() == Some((&"header content-type".to_owned(), &row.conditions[..]))
+    };
+    let is_rest: Vec<_> = rows.iter().map(|row| row.is_grpc && rows.iter().any(|it| is_rest_of(row, it))).collect();
+    Ok(rows.into_iter().zip(is_rest).filter_map(|(row, is_rest)| (!is_rest).then_some(row)).collect())
+}

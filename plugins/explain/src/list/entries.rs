@@ -1,0 +1,156 @@
+//! Reads the host and the path of a route from the keys of its entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use route_model::{CLOSED_BACKEND, Match, PathType, text};
+
+use super::{CLOSED_PATHS, Entry, PATTERNS, ROUTES, Row, TLS_HOSTS, listeners::Listener};
+use crate::paths::MAPS;
+
+const EXACT: &str = MAPS[0];
+const PREFIX_ITSELF: &str = MAPS[1];
+const PREFIX: &str = MAPS[2];
+const HOST_DEFAULT: &str = MAPS[3];
+
+/// The value of a row's entry, and what the frontend looks up in `closed-paths.map` for its requests.
+pub(super) struct RouteValue<'a> {
+    pub(super) text: &'a str,
+    pub(super) literal_path: String,
+    pub(super) listener: Option<&'a str>,
+}
+
+/// Returns one row for each route in the entries of one object. The rows have no targets yet.
+pub(super) fn rows<'a>(entries: &'a [Entry], listeners: &BTreeMap<&str, Listener>) -> Vec<(Row, RouteValue<'a>)> {
+    let implied: BTreeSet<_> = entries.iter().flat_map(implied_entries).collect();
+    let is_implied = |entry: &Entry| implied.contains(&(entry.map.clone(), entry.key.clone(), entry.value.clone()));
+    let mut rows = Vec::new();
+    for entry in entries.iter().filter(|entry| !is_implied(entry)) {
+        if entry.map == ROUTES {
+            rows.extend(entry.value.split('^').filter_map(|candidate| of_listener(entry, candidate, listeners)));
+        } else {
+            rows.extend(of_default_ports(entry, listeners));
+        }
+    }
+    rows
+}
+
+/// Returns the map, key and value of the other entries that the route of this entry may have.
+fn implied_entries(entry: &Entry) -> Vec<(String, String, String)> {
+    let with = |map: &str, key: &str, value: &str| (map.to_owned(), key.to_owned(), value.to_owned());
+    match entry.map.as_str() {
+        PREFIX => vec![with(PREFIX_ITSELF, entry.key.trim_end_matches('/'), &entry.value)],
+        PATTERNS => {
+            let Some((host, matching)) = pattern(&entry.key) else { return Vec::new() };
+            let keys = matching.lookup().keys().into_iter();
+            keys.map(|(map, path)| with(&format!("maps/{map}"), &format!("{host}{path}"), &entry.value)).collect()
+        }
+        // The HTTP route of a host with TLS passthrough only redirects.
+        TLS_HOSTS => entry
+            .value
+            .strip_suffix(":tls")
+            .map(|it| with(PREFIX, &format!("{}/", entry.key), it))
+            .into_iter()
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Reverses [`Match::lookup`]. Returns `None` for the keys that list the patterns under a prefix.
+fn pattern(key: &str) -> Option<(&str, Match)> {
+    let (host, encoded) = key.split_once('~').filter(|(host, _)| !host.contains('/'))?;
+    let regex = text::decode(encoded)?;
+    let rest = regex.strip_prefix("(?i)");
+    let (ignore_case, rest) = (rest.is_some(), rest.unwrap_or(&regex).strip_prefix('^')?);
+    let (kind, path) = match rest.strip_prefix("(?:").and_then(|it| it.strip_suffix(')')) {
+        Some(path) => (PathType::Regex, path.to_owned()),
+        None if !ignore_case => (PathType::Root, "/".to_owned()),
+        None => match rest.strip_suffix('$').filter(|start| !start.ends_with('\\')) {
+            Some(start) => (PathType::Exact, start.replace('\\', "")),
+            None => (PathType::Begin, rest.replace('\\', "")),
+        },
+    };
+    Some((host, Match { kind, path, ignore_case, tests: Vec::new() }))
+}
+
+fn of_default_ports<'a>(entry: &'a Entry, listeners: &BTreeMap<&str, Listener>) -> Option<(Row, RouteValue<'a>)> {
+    let split = |key: &'a str| key.split_at(key.find('/').unwrap_or(key.len()));
+    let (host, path) = split(&entry.key);
+    let mut value = RouteValue { text: &entry.value, literal_path: path.to_owned(), listener: None };
+    let row = |host: &str, path: &str, matching| Row {
+        owner: Some(entry.owner),
+        host: host.to_owned(),
+        path: path.to_owned(),
+        matching,
+        certificates: Listener::default_certificates(),
+        ..Row::default()
+    };
+    let row = match entry.map.as_str() {
+        EXACT | PREFIX_ITSELF => row(host, path, "exact"),
+        PREFIX if path.ends_with('/') => row(host, stem(path), "prefix"),
+        PREFIX => row(host, path, "text prefix"),
+        HOST_DEFAULT => {
+            "/".clone_into(&mut value.literal_path);
+            row(if host == "*" { "" } else { host }, "", "any other path")
+        }
+        PATTERNS => {
+            let (host, matching) = pattern(&entry.key)?;
+            value.literal_path = matching.lookup().path;
+            let words = match matching.kind {
+                PathType::Regex if matching.ignore_case => "regex, any case",
+                PathType::Regex => "regex",
+                PathType::Root => "exact",
+                PathType::Exact => "exact, any case",
+                _ => "text prefix, any case",
+            };
+            row(host, &matching.path, words)
+        }
+        TLS_HOSTS if entry.value != "haptic-terminate" => {
+            Row { certificates: Vec::new(), ..row(host, "", "TLS passthrough") }
+        }
+        CLOSED_PATHS => {
+            value.text = CLOSED_BACKEND;
+            let (_, scope) = entry.key.split_once('|')?;
+            let words = "text prefix, within the namespace";
+            match scope.strip_suffix('|') {
+                Some(name) => listeners.get(name)?.place(row("", "/", words)),
+                None => row(split(scope).0, split(scope).1, words),
+            }
+        }
+        _ => return None,
+    };
+    Some((row, value))
+}
+
+fn of_listener<'a>(
+    entry: &'a Entry,
+    candidate: &'a str,
+    listeners: &BTreeMap<&str, Listener>,
+) -> Option<(Row, RouteValue<'a>)> {
+    let mut fields = entry.key.splitn(3, '|');
+    let (name, host, path) = (fields.next()?, fields.next()?, fields.next()?);
+    // A hop to another frontend names no route.
+    let route = candidate.split('|').nth(1)?;
+    let (shown, matching) = match path.strip_suffix("/?") {
+        _ if route.starts_with("TCPRoute/") => ("", "TCP"),
+        _ if route.starts_with("TLSRoute/") => ("", "TLS"),
+        Some(exact) => (exact, "exact"),
+        None => (stem(path), "prefix"),
+    };
+    let row = Row {
+        owner: Some(entry.owner),
+        host: host.to_owned(),
+        path: shown.to_owned(),
+        matching,
+        position: entry.position,
+        is_final: !candidate.starts_with('?')
+            || candidate.split_once('>').is_some_and(|(tests, _)| !tests.contains('&')),
+        is_grpc: route.starts_with("GRPCRoute/"),
+        ..Row::default()
+    };
+    let value = RouteValue { text: candidate, literal_path: path.to_owned(), listener: Some(name) };
+    Some((listeners.get(name)?.place(row), value))
+}
+
+fn stem(prefix: &str) -> &str {
+    prefix.strip_suffix('/').filter(|stem| !stem.is_empty()).unwrap_or(prefix)
+}

@@ -1,0 +1,47 @@
+//! Lists the hosts that objects with findings name. The host keeps the rows of those for which they have no route.
+
+use serde::Deserialize;
+use serde_json::Value;
+use translation::Translation;
+
+use super::{Row, State};
+use crate::words::printable;
+
+const ROUTE_KINDS: [&str; 6] = ["Ingress", "HTTPRoute", "GRPCRoute", "TLSRoute", "TCPRoute", "UDPRoute"];
+/// Maximum number of rows for one object.
+const MAX_HOSTS: usize = 1_000;
+
+#[derive(Deserialize)]
+pub(crate) struct Object {
+    owner: usize,
+    kind: String,
+    spec: Value,
+    /// The keys of its annotations.
+    annotations: Vec<String>,
+    has_error: bool,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn rows(_: &mut Translation, objects: Vec<Object>) -> translation::Result<Vec<Row>> {
+    let of_object = |object: &Object| {
+        let owner = Some(object.owner);
+        object.hosts().into_iter().map(move |host| Row { owner, host, state: State::Skipped, ..Row::default() })
+    };
+    Ok(objects.iter().flat_map(of_object).collect())
+}
+
+impl Object {
+    /// Returns the hosts, or the empty one for a route without any. Any kind with the usual fields counts as a route.
+    fn hosts(&self) -> Vec<String> {
+        // A canary is part of another Ingress's route.
+        if !self.has_error && self.annotations.iter().any(|key| key.ends_with("/canary")) {
+            return Vec::new();
+        }
+        let items = |field: &str| self.spec[field].as_array().into_iter().flatten();
+        let of_rules = items("rules").map(|rule| &rule["host"]);
+        let all = of_rules.chain(items("hostnames")).chain(items("hosts"));
+        let names = all.chain([&self.spec["host"], &self.spec["hostname"]]).filter_map(Value::as_str);
+        let hosts = translation::distinct(names.filter(|it| !it.is_empty()).take(MAX_HOSTS).map(printable).collect());
+        if hosts.is_empty() && ROUTE_KINDS.contains(&self.kind.as_str()) { vec![String::new()] } else { hosts }
+    }
+}

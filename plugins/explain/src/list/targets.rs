@@ -1,0 +1,150 @@
+//! Reads the conditions, policies and backends of a route from the value of its entry.
+
+use route_model::{CLOSED_BACKEND, text};
+use serde::Serialize;
+
+use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels};
+use crate::{
+    render::Render,
+    tables::{decode, expand},
+};
+
+const NEARBY: &str = "maps/nearby.map";
+const NO_ROUTE: &str = "haptic-default";
+/// The maps in which an Ingress without the library `annotations` has its policies, by the name of its backend.
+const POLICY_MAPS: [(&str, &str); 2] = [("maps/https-redirect.map", "HTTPS redirect"), ("maps/hsts.map", "HSTS")];
+
+#[derive(Default, PartialEq, Serialize)]
+pub(super) struct Target {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backend: Option<String>,
+    /// The status with which HAProxy responds in place of a backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    weight: Option<u64>,
+    /// The backends for single zones and nodes, which take requests in its place.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<String>,
+}
+
+/// Which of the maps that few configurations use have entries. Each costs a lookup for every route.
+#[derive(Clone, Copy)]
+pub(super) struct SideMaps {
+    closed_paths: bool,
+    nearby: bool,
+    policies: [bool; 2],
+}
+
+/// Adds what the value has to the row. Returns `None` if the value is no route of its own.
+pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, value: RouteValue<'_>) -> Option<Row> {
+    let weighted = if value.text.starts_with('?') {
+        let (tests, targets) = value.text.split_once('>')?;
+        for test in tests.split('&').skip(1) {
+            add_test(&mut row, &expand(render, test));
+        }
+        let list = if targets.starts_with('@') { expand(render, targets.split('|').next()?) } else { targets.into() };
+        let target = |text: &str| text.split_once('*').map(|(weight, it)| (weight.parse().ok(), expand(render, it)));
+        // A pointer to a pattern has no targets.
+        translation::non_empty(list.split('!').filter_map(target).collect())?
+    } else {
+        vec![(None, expand(render, value.text))]
+    };
+    let is_split = weighted.len() > 1;
+    for (weight, text) in weighted {
+        let (target, route) = route_model::Target::decode(&text).unwrap_or_else(|| {
+            row.policies.push("unknown settings".to_owned());
+            (route_model::Target::new(text.split('|').next().unwrap_or_default()), String::new())
+        });
+        // This only keeps the host's other paths from a wildcard.
+        if target.backend == NO_ROUTE && row.path.is_empty() && !labels::responds(&target) {
+            return None;
+        }
+        row.policies.extend(labels::of(&target));
+        for ((map, label), _) in POLICY_MAPS.iter().zip(maps.policies).filter(|(_, is_used)| *is_used) {
+            let is_on = render.entry(map, &target.backend).is_some_and(|entry| entry.value != "false");
+            row.policies.extend(is_on.then(|| (*label).to_owned()));
+        }
+        let is_closed = maps.closed_paths && is_under_closed_path(render, &row, &value, &target.backend, &route);
+        add_target(&mut row, &target, weight.filter(|_| is_split), is_closed);
+    }
+    for target in row.targets.iter_mut().filter(|_| maps.nearby) {
+        let copies = target.backend.iter().flat_map(|name| render.starting_with(NEARBY, &format!("{name}|")));
+        target.copies = translation::distinct(copies.map(|entry| entry.value).collect());
+    }
+    row.policies = translation::distinct(row.policies);
+    Some(row)
+}
+
+/// Describes a test. The values of headers and query parameters are omitted, because they may be credentials.
+fn add_test(row: &mut Row, test: &str) {
+    match test.split(':').collect::<Vec<_>>()[..] {
+        ["path", _, "matches", pattern, ..] if row.path == "/" => (row.path, row.matching) = (decode(pattern), "regex"),
+        [subject @ ("path" | "method"), _, _, text, ..] => row.conditions.push(format!("{subject} {}", decode(text))),
+        [subject, name, ..] => row.conditions.push(format!("{subject} {}", decode(name))),
+        _ => {}
+    }
+}
+
+fn add_target(row: &mut Row, target: &route_model::Target, weight: Option<u64>, is_closed: bool) {
+    let (status, state) = match target.backend.as_str() {
+        name if is_closed || name == CLOSED_BACKEND => (Some(403), State::Closed),
+        _ if target.filters.redirect.is_some() => (target.filters.redirect, row.state),
+        "haptic-invalid" => (Some(500), State::Failing),
+        "haptic-unavailable" => (Some(503), State::Failing),
+        NO_ROUTE if labels::responds(target) => return,
+        NO_ROUTE => (Some(404), row.state),
+        _ => (None, row.state),
+    };
+    row.state = state;
+    if status.is_some() {
+        return row.targets.push(Target { status, weight, ..Target::default() });
+    }
+    let canary = target.policy.canary.as_ref();
+    let rest = canary.map(|canary| canary.total.saturating_sub(canary.weight));
+    row.targets.push(Target { weight: weight.or(rest), ..Target::of_backend(&target.backend) });
+    row.targets.extend(canary.map(|it| Target { weight: Some(it.weight), ..Target::of_backend(&it.backend) }));
+}
+
+/// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies all requests of the route.
+fn is_under_closed_path(
+    render: &mut Render<'_>,
+    row: &Row,
+    value: &RouteValue<'_>,
+    backend: &str,
+    route: &str,
+) -> bool {
+    if ["TCP", "TLS", "TLS passthrough"].contains(&row.matching) {
+        return false;
+    }
+    let path = text::encode_path(&value.literal_path);
+    let wildcard = row.host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
+    let listener = value.listener.map(|name| format!("{name}|"));
+    let scopes: Vec<_> = [format!("{}{path}", row.host)].into_iter().chain(wildcard).chain(listener).collect();
+    let namespaces = backend.split('_').next().into_iter().chain(value.listener.and(route.split('/').nth(1)));
+    let mut is_closed = false;
+    for namespace in namespaces {
+        if render.entry("maps/closed-namespaces.map", namespace).is_some() {
+            for scope in &scopes {
+                is_closed |= !render.prefixes(CLOSED_PATHS, &format!("{namespace}|{scope}").to_lowercase()).is_empty();
+            }
+        }
+    }
+    is_closed
+}
+
+impl Target {
+    pub(super) fn of_backend(name: &str) -> Self {
+        Self { backend: Some(name.to_owned()), ..Self::default() }
+    }
+}
+
+impl SideMaps {
+    pub(super) fn find(render: &mut Render<'_>) -> Self {
+        Self {
+            closed_paths: render.has_entries(CLOSED_PATHS),
+            nearby: render.has_entries(NEARBY),
+            policies: POLICY_MAPS.map(|(map, _)| render.has_entries(map)),
+        }
+    }
+}
