@@ -56,6 +56,7 @@ impl DebugState {
         let Some((iteration, variables)) = registered else { return Map::new() };
         let mut values: Map<_, _> = variables.0.iter().map(|(name, read)| ((*name).to_owned(), read())).collect();
         values.insert("iteration".to_owned(), json!(iteration));
+        values.extend(self.overview.route_list_work().map(|work| ("routeList".to_owned(), work)));
         values
     }
 }

@@ -7,7 +7,7 @@
 //! ```text
 //! iterations ─▶ Health ─────▶ ProbeServer   /healthz /readyz /livez              for the kubelet
 //! Stage 8    ─▶ DebugState ─▶ DebugServer   /debug/events /debug/vars /metrics   loopback only
-//! Overview   ─▶ DebugState ─▶ page          / /debug/status /debug/explain
+//! Overview   ─▶ DebugState ─▶ page          / /debug/status /debug/routes /debug/explain
 //! ```
 
 mod debug;

@@ -7,14 +7,23 @@
 //!
 //! ```text
 //! buses ─▶ Observer ─▶ Overview ─▶ document()  the status page, /debug/status
-//! iterations ─────────────┘  └───▶ explained() searches, /debug/explain
+//! iterations ─────────────┘  ├───▶ routes()    the route list, /debug/routes
+//!                            └───▶ explain()   searches, /debug/explain
 //! ```
 
 mod checks;
 mod document;
 mod record;
+mod routes;
+mod traffic;
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 pub use checks::RequestChecks;
 pub use document::StatusDocument;
@@ -27,17 +36,26 @@ use haptic_pipeline::{
     plugin_loader::PluginState,
 };
 use haptic_stages::{
-    agent::Connect,
+    agent::{Connect, MAX_TRAFFIC_BACKENDS},
     bus::{EventBus, Subscription},
     events::{Event, EventKind, Render},
 };
 use haptic_status::{config_state::ConfigState, fleet::Fleet, manifests::ManifestFindings, plugins::PluginStatuses};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::watch;
+pub use routes::RoutePage;
+use serde_json::{Value, json};
+use tokio::{
+    sync::watch,
+    task::{JoinError, spawn_blocking},
+};
 
 use crate::{
     HealthReport,
-    overview::record::{ConfigRecord, Record},
+    overview::{
+        record::{ConfigRecord, Record},
+        routes::RouteCache,
+        traffic::FleetTraffic,
+    },
 };
 
 /// The current state of this process. Cheap to clone.
@@ -85,6 +103,10 @@ struct Inner {
     connect: RwLock<Option<Connect>>,
     record: Mutex<Record>,
     plugins: Mutex<PluginStatuses>,
+    routes: RouteCache,
+    /// The work that views of the route list have caused.
+    lists_built: AtomicUsize,
+    backends_read: AtomicUsize,
 }
 
 // === impl Overview ===
@@ -103,7 +125,7 @@ impl Overview {
         *self.0.iteration.write() = Some(Arc::new(info));
     }
 
-    /// Sets the way to reach the agents, from which the decisions of checks are read.
+    /// Sets the way to reach the agents, from which the decisions of checks and the traffic are read.
     pub fn set_connect(&self, connect: Connect) {
         *self.0.connect.write() = Some(connect);
     }
@@ -124,6 +146,8 @@ impl Overview {
         let mut record = self.0.record.lock();
         (record.newest, record.deployed) = (None, None);
         record.warm = Some(render);
+        drop(record);
+        self.0.routes.release_unused();
     }
 
     /// Subscribes an observer to `bus`. Call it before the bus starts.
@@ -167,6 +191,28 @@ impl Overview {
         Some(RequestChecks::read(&pods, &connect).await)
     }
 
+    /// Returns a page of the routes that match `query`, or `None` if nothing has been rendered yet.
+    pub async fn routes(&self, query: String, page: usize) -> Result<Option<RoutePage>, JoinError> {
+        let overview = self.clone();
+        let Some(mut routes) = spawn_blocking(move || overview.find_routes(&query, page)).await? else {
+            return Ok(None);
+        };
+        let (names, is_complete) = traffic::backend_names(routes.targets());
+        let mut traffic = if names.is_empty() { FleetTraffic::default() } else { self.traffic(&names).await };
+        if !is_complete {
+            let reason = format!("these routes have more than {MAX_TRAFFIC_BACKENDS} backends; narrow the search");
+            traffic.unknown.push(reason);
+        }
+        routes.set_traffic(traffic);
+        Ok(Some(routes))
+    }
+
+    /// Returns the work that views of the route list have caused, or `None` before the first.
+    pub(crate) fn route_list_work(&self) -> Option<Value> {
+        let [built, read] = [&self.0.lists_built, &self.0.backends_read].map(|count| count.load(Ordering::Relaxed));
+        (built > 0).then(|| json!({ "listsBuilt": built, "backendsRead": read }))
+    }
+
     /// Runs `query` on the deployed render, or else on the newest one. Returns `None` if nothing has been rendered yet.
     /// This can be slow for a large configuration.
     pub fn explain<T>(&self, query: impl FnOnce(Explainer<'_>, &RouteTracer) -> T) -> Option<T> {
@@ -183,8 +229,41 @@ impl Overview {
         Some(query(explainer, &process.tracer))
     }
 
+    fn find_routes(&self, query: &str, page: usize) -> Option<RoutePage> {
+        let process = self.0.process.read().clone()?;
+        let iteration = self.0.iteration.read().clone()?;
+        let is_leader = is_leader(Some(&iteration));
+        let (render, is_running) = self.0.record.lock().listed_render(is_leader)?;
+        let of_pods = if is_leader { self.0.record.lock().failed_checks() } else { Vec::new() };
+        let list = self.0.routes.get(&render, &process.tracer, || {
+            self.0.lists_built.fetch_add(1, Ordering::Relaxed);
+        });
+        let mut routes = RoutePage::new(&list, &render, (query, page), &of_pods, process.clock.timestamp());
+        routes.deployed = is_running;
+        Some(routes)
+    }
+
+    async fn traffic(&self, names: &[String]) -> FleetTraffic {
+        let iteration = self.0.iteration.read().clone();
+        if !is_leader(iteration.as_deref()) {
+            return FleetTraffic::unknown("this replica is a follower; open the page of the leader".to_owned());
+        }
+        // A rejected pod may still serve an older configuration.
+        let cluster = iteration.as_ref().and_then(|iteration| iteration.cluster.as_ref());
+        if let Some(pod) = cluster.and_then(|cluster| cluster.fleet.rejected().borrow().first().cloned()) {
+            return FleetTraffic::unknown(format!("pod {} is rejected; see the section Pods", pod.name));
+        }
+        let (connect, pods) = (self.0.connect.read().clone(), self.0.record.lock().discovered_pods());
+        let Some(connect) = connect.filter(|_| !pods.is_empty()) else {
+            return FleetTraffic::unknown("no pod has been discovered".to_owned());
+        };
+        self.0.backends_read.fetch_add(names.len(), Ordering::Relaxed);
+        FleetTraffic::read(&pods, &connect, names).await
+    }
+
     fn record_event(&self, event: Event, clock: &WallClock) {
         self.0.record.lock().apply(event, clock.timestamp());
+        self.0.routes.release_unused();
     }
 }
 

@@ -3,7 +3,7 @@
 //! All output is HTML-escaped. The page loads no external resources, and its Content Security Policy forbids them. Its
 //! script only refreshes the page and displays relative times.
 
-use std::sync::LazyLock;
+use std::{sync::LazyLock, time::Duration};
 
 use axum::{
     Json, Router,
@@ -13,9 +13,10 @@ use axum::{
     routing::get,
 };
 use haptic_pipeline::explain::{Explainer, LineResult, RouteQuery, RouteResult};
+use haptic_util::html_escape;
 use minijinja::{Environment, Value, context, value::Serde};
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
+use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::{
     Health,
@@ -26,14 +27,20 @@ const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; i
                       form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 /// Maximum length of a search field, in characters. Longer input is truncated.
 const MAX_SEARCH_CHARS: usize = 2_000;
+/// Time between the two readings that `/debug/routes` takes if the pods have no earlier one.
+const MEASURING_TIME: Duration = Duration::from_secs(1);
 
 static PAGES: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut pages = Environment::new();
     // Templates whose names end in .html are auto-escaped.
     pages.add_template("page.html", include_str!("page/page.html")).expect("the template is a constant");
     pages.add_template("answers.html", include_str!("page/answers.html")).expect("the template is a constant");
+    pages.add_template("routes.html", include_str!("page/routes.html")).expect("the template is a constant");
     pages.add_filter("short", |digest: &str| digest.chars().take(12).collect::<String>());
     pages.add_filter("bytes", bytes);
+    pages.add_filter("breakable", breakable);
+    pages.add_filter("count", count);
+    pages.add_filter("rate", rate);
     pages
 });
 
@@ -54,6 +61,15 @@ struct Search {
     path: String,
 }
 
+/// The search text and the page of the route list.
+#[derive(Debug, Deserialize)]
+struct RouteSearch {
+    #[serde(default)]
+    routes: String,
+    #[serde(default)]
+    page: usize,
+}
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SearchResults {
@@ -71,19 +87,30 @@ pub(crate) fn router(health: Health, overview: Overview) -> Router {
         .route("/status.js", get(|| async { asset("text/javascript; charset=utf-8", include_str!("page/status.js")) }))
         .route("/icon.svg", get(|| async { asset("image/svg+xml", include_str!("page/icon.svg")) }))
         .route("/debug/status", get(status))
+        .route("/debug/routes", get(routes))
         .route("/debug/explain", get(explain))
         .with_state(PageState { health, overview })
 }
 
-async fn page(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
-    let query = search.clone();
-    let request_checks = state.overview.request_checks().await;
+async fn page(
+    State(state): State<PageState>,
+    Query(query): Query<Search>,
+    Query(list): Query<RouteSearch>,
+) -> Response {
+    let (request_checks, routes) =
+        tokio::join!(state.overview.request_checks(), state.overview.routes(list.text(), list.page));
+    let routes = match routes {
+        Ok(routes) => routes,
+        Err(error) => return internal_error(&error),
+    };
     let html = spawn_blocking(move || {
         let status = state.document(request_checks);
         let answers = query.answers(&state.overview);
         let template = PAGES.get_template("page.html")?;
         template.render(context! {
             status => Value::from(Serde(&status)),
+            routes => Value::from(Serde(&routes)),
+            query => list.text(),
             search => Value::from(Serde(query.truncated())),
             answers => Value::from(Serde(&answers)),
         })
@@ -107,6 +134,19 @@ async fn status(State(state): State<PageState>) -> Response {
     }
 }
 
+async fn routes(State(state): State<PageState>, Query(list): Query<RouteSearch>) -> Response {
+    let mut routes = state.overview.routes(list.text(), list.page).await;
+    if matches!(&routes, Ok(Some(routes)) if routes.measuring) {
+        sleep(MEASURING_TIME).await;
+        routes = state.overview.routes(list.text(), list.page).await;
+    }
+    match routes {
+        Ok(Some(routes)) => Json(routes).into_response(),
+        Ok(None) => nothing_rendered(),
+        Err(error) => internal_error(&error),
+    }
+}
+
 async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -> Response {
     if search.is_empty() {
         const USAGE: &str = "specify what to explain: ?line=NUMBER, ?line=TEXT, or ?host=HOST&path=PATH\n";
@@ -115,11 +155,7 @@ async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -
     let answers = spawn_blocking(move || search.answers(&state.overview)).await;
     match answers {
         Ok(Some(answers)) => Json(answers).into_response(),
-        Ok(None) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "nothing has been rendered yet; try again when a configuration is active\n",
-        )
-            .into_response(),
+        Ok(None) => nothing_rendered(),
         Err(error) => internal_error(&error),
     }
 }
@@ -131,6 +167,14 @@ impl PageState {
         let mut document = self.overview.document(self.health.healthz());
         document.request_checks = request_checks;
         document
+    }
+}
+
+// === impl RouteSearch ===
+
+impl RouteSearch {
+    fn text(&self) -> String {
+        self.routes.trim().chars().take(MAX_SEARCH_CHARS).collect()
     }
 }
 
@@ -166,6 +210,11 @@ fn asset(kind: &'static str, text: &'static str) -> Response {
     ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 
+fn nothing_rendered() -> Response {
+    const TEXT: &str = "nothing has been rendered yet; try again when a configuration is active\n";
+    (StatusCode::SERVICE_UNAVAILABLE, TEXT).into_response()
+}
+
 fn internal_error(error: &(dyn std::error::Error + 'static)) -> Response {
     tracing::error!(error, "failed to render the status page");
     (StatusCode::INTERNAL_SERVER_ERROR, format!("failed to render the status page: {error}\n")).into_response()
@@ -177,6 +226,28 @@ fn bytes(size: u64) -> String {
         0..1_000 => format!("{size} B"),
         1_000..1_000_000 => format!("{:.1} kB", size as f64 / 1e3),
         _ => format!("{:.1} MB", size as f64 / 1e6),
+    }
+}
+
+/// Escapes a name, and lets the browser break its line after each separator.
+fn breakable(name: &str) -> Value {
+    Value::from_safe_string(name.split_inclusive(['_', '/']).map(html_escape).collect::<Vec<_>>().join("<wbr>"))
+}
+
+/// Formats a number in at most five characters.
+fn count(number: f64) -> String {
+    let units = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
+    let unit = units.into_iter().find(|(size, _)| number >= size * 10.0);
+    unit.map_or_else(|| format!("{number:.0}"), |(size, unit)| format!("{:.0}{unit}", number / size))
+}
+
+/// Formats a rate, so that only zero reads as zero.
+fn rate(per_second: f64) -> String {
+    match per_second {
+        ..=0.0 => "0".to_owned(),
+        ..0.1 => "<0.1".to_owned(),
+        ..100.0 => format!("{per_second:.1}"),
+        _ => count(per_second),
     }
 }
 

@@ -47,7 +47,7 @@ pub type MetricsText = Arc<dyn Fn() -> Arc<str> + Send + Sync>;
 /// no secrets.
 pub struct ProbeServer(Server);
 
-/// Serves the status page, `/debug/status`, `/debug/explain`, `/debug/events`, `/debug/vars` and `/metrics` to local
+/// Serves the status page, its JSON endpoints, `/debug/events`, `/debug/vars` and `/metrics` to local
 /// clients and port-forwards.
 pub struct DebugServer(Server);
 

@@ -9,7 +9,7 @@ use tokio::{task::JoinSet, time::timeout};
 use crate::overview::document::MAX_PODS;
 
 /// Time after which a pod is left out of the totals.
-const READ_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of checks listed.
 const MAX_CHECKS: usize = 100;
 

@@ -1,6 +1,6 @@
 //! The document that `/debug/status` returns and the status page displays.
 
-mod findings;
+pub(super) mod findings;
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -1,7 +1,7 @@
 //! The state that the overview accumulates from events.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -152,10 +152,31 @@ impl Record {
         if is_leader { own().or_else(|| self.warm.clone()) } else { self.warm.clone().or_else(own) }
     }
 
+    /// Returns the render whose routes are listed, and whether a pod is known to run it.
+    pub(super) fn listed_render(&self, is_leader: bool) -> Option<(Arc<Render>, bool)> {
+        let render = self.searchable_render(is_leader)?;
+        // A newer render with the same plan can have other findings.
+        let render = self.newest.clone().filter(|newest| is_leader && newest.plan() == render.plan()).unwrap_or(render);
+        let mut statuses = self.pods.values().filter_map(|pod| pod.status.as_ref());
+        let is_running = is_leader && statuses.any(|status| status.running_plan == Some(render.plan()));
+        Some((render, is_running))
+    }
+
+    /// Returns the distinct findings about checks that a pod cannot run.
+    pub(super) fn failed_checks(&self) -> Vec<Finding> {
+        let statuses = self.pods.values().filter_map(|pod| pod.status.as_ref());
+        let findings: BTreeSet<_> = statuses.flat_map(|status| status.failed_checks.iter()).collect();
+        findings.into_iter().cloned().collect()
+    }
+
+    pub(super) fn discovered_pods(&self) -> Vec<Pod> {
+        self.pods.values().filter_map(|it| it.pod.clone()).collect()
+    }
+
     /// Returns the discovered pods if the newest render has checks.
     pub(super) fn pods_with_checks(&self) -> Option<Vec<Pod>> {
         let newest = self.newest.as_ref().or(self.warm.as_ref())?;
-        has_checks(&newest.output.rendered.files).then(|| self.pods.values().filter_map(|it| it.pod.clone()).collect())
+        has_checks(&newest.output.rendered.files).then(|| self.discovered_pods())
     }
 
     /// Returns HAProxy's errors for the most recently checked render.

@@ -3,6 +3,7 @@
 
 const TIME_UNITS = [[86400, "day"], [3600, "hour"], [60, "minute"], [1, "second"]];
 const REFRESH_INTERVAL_MS = 2000;
+const MEASURING_TIME_MS = 1000;
 
 function showRelativeTimes() {
   const formatter = new Intl.RelativeTimeFormat("en", { numeric: "always" });
@@ -14,11 +15,11 @@ function showRelativeTimes() {
   }
 }
 
-async function refresh() {
+async function refresh(selector = "[data-live]") {
   const response = await fetch(location.href, { cache: "no-store" });
   if (!response.ok) throw new Error(response.statusText);
   const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
-  for (const old of document.querySelectorAll("[data-live]")) {
+  for (const old of document.querySelectorAll(selector)) {
     const updated = fresh.getElementById(old.id);
     // Leave a section alone while it holds the focus or a selection.
     const inUse = old.contains(document.activeElement) || (getSelection().toString() && old.contains(getSelection().anchorNode));
@@ -54,3 +55,5 @@ function addRefreshToggle() {
 
 showRelativeTimes();
 addRefreshToggle();
+// A rate needs two readings. If this fails, the list still says that a reload gives the second.
+if (document.querySelector("[data-measuring]")) setTimeout(() => refresh("#route-list").catch(() => {}), MEASURING_TIME_MS);

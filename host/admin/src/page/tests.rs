@@ -102,9 +102,13 @@ fn invalid_ingress(name: &str, message: &str) -> Finding {
 async fn escapes_hostile_text_everywhere() {
     let fixture = Fixture::new(&format!("global\n  {HOSTILE}\n"), invalid_ingress(HOSTILE, HOSTILE)).await;
     let query = "%3Cscript%3Ealert(1)%3C/script%3E%22'%3E";
-    for path in
-        ["/".to_owned(), format!("/?line={query}"), format!("/?host={query}&path={query}"), "/?line=2".to_owned()]
-    {
+    for path in [
+        "/".to_owned(),
+        format!("/?line={query}"),
+        format!("/?host={query}&path={query}"),
+        format!("/?routes={query}"),
+        "/?line=2".to_owned(),
+    ] {
         let (status, head, body) = fixture.get(&path).await;
         assert_eq!(status, 200, "{path}: {body}");
         assert!(head.contains("content-type: text/html; charset=utf-8"), "{head}");
@@ -144,7 +148,9 @@ async fn sets_security_headers_and_loads_no_external_resources() {
 #[tokio::test]
 async fn accepts_only_loopback_hosts_and_read_methods() {
     let fixture = Fixture::new("global\n", invalid_ingress("web", "bad")).await;
-    for path in ["/", "/debug/status", "/debug/vars", "/debug/events", "/metrics", "/debug/explain?line=1"] {
+    for path in
+        ["/", "/debug/status", "/debug/routes", "/debug/vars", "/debug/events", "/metrics", "/debug/explain?line=1"]
+    {
         for host in ["rebound.example", "rebound.example:8081", "10.0.0.1", "localhost.example"] {
             let (status, _, body) = fixture.send(&format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n")).await;
             assert_eq!(status, 421, "{path} for {host}: {body}");
@@ -171,6 +177,8 @@ async fn serves_the_same_data_as_json() {
     assert_eq!(lines["lines"]["matches"][0]["text"], "user x password ***");
     let route = json("/debug/explain?host=shop.example&path=/").await;
     assert!(route["route"]["summary"].as_str().unwrap().contains("plugin `explain`"), "{route}");
+    let routes = json("/debug/routes").await;
+    assert!(routes["error"].as_str().unwrap().contains("plugin `explain`"), "an empty list needs a reason: {routes}");
     for path in ["/", "/?line=2", "/?line=planted", "/debug/status", "/debug/explain?line=user", "/debug/vars"] {
         let (_, _, body) = fixture.get(path).await;
         assert!(!body.contains("planted-secret"), "{path}: {body}");
@@ -187,6 +195,7 @@ async fn page_works_before_the_first_render() {
     let (status, _, body) = fixture.get("/?line=1").await;
     assert!(status == 200 && body.contains("Nothing has been rendered yet"), "{body}");
     assert_eq!(fixture.get("/debug/explain?line=1").await.0, 503);
+    assert_eq!(fixture.get("/debug/routes").await.0, 503);
 }
 
 #[tokio::test]

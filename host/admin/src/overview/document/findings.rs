@@ -13,7 +13,7 @@ const MAX_OBJECTS: usize = 100;
 /// Maximum number of findings listed per object or configuration.
 const MAX_FINDINGS: usize = 10;
 /// Maximum length of a text in bytes.
-pub(super) const MAX_TEXT_BYTES: usize = 1_000;
+pub(in crate::overview) const MAX_TEXT_BYTES: usize = 1_000;
 
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -99,7 +99,7 @@ impl FindingEntry {
     }
 }
 
-pub(super) fn entries(findings: &[Finding]) -> Vec<FindingEntry> {
+pub(in crate::overview) fn entries(findings: &[Finding]) -> Vec<FindingEntry> {
     findings.iter().take(MAX_FINDINGS).map(FindingEntry::of).collect()
 }
 
