@@ -33,6 +33,7 @@ use tokio::io::{Interest, unix::AsyncFd};
 pub use bind::{BindError, failed_binds, test_bind};
 pub use master::{Master, Processes, ReloadError};
 pub use pipes::{OutputPipes, PIPE_BYTES};
+pub use ports::listening_addresses;
 pub use scan::{Memory, start_ticks};
 pub use settings::{
     DRAINING_VARIABLE, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, REQUEST_SOCKET_VARIABLE, Settings,

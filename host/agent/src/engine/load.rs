@@ -96,7 +96,11 @@ impl AgentTask {
     async fn start(&mut self) -> Result<Result<(), String>, AgentError> {
         self.stopped = false;
         self.await_restored_checks().await;
-        match self.launch_haproxy().await {
+        let launched = match self.test_shared_ports() {
+            Ok(()) => self.launch_haproxy().await.map_err(|error| ErrorChain(&error).to_string()),
+            Err(error) => Err(error),
+        };
+        match launched {
             Ok(running) => {
                 self.config.metrics.started(Loaded::Loaded);
                 self.last_load = Some(Instant::now());
@@ -106,7 +110,7 @@ impl AgentTask {
             Err(error) => {
                 self.config.metrics.started(Loaded::Rejected);
                 self.set_running(None);
-                Ok(Err(ErrorChain(&error).to_string()))
+                Ok(Err(error))
             }
         }
     }

@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeSet, HashMap},
     iter::Peekable,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     ops::RangeInclusive,
     str::Chars,
 };
@@ -15,8 +16,23 @@ const TCP_PREFIXES: [&str; 4] = ["ip", "ipv", "tcp", "mptcp"];
 
 /// Returns the ports of the `bind`, `stats socket` and `peer` lines. `inherited` reads HAProxy's initial environment.
 pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>) -> BTreeSet<u16> {
-    let (mut ports, mut variables) = (BTreeSet::new(), HashMap::new());
-    for line in config.lines().map(str::trim_start) {
+    sockets(config.lines(), inherited).into_iter().map(|(_, port)| port).collect()
+}
+
+/// Returns the addresses of the same lines for an HAProxy that this process starts, except those with a host name.
+/// Peers are skipped, because all but one are other processes.
+pub fn listening_addresses(config: &str) -> Vec<SocketAddr> {
+    let lines = config.lines().filter(|line| !line.trim_start().starts_with("peer"));
+    let sockets = sockets(lines, |name| std::env::var(name).ok());
+    sockets.into_iter().filter_map(|(ip, port)| Some(SocketAddr::new(ip?, port))).collect()
+}
+
+fn sockets<'a>(
+    lines: impl Iterator<Item = &'a str>,
+    inherited: impl Fn(&str) -> Option<String>,
+) -> BTreeSet<(Option<IpAddr>, u16)> {
+    let (mut sockets, mut variables) = (BTreeSet::new(), HashMap::new());
+    for line in lines.map(str::trim_start) {
         if !["bind", "stats", "peer", "setenv", "presetenv"].iter().any(|keyword| line.starts_with(keyword)) {
             continue;
         }
@@ -24,7 +40,9 @@ pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>
         let words = split(line, &lookup);
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             ["bind", addresses, ..] | ["stats", "socket", addresses, ..] | ["peer", _, addresses, ..] => {
-                ports.extend(addresses.split(',').filter_map(tcp_ports).flatten());
+                for (ip, ports) in addresses.split(',').filter_map(tcp_sockets) {
+                    sockets.extend(ports.map(|port| (ip, port)));
+                }
             }
             [keyword @ ("setenv" | "presetenv"), name, value] if keyword == "setenv" || lookup(name).is_none() => {
                 variables.insert(name.to_owned(), value.to_owned());
@@ -32,18 +50,23 @@ pub(super) fn listening(config: &str, inherited: impl Fn(&str) -> Option<String>
             _ => {}
         }
     }
-    ports
+    sockets
 }
 
-fn tcp_ports(address: &str) -> Option<RangeInclusive<u16>> {
+fn tcp_sockets(address: &str) -> Option<(Option<IpAddr>, RangeInclusive<u16>)> {
     let address = address.strip_prefix("stream+").unwrap_or(address);
     let (prefix, address) = address.split_once('@').unwrap_or(("ip", address));
     if !TCP_PREFIXES.contains(&prefix.trim_end_matches(['4', '6'])) || address.starts_with('/') {
         return None;
     }
-    let (_, ports) = address.rsplit_once(':')?;
+    let (host, ports) = address.rsplit_once(':')?;
+    let ip = match host.trim_matches(['[', ']']) {
+        "" | "*" if prefix.ends_with('6') => Some(Ipv6Addr::UNSPECIFIED.into()),
+        "" | "*" => Some(Ipv4Addr::UNSPECIFIED.into()),
+        host => host.parse().ok(),
+    };
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-    Some(first.parse().ok()?..=last.parse().ok()?)
+    Some((ip, first.parse().ok()?..=last.parse().ok()?))
 }
 
 /// Splits a line into words, removes quotes and the comment, and expands variables in double quotes.
@@ -100,6 +123,13 @@ mod tests {
         let config = "  bind :1,[::]:2 v6only\n\tbind\t*:3-5#:99\nbind ipv6@::1:6\nbind 'tcp4@localhost:7'\n\
                       bind stream+ipv4@:8\nbind mptcp@:9\nstats socket 127.0.0.1:10 level admin\npeer a 10.0.0.1:11\n";
         assert_eq!(ports(config), (1..=11).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn finds_the_addresses_that_are_not_names() {
+        let addresses =
+            listening_addresses("bind :1,[::1]:2,ipv6@:3,:::4,localhost:5\nstats socket 127.0.0.1:6\npeer a :7");
+        assert_eq!(haptic_util::join(addresses, " "), "0.0.0.0:1 127.0.0.1:6 [::]:3 [::]:4 [::1]:2");
     }
 
     #[test]
