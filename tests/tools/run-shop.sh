@@ -89,7 +89,7 @@ done
 trap finish EXIT INT TERM
 "$HAPTIC" echo 127.0.0.11:9001=web-1 127.0.0.12:9001=web-2 127.0.0.21:9002=api-1 127.0.0.22:9002=api-2 &
 backends=$!
-"$HAPTIC" run --standalone "$SHOP/common" --standalone "$SHOP/standalone" --standalone "$SHOP/admin" \
+"$HAPTIC" run "$SHOP/common" "$SHOP/standalone" "$SHOP/admin" \
   --haproxy "$haproxy" --state "$STATE" --debug-listen "127.0.0.1:$STATUS" &
 haptic=$!
 announce &

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::{listeners::ListenOptions, query::Query},
-    logging::{self, LogFormat},
+    logging::{self, LogOptions},
     offline::HaproxyChoice,
     process_metrics, stop,
 };
@@ -88,9 +88,8 @@ pub(crate) struct AgentOptions {
     /// Maximum number of old HAProxy workers that finish their connections after reloads; the oldest is stopped first
     #[arg(long, value_name = "N", default_value_t = MAX_OLD_WORKERS)]
     max_old_workers: NonZeroUsize,
-    /// Log format
-    #[arg(long, value_enum, default_value_t)]
-    log_format: LogFormat,
+    #[command(flatten)]
+    log: LogOptions,
 }
 
 // === impl AgentOptions ===
@@ -108,7 +107,7 @@ impl AgentOptions {
 
     async fn serve(self) -> anyhow::Result<ExitCode> {
         let console = logging::never_block()?;
-        logging::start(self.log_format);
+        logging::start(self.log.format());
         let stop = stop::on_signal()?;
         let listeners = self.listeners.open().await?;
         let binary = self.haproxy.find()?;
@@ -123,7 +122,7 @@ impl AgentOptions {
         };
         config.max_old_workers = self.max_old_workers;
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
-        config.request_host = Some(host_command(self.log_format));
+        config.request_host = Some(host_command(self.log.format()));
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();

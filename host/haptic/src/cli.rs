@@ -10,12 +10,15 @@ use crate::{
     crds::CrdsOptions,
     demo_secret::DemoSecret,
     diff::DiffOptions,
+    docs::DocsOptions,
     doctor::DoctorOptions,
     echo::EchoBackend,
     explain::ExplainOptions,
     init::InitOptions,
     library::LibraryCommand,
+    logging::LogOptions,
     migrate::{MigrateOptions, compare::CompareOptions},
+    output::OutputOption,
     plugin::PluginCommand,
     preflight::PreflightOptions,
     probe::ProbeOptions,
@@ -66,11 +69,13 @@ pub(crate) enum Command {
     Migrate(Box<Migrate>),
     /// Check this machine or an installation in a cluster, with a next step for each problem
     Doctor(DoctorOptions),
+    /// Print a page of the manual, or the cause and fix of a finding
+    Docs(DocsOptions),
     /// List, print or export the bundled template libraries
     #[command(subcommand)]
     Library(LibraryCommand),
     /// List the template functions and filters
-    Functions,
+    Functions(OutputOption),
     /// Generate the CustomResourceDefinitions
     Crds(CrdsOptions),
     /// Generate the least-privilege ServiceAccount and Roles for a configuration
@@ -90,6 +95,8 @@ pub(crate) enum Command {
     Completions {
         /// Target shell
         shell: Shell,
+        #[command(flatten)]
+        output: OutputOption,
     },
     /// Write the manual pages
     #[command(hide = true)]
@@ -114,7 +121,7 @@ pub(crate) enum Command {
     #[command(hide = true, subcommand)]
     TestSandbox(SandboxCommand),
     /// Print the version
-    Version,
+    Version(OutputOption),
 }
 
 #[derive(Args, Debug)]
@@ -137,6 +144,8 @@ pub(crate) struct EchoOptions {
     /// Listen address and name of a backend; can be repeated
     #[arg(required = true, value_name = "ADDRESS:PORT=NAME")]
     pub(crate) backends: Vec<EchoBackend>,
+    #[command(flatten)]
+    pub(crate) log: LogOptions,
 }
 
 // === impl Migrate ===

@@ -1,22 +1,30 @@
 //! Formats findings as a compiler would, with an excerpt from the user's manifest.
 
-use std::{collections::HashMap, ops::Range};
+use std::{
+    collections::{BTreeSet, HashMap},
+    ops::Range,
+};
 
 use annotate_snippets::{AnnotationKind, Group, Level, Origin, Renderer, Snippet};
 use haptic_model::{Finding, Severity, SourceLocation};
 use haptic_pipeline::config::BUNDLED_LIBRARIES;
+use parking_lot::Mutex;
 
-use crate::output;
+use crate::{docs, output};
+
+/// A command may read a file or load a plugin twice, for example for both sides of a diff.
+static PRINTED: Mutex<BTreeSet<Finding>> = Mutex::new(BTreeSet::new());
 
 /// The lines of each manifest that a finding has named. A line that may be confidential is `None`.
 #[derive(Default)]
 struct Manifests(HashMap<String, Vec<Option<String>>>);
 
-/// Prints findings to standard error, with errors last.
+/// Prints findings to standard error, with errors last. Skips those that were already printed.
 pub(crate) fn print(findings: &[Finding]) {
     let renderer = if output::has_colour() { Renderer::styled() } else { Renderer::plain() };
     let mut manifests = Manifests::default();
-    let mut sorted: Vec<&Finding> = findings.iter().collect();
+    let mut sorted: Vec<&Finding> =
+        findings.iter().filter(|finding| PRINTED.lock().insert((*finding).clone())).collect();
     sorted.sort();
     for finding in sorted {
         let line = finding.location.as_ref().and_then(|location| manifests.line(location));
@@ -41,7 +49,10 @@ fn group<'a>(finding: &'a Finding, line: Option<&'a str>) -> Group<'a> {
             (None, ..) => group.element(origin.line(number).char_column(column)),
         };
     }
-    group.elements(finding.hint.as_deref().map(|hint| Level::HELP.with_name("next step").message(printable(hint))))
+    let hint = finding.hint.as_deref().map(|hint| Level::HELP.with_name("next step").message(printable(hint)));
+    group
+        .elements(hint)
+        .element(Level::NOTE.with_name("more").message(format!("haptic docs {}", docs::code_of(finding))))
 }
 
 /// Returns the bytes from the 1-based column to the end of the line. Column 0 means the line without its indentation.

@@ -3,24 +3,24 @@
 use std::{collections::BTreeSet, fmt::Write as _, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use haptic_agent_api::AgentClient;
 use haptic_haproxy::plan::{Baseline, Diff, Inventory, diff};
 use haptic_model::{FileKind, Finding, MinorVersion, Plan, Rendered};
 use haptic_pipeline::redact::without_hashes;
 
 use crate::{
-    exit,
+    failure,
     offline::{self, HaproxyChoice, Manifests},
-    output,
+    output::{self, OutputOption},
 };
 
 #[derive(Args, Debug)]
 pub(crate) struct DiffOptions {
     #[command(flatten)]
     manifests: Manifests,
-    /// Compare against the render of this manifest directory; can be repeated
-    #[arg(long = "from", value_name = "DIR", conflicts_with = "state", required_unless_present = "state")]
+    /// Compare against the render of this directory or file of manifests; repeat the flag for each further path
+    #[arg(long = "from", value_name = "PATH", conflicts_with = "state", required_unless_present = "state")]
     from: Vec<PathBuf>,
     /// Compare against the active configuration of a running `haptic run --state DIR`
     #[arg(long, value_name = "DIR")]
@@ -30,15 +30,8 @@ pub(crate) struct DiffOptions {
     /// Target HAProxy version, e.g. 3.0 [default: the version of the running or installed HAProxy]
     #[arg(long, value_name = "MAJOR.MINOR", value_parser = minor_version)]
     haproxy_version: Option<MinorVersion>,
-    #[arg(long, value_enum, default_value_t)]
-    output: Output,
-}
-
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
-enum Output {
-    #[default]
-    Text,
-    Json,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 struct Running {
@@ -62,16 +55,16 @@ impl DiffOptions {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
         };
-        let next = match self.manifests.render(haproxy)? {
-            Ok(rendered) => rendered,
-            Err(findings) => return self.fail(&findings),
-        };
+        let next = self.manifests.render(haproxy)?;
         let running = match running {
-            Some(running) => running,
-            None => match (Manifests { dirs: self.from.clone() }).render(haproxy)? {
-                Ok(rendered) => loaded(&rendered),
-                Err(findings) => return self.fail(&findings),
-            },
+            Some(running) => Ok(running),
+            None => Manifests::new(self.from.clone()).render(haproxy)?.map(|rendered| loaded(&rendered)),
+        };
+        let (next, running) = match (next, running) {
+            (Ok(next), Ok(running)) => (next, running),
+            (next, running) => {
+                return self.fail(&offline::merged(next.err().unwrap_or_default(), running.err().unwrap_or_default()));
+            }
         };
         let baseline = Baseline {
             plan: running.plan.as_ref(),
@@ -84,9 +77,10 @@ impl DiffOptions {
             deletes_crt_list_entries: true,
         };
         let difference = diff(&next.plan, &next.files, &baseline);
-        let report = match self.output {
-            Output::Text => text(&difference),
-            Output::Json => format!("{}\n", serde_json::to_string_pretty(&json(&difference, &next.findings))?),
+        let report = if self.output.is_json() {
+            format!("{:#}\n", json(&difference, &next.findings))
+        } else {
+            text(&difference)
         };
         output::print(&without_hashes(&report));
         Ok(offline::report(&next.findings))
@@ -94,12 +88,9 @@ impl DiffOptions {
 
     /// Reports that one side does not render, so that there is no verdict.
     fn fail(&self, findings: &[Finding]) -> anyhow::Result<ExitCode> {
-        if matches!(self.output, Output::Json) {
-            let report = serde_json::json!({ "verdict": null, "findings": findings });
-            output::print(&format!("{}\n", serde_json::to_string_pretty(&report)?));
-        }
+        self.output.print(&serde_json::json!({ "verdict": null, "findings": findings }), String::new)?;
         offline::print_findings(findings);
-        Ok(ExitCode::from(exit::CHECK_FAILED))
+        Ok(failure::exit_code(findings, false))
     }
 }
 
@@ -129,7 +120,7 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
     let response = AgentClient::unix(&socket)
         .state(true)
         .await
-        .with_context(|| format!("requesting the state of the agent at {}", socket.display()))?;
+        .context("no `haptic run` responds; start it with this --state, or use --from")?;
     let plan = response.plan.map(serde_json::from_value::<Plan>).transpose();
     let inventory = response.inventory;
     Ok(Running {

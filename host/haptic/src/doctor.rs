@@ -10,7 +10,11 @@ use clap::Args;
 use haptic_kubernetes::Access;
 use serde::Serialize;
 
-use crate::{exit, offline::HaproxyChoice, output};
+use crate::{
+    exit, failure,
+    offline::HaproxyChoice,
+    output::{self, OutputOption},
+};
 
 /// Check this machine or an installation in a cluster, with a next step for each problem.
 ///
@@ -37,7 +41,9 @@ pub(crate) struct DoctorOptions {
     /// Check only the installation in this namespace [default: all]
     #[arg(long, short, requires = "target", value_name = "NAMESPACE")]
     namespace: Option<String>,
-    /// Print the results as JSON
+    #[command(flatten)]
+    output: OutputOption,
+    /// Same as `--output json`
     #[arg(long)]
     json: bool,
 }
@@ -81,7 +87,7 @@ impl DoctorOptions {
             machine::check(&self.haproxy, &mut report);
         }
         drop(progress);
-        output::print(&if self.json { serde_json::to_string_pretty(&report)? + "\n" } else { report.text() });
+        if self.json { output::print_json(&report) } else { self.output.print(&report, || report.text()) }?;
         Ok(if report.count(Status::Failed) == 0 { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
     }
 }
@@ -108,7 +114,8 @@ impl Report {
 
     fn fail(&mut self, topic: &'static str, message: impl Into<String>, next_step: impl Into<String>) {
         let next_step = Some(next_step.into());
-        self.checks.push(Check { topic, status: Status::Failed, message: message.into(), next_step });
+        let message = failure::without_repeats(&message.into());
+        self.checks.push(Check { topic, status: Status::Failed, message, next_step });
     }
 
     fn count(&self, status: Status) -> usize {

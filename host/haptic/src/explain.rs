@@ -2,22 +2,22 @@
 
 use std::process::ExitCode;
 
-use clap::{ArgGroup, Args, ValueEnum};
+use clap::{ArgGroup, Args};
 use haptic_pipeline::explain::{Explainer, RouteQuery, RouteTracer};
 
 use crate::{
-    exit,
+    failure::{self, CheckFailed},
     offline::{self, HaproxyChoice, Manifests},
-    output,
+    output::{self, OutputOption},
 };
 
 /// Show which object and template produced a configuration line, or how a request is routed.
 ///
-/// `haptic explain --standalone DIR --line 42` shows the object and template line that produced line 42 of haproxy.cfg.
+/// `haptic explain DIR --line 42` shows the object and template line that produced line 42 of haproxy.cfg.
 /// `--line maps/path-prefix.map:3` does the same for another file, and `--line TEXT` for every line that contains the
 /// text.
 ///
-/// `haptic explain --standalone DIR --host shop.example --path /cart` looks up the route maps as the frontend would,
+/// `haptic explain DIR --host shop.example --path /cart` looks up the route maps as the frontend would,
 /// and shows the matching entry, its object, policies and servers, and why a route is closed or an object ignored.
 ///
 /// Passwords are masked, and files with private keys are not searched. A running controller offers the same queries on
@@ -40,16 +40,8 @@ pub(crate) struct ExplainOptions {
     /// Path of the request [default: the path of the URL, or /]
     #[arg(long, value_name = "PATH")]
     path: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    output: Format,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum Format {
-    #[default]
-    Text,
-    Json,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl ExplainOptions ===
@@ -58,14 +50,8 @@ impl ExplainOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
-        let loaded = match self.manifests.load()? {
-            Ok(loaded) => loaded,
-            Err(findings) => return Ok(fail_with(&findings)),
-        };
-        let (rendered, prepared) = match loaded.render(minor)? {
-            Ok(rendered) => rendered,
-            Err(findings) => return Ok(fail_with(&findings)),
-        };
+        let loaded = self.manifests.load()?.map_err(CheckFailed::from)?;
+        let (rendered, prepared) = loaded.render(minor)?.map_err(CheckFailed::from)?;
         let snapshot = prepared.store.snapshot();
         let explained = Explainer {
             rendered: &rendered,
@@ -86,21 +72,9 @@ impl ExplainOptions {
                 serde_json::to_string_pretty(&result)?,
             )
         };
-        match self.output {
-            Format::Text => output::print(&text),
-            Format::Json => output::print(&format!("{json}\n")),
-        }
+        output::print(&if self.output.is_json() { json + "\n" } else { text });
         // A skipped object is a common reason for a miss, so print the render's findings.
-        if !found {
-            offline::print_findings(&rendered.findings);
-            return Ok(ExitCode::from(exit::CHECK_FAILED));
-        }
-        offline::print_findings(&loaded.findings);
-        Ok(ExitCode::SUCCESS)
+        offline::print_findings(if found { &loaded.findings } else { &rendered.findings });
+        Ok(failure::exit_code(&loaded.findings, found))
     }
-}
-
-fn fail_with(findings: &[haptic_model::Finding]) -> ExitCode {
-    offline::print_findings(findings);
-    ExitCode::from(exit::CHECK_FAILED)
 }

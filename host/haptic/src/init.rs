@@ -9,8 +9,9 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use serde_json::json;
 
-use crate::output;
+use crate::output::OutputOption;
 
 const FILES: [(&str, &str); 2] =
     [("config.yaml", include_str!("init/config.yaml")), ("example.yaml", include_str!("init/example.yaml"))];
@@ -20,25 +21,28 @@ pub(crate) struct InitOptions {
     /// Directory for the manifests; existing files are never replaced
     #[arg(value_name = "DIR")]
     directory: PathBuf,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl InitOptions ===
 
 impl InitOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        create_files(&self.directory, &FILES)?;
-        output::print(&format!(
-            "\nStart HAProxy with this configuration:\n  haptic run --standalone {}\n\
+        let written = create_files(&self.directory, &FILES)?;
+        let next_steps = format!(
+            "\nStart HAProxy with this configuration:\n  haptic run {}\n\
              In another terminal:\n  curl http://127.0.0.1:8080/\n  haptic echo 127.0.0.1:9000=app &\n  \
              curl -H 'Host: app.localhost' http://127.0.0.1:8080/\n",
             shell_word(&self.directory.to_string_lossy())
-        ));
+        );
+        self.output.print(&json!({ "written": written }), || list_written(&written) + &next_steps)?;
         Ok(ExitCode::SUCCESS)
     }
 }
 
-/// Creates the directory and the files in it, and prints their paths. Writes nothing if one of them exists.
-pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)]) -> anyhow::Result<()> {
+/// Creates the directory and the files in it, and returns their paths. Writes nothing if one of them exists.
+pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)]) -> anyhow::Result<Vec<String>> {
     let paths: Vec<_> = files.iter().map(|(name, _)| directory.join(name)).collect();
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
         bail!("{} already exists; remove it, or choose another directory", path.display());
@@ -47,9 +51,12 @@ pub(crate) fn create_files(directory: &Path, files: &[(impl AsRef<Path>, &str)])
     for (path, (_, text)) in paths.iter().zip(files) {
         let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
         written.with_context(|| format!("writing {}", path.display()))?;
-        output::print(&format!("wrote {}\n", path.display()));
     }
-    Ok(())
+    Ok(paths.iter().map(|path| path.display().to_string()).collect())
+}
+
+pub(crate) fn list_written(paths: &[String]) -> String {
+    paths.iter().flat_map(|path| ["wrote ", path, "\n"]).collect()
 }
 
 fn shell_word(text: &str) -> String {

@@ -9,13 +9,14 @@ use anyhow::{Context as _, ensure};
 use clap::Subcommand;
 use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary};
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST};
+use serde_json::json;
 
-use crate::{diagnostics, init, output};
+use crate::{failure::CheckFailed, init, output::OutputOption};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LibraryCommand {
     /// List the bundled libraries
-    List,
+    List(OutputOption),
     /// Print the manifest of a bundled library, or one of its snippets
     Show {
         /// Name of the library
@@ -23,6 +24,8 @@ pub(crate) enum LibraryCommand {
         /// Print only the template of this snippet
         #[arg(long, value_name = "NAME")]
         snippet: Option<String>,
+        #[command(flatten)]
+        output: OutputOption,
     },
     /// Write the manifests of bundled libraries to a directory
     Export {
@@ -32,12 +35,16 @@ pub(crate) enum LibraryCommand {
         /// Libraries to write [default: all]
         #[arg(value_name = "NAME")]
         names: Vec<String>,
+        #[command(flatten)]
+        output: OutputOption,
     },
     /// Print the manifest of a library that is a directory of templates
     Pack {
         /// Directory with a library.haptic.yaml
         #[arg(value_name = "DIR")]
         directory: PathBuf,
+        #[command(flatten)]
+        output: OutputOption,
     },
 }
 
@@ -46,52 +53,62 @@ pub(crate) enum LibraryCommand {
 impl LibraryCommand {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         match self {
-            Self::List => {
-                output::print("NAME              REVISION  CONTENT\n");
-                for library in &BUNDLED_LIBRARIES {
+            Self::List(output) => {
+                let (mut libraries, mut text) = (Vec::new(), "NAME              REVISION  CONTENT\n".to_owned());
+                for library @ BundledLibrary { name, summary, .. } in &BUNDLED_LIBRARIES {
                     let revision = &library.spec().revision;
-                    output::print(&format!("{:<17} {revision:<9} {}\n", library.name, library.summary));
+                    libraries.push(json!({ "name": name, "revision": revision, "summary": summary }));
+                    text += &format!("{name:<17} {revision:<9} {summary}\n");
                 }
+                output.print(&json!({ "libraries": libraries }), || text)?;
             }
-            Self::Show { name, snippet: None } => output::print(find(&name)?.text),
-            Self::Show { name, snippet: Some(snippet) } => {
+            Self::Show { name, snippet: None, output } => {
+                let text = find(&name)?.text;
+                output.print(&haptic_store::parse_yaml(text)?, || text.to_owned())?;
+            }
+            Self::Show { name, snippet: Some(snippet), output } => {
                 let snippets = &find(&name)?.spec().template_snippets;
                 let text = snippets.get(&snippet).with_context(|| {
                     let known: Vec<_> = snippets.keys().map(String::as_str).collect();
                     format!("the library {name} has no snippet `{snippet}`; use one of {}", known.join(", "))
                 })?;
-                output::print(&text.template);
+                output.print(&json!({ "name": snippet, "template": text.template }), || text.template.clone())?;
             }
-            Self::Pack { directory } => return pack(&directory),
-            Self::Export { directory, names } => {
+            Self::Pack { directory, output } => pack(&directory, output)?,
+            Self::Export { directory, names, output } => {
                 names.iter().try_for_each(|name| find(name).map(drop))?;
                 let is_wanted =
                     |library: &&BundledLibrary| names.is_empty() || names.contains(&library.name.to_owned());
                 let wanted = BUNDLED_LIBRARIES.iter().filter(is_wanted);
                 let files: Vec<_> = wanted.map(|library| (format!("{}.yaml", library.name), library.text)).collect();
-                init::create_files(&directory, &files)?;
+                let written = init::create_files(&directory, &files)?;
+                output.print(&json!({ "written": written }), || init::list_written(&written))?;
             }
         }
         Ok(ExitCode::SUCCESS)
     }
 }
 
-fn pack(directory: &Path) -> anyhow::Result<ExitCode> {
+fn pack(directory: &Path, output: OutputOption) -> anyhow::Result<()> {
     let manifest = directory.join(LIBRARY_MANIFEST);
-    ensure!(manifest.is_file(), "{} does not exist; docs/writing-a-library.md shows the layout", manifest.display());
+    ensure!(
+        manifest.is_file(),
+        "{} does not exist; `haptic docs templates#libraries-as-directories` shows the layout",
+        manifest.display()
+    );
     let scan = DirectorySource::open([manifest])?.scan();
     let findings = [scan.findings, haptic_pipeline::config::decode_errors(scan.objects.values())].concat();
-    diagnostics::print(&findings);
     let Some(library) = scan.objects.values().next().filter(|_| findings.is_empty()) else {
-        return Ok(ExitCode::FAILURE);
+        ensure!(!findings.is_empty(), CheckFailed::new(format!("{} has no library", directory.display())));
+        return Err(CheckFailed::from(findings).into());
     };
     let mut packed = library.value();
     // Reading has added a default namespace, which would conflict with `kubectl apply --namespace`.
     if let Some(written) = library.manifest.as_ref().and_then(|source| haptic_store::parse_yaml(&source.text).ok()) {
         packed["metadata"] = written["metadata"].clone();
     }
-    output::print(&format!("# Generated by `haptic library pack`.\n{}", haptic_api::yaml::write(&packed)?));
-    Ok(ExitCode::SUCCESS)
+    let yaml = haptic_api::yaml::write(&packed)?;
+    output.print(&packed, || format!("# Generated by `haptic library pack`.\n{yaml}"))
 }
 
 fn find(name: &str) -> anyhow::Result<&'static BundledLibrary> {

@@ -7,8 +7,9 @@ use std::{
 };
 
 use anyhow::Context as _;
-use clap::ValueEnum;
+use clap::Args;
 use haptic_agent::Console;
+use tracing::{Level, Metadata};
 use tracing_subscriber::{
     EnvFilter, Layer as _,
     filter::filter_fn,
@@ -17,11 +18,18 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
-pub(crate) enum LogFormat {
-    #[default]
-    Text,
-    Json,
+pub(crate) use crate::output::Format as LogFormat;
+use crate::output::OutputOption;
+
+/// The `--output` of a command that runs until it is stopped, which also selects the format of its log.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct LogOptions {
+    #[command(flatten)]
+    pub(crate) output: OutputOption,
+    /// Format of the log on standard error; `--output json` also selects JSON
+    // The chart sets this flag, and users may set it again in `extraArgs`.
+    #[arg(long, value_enum, default_value_t, value_name = "FORMAT", overrides_with = "log_format")]
+    log_format: LogFormat,
 }
 
 /// Targets whose messages already contain their field values. Text output omits the fields.
@@ -54,9 +62,18 @@ const TARGET_GROUPS: &[(&str, &[&str])] = &[
 
 /// The queues for standard output and error, once [`never_block`] has been called.
 static CONSOLE: OnceLock<Console> = OnceLock::new();
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
 /// Standard error, or its queue if there is one. Each write must consist of whole lines.
 pub(crate) struct Stderr;
+
+// === impl LogOptions ===
+
+impl LogOptions {
+    pub(crate) fn format(self) -> LogFormat {
+        if self.output.is_json() { LogFormat::Json } else { self.log_format }
+    }
+}
 
 // === impl Stderr ===
 
@@ -87,15 +104,35 @@ pub(crate) fn flush() {
     }
 }
 
+/// Returns whether logging has started, and writes errors as JSON.
+pub(crate) fn logs_errors_as_json() -> bool {
+    FORMAT.get() == Some(&LogFormat::Json) && tracing::enabled!(Level::ERROR)
+}
+
 pub(crate) fn start(format: LogFormat) {
     start_with_default(format, DEFAULT);
 }
 
+/// Starts logging for a single reconciliation. Its failure is not logged, because the command returns it.
+pub(crate) fn start_for_one_reconciliation(format: LogFormat) {
+    start_filtered(format, DEFAULT, |event| {
+        let has_field = |name: &str| event.fields().field(name).is_some();
+        let is_failure = event.target() == "haptic::reconciliation" && *event.level() == Level::ERROR;
+        let is_rejected_apply = event.target().starts_with("haptic_agent") && has_field("seq") && has_field("reason");
+        !is_failure && !is_rejected_apply
+    });
+}
+
 /// Starts logging with the filter `default`, unless `HAPTIC_LOG` is set.
 pub(crate) fn start_with_default(format: LogFormat, default: &str) {
+    start_filtered(format, default, |_| true);
+}
+
+fn start_filtered(format: LogFormat, default: &str, is_logged: fn(&Metadata<'_>) -> bool) {
+    FORMAT.get_or_init(|| format);
     let requested = env::var("HAPTIC_LOG").ok().and_then(|requested| EnvFilter::try_new(directives(&requested)).ok());
     let filter = requested.unwrap_or_else(|| EnvFilter::new(directives(default)));
-    let registry = tracing_subscriber::registry().with(filter);
+    let registry = tracing_subscriber::registry().with(filter).with(filter_fn(is_logged));
     let ansi = io::stderr().is_terminal();
     match format {
         LogFormat::Json => {

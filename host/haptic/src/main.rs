@@ -9,18 +9,23 @@ mod crds;
 mod demo_secret;
 mod diagnostics;
 mod diff;
+mod docs;
 mod doctor;
 mod echo;
 mod explain;
+mod failure;
 mod foreign_policies;
 mod gateway_api;
+mod ignored_class;
 mod init;
+mod input;
 mod library;
 mod logging;
 mod migrate;
 mod offline;
 mod output;
 mod plugin;
+mod ports;
 mod preflight;
 mod probe;
 mod process_metrics;
@@ -37,6 +42,7 @@ use std::{fs, process::ExitCode};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser as _};
+use serde_json::json;
 
 use crate::cli::{Cli, Command};
 
@@ -53,15 +59,8 @@ pub(crate) mod exit {
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::parse();
-    let code = match run(cli.command) {
-        Ok(code) => code,
-        Err(error) => {
-            // Write directly to stderr, because tracing may not be set up.
-            output::print_error(&format!("error: {error:#}"));
-            ExitCode::from(exit::FAILED)
-        }
-    };
+    let cli = Cli::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error));
+    let code = run(cli.command).unwrap_or_else(|error| failure::report(&error));
     logging::flush();
     code
 }
@@ -71,7 +70,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Run(options) => blocking(options.run()),
         Command::Agent(options) => options.run(),
         Command::Echo(options) => {
-            logging::start(logging::LogFormat::Text);
+            logging::start(options.log.format());
             blocking(async {
                 echo::serve(options.backends, stop::on_signal()?).await?;
                 Ok(ExitCode::SUCCESS)
@@ -80,6 +79,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Probe(options) => blocking(options.run()),
         Command::Init(options) => options.run(),
         Command::Library(command) => command.run(),
+        Command::Docs(options) => options.run(),
         Command::Doctor(options) => options.run(),
         Command::Man { out } => {
             let written = fs::create_dir_all(&out).and_then(|()| clap_mangen::generate_to(Cli::command(), &out));
@@ -96,23 +96,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Rbac(options) => options.run(),
         Command::WebhookConfiguration(options) => options.run(),
         Command::Plugin(command) => command.run(),
-        Command::DemoSecret(options) => {
-            output::print(&options.manifest()?);
-            Ok(ExitCode::SUCCESS)
-        }
-        Command::Functions => {
-            for (title, entries) in [("functions", haptic_render::functions()), ("filters", haptic_render::filters())] {
-                output::print(&format!("{title}:\n"));
-                for (name, line) in entries {
-                    output::print(&format!("  {name:<16} {line}\n"));
-                }
-            }
-            Ok(ExitCode::SUCCESS)
-        }
-        Command::Completions { shell } => {
+        Command::DemoSecret(options) => options.run(),
+        Command::Functions(output) => print_functions(output),
+        Command::Completions { shell, output } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "haptic", &mut script);
-            output::print(&String::from_utf8_lossy(&script));
+            let script = String::from_utf8_lossy(&script);
+            output.print(&json!({ "shell": shell.to_string(), "script": script }), || script.to_string())?;
             Ok(ExitCode::SUCCESS)
         }
         Command::CompilePlugin => {
@@ -125,11 +115,23 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::RequestHost(options) => options.run(),
         Command::TestSandbox(command) => command.run(),
-        Command::Version => {
-            output::print(&format!("haptic {}\n", env!("CARGO_PKG_VERSION")));
+        Command::Version(output) => {
+            let version = env!("CARGO_PKG_VERSION");
+            output.print(&json!({ "version": version }), || format!("haptic {version}\n"))?;
             Ok(ExitCode::SUCCESS)
         }
     }
+}
+
+fn print_functions(output: output::OutputOption) -> anyhow::Result<ExitCode> {
+    let (mut result, mut text) = (json!({}), String::new());
+    for (title, entries) in [("functions", haptic_render::functions()), ("filters", haptic_render::filters())] {
+        result[title] = entries.iter().map(|(name, line)| json!({ "name": name, "description": line })).collect();
+        text += &format!("{title}:\n");
+        text.extend(entries.iter().map(|(name, line)| format!("  {name:<16} {line}\n")));
+    }
+    output.print(&result, || text)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn blocking(future: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {

@@ -41,7 +41,10 @@ use self::{
     settings::Settings,
     vocabulary::Vocabularies,
 };
-use crate::{exit, offline, output};
+use crate::{
+    failure::{self, UnusableInput},
+    offline, output,
+};
 
 /// Report how haptic would serve the Ingresses of ingress-nginx or another controller, and print the chart values.
 ///
@@ -50,15 +53,18 @@ use crate::{exit, offline, output};
 /// to the cluster. It also reports the policies and `ExtensionRef` filters of other Gateway API implementations.
 ///
 /// To use a dump instead of a cluster, run `kubectl get
-/// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and pass
-/// `--resources all.yaml`. Only the Ingresses are required. For Gateway API, add the Gateways, routes and policies.
+/// ingresses,ingressclasses,services,secrets,configmaps,deployments,daemonsets -A -o yaml > all.yaml` and then
+/// `haptic migrate all.yaml`. Only the Ingresses are required. For Gateway API, add the Gateways, routes and policies.
 ///
 /// Exit codes: 0 = everything works or differs as reported, 1 = something is unsupported, closed or could not be
 /// checked, 2 = the command could not run.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("objects").required(true).args(["resources", "kubeconfig"]))]
+#[command(group = ArgGroup::new("objects").required(true).args(["paths", "resources", "kubeconfig"]))]
 pub(crate) struct MigrateOptions {
-    /// Directory or file of dumped objects, or `-` for standard input; can be repeated
+    /// Directory or file of dumped objects, or `-` for standard input
+    #[arg(value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Same as PATH
     #[arg(long, value_name = "PATH", num_args = 1..)]
     resources: Vec<PathBuf>,
     /// Read the objects from the cluster in this kubeconfig
@@ -74,7 +80,7 @@ pub(crate) struct MigrateOptions {
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = namespaced_name)]
     configmap: Option<String>,
     /// Output format
-    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
+    #[arg(long, short, value_enum, value_name = "FORMAT", default_value_t = Format::Text)]
     output: Format,
 }
 
@@ -96,6 +102,13 @@ impl MigrateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
         let input = self.read()?;
         let report = self.analyse(&input);
+        // What the analysis lacks is probably in the invalid file, so its error would mislead.
+        let is_misleading = report.is_err() && failure::has_errors(&input.findings);
+        // Values that lack a file may lack the global access control.
+        let is_unsafe = matches!(self.output, Format::Values) && input.findings.iter().any(crate::input::is_unopened);
+        if is_misleading || is_unsafe {
+            return Err(UnusableInput(input.findings).into());
+        }
         // The other formats include these findings.
         if report.is_err() || matches!(self.output, Format::Values) {
             offline::print_findings(&input.findings);
@@ -106,18 +119,17 @@ impl MigrateOptions {
             Format::Json => text::json(&report)?,
             Format::Values => text::values(&report)?,
         });
-        if report.passes() {
-            return Ok(ExitCode::SUCCESS);
-        }
-        if matches!(self.output, Format::Values) {
+        if !report.passes() && matches!(self.output, Format::Values) && !failure::has_errors(&input.findings) {
             output::print_error("error: something is unsupported or could not be checked; run with --output text");
         }
-        Ok(ExitCode::from(exit::CHECK_FAILED))
+        Ok(failure::exit_code(&input.findings, report.passes()))
     }
 
     fn read(&self) -> anyhow::Result<Input> {
         let _progress = output::progress("reading the objects");
-        let Some(path) = self.kubeconfig.clone() else { return Input::from_dump(&self.resources) };
+        let Some(path) = self.kubeconfig.clone() else {
+            return Input::from_dump(&[&self.paths[..], &self.resources].concat());
+        };
         let access = Access::Kubeconfig { path, context: self.context.clone() };
         let namespace = self.configmap.as_deref().and_then(|name| name.split('/').next());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_haproxy::{
     check::{CheckLimits, Checker, Starter},
-    version::{HaproxyBinary, Search},
+    version::{HaproxyBinary, Search, VersionError},
 };
 use haptic_model::{Finding, FindingCode, MinorVersion, Rendered, Severity, ports::Now};
 use haptic_pipeline::{
@@ -30,16 +30,19 @@ use haptic_pipeline::{
 use haptic_plugin_fetch::{FetchBackoff, Fetcher, Limits, Modules, Transport};
 use haptic_plugin_host::PluginSet;
 use haptic_render::{Memo, Renderer};
-use haptic_store::{DirectorySource, RawChange, RawObject, Store, WatchedResource};
+use haptic_store::{RawChange, RawObject, Store, WatchedResource};
 
 pub(crate) use crate::diagnostics::print as print_findings;
-use crate::{builtin, exit, output, plugin};
+use crate::{builtin, failure, ignored_class, input, output, plugin};
 
 #[derive(Args, Debug)]
 pub(crate) struct Manifests {
-    /// Directory or file of manifests, or `-` for standard input; can be repeated, and the first definition of an object wins
-    #[arg(long = "standalone", required = true, value_name = "PATH")]
-    pub(crate) dirs: Vec<PathBuf>,
+    /// Directory or file of manifests, or `-` for standard input; the first definition of an object wins
+    #[arg(required_unless_present = "standalone", conflicts_with = "standalone", value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Same as PATH; can be repeated
+    #[arg(long, value_name = "PATH")]
+    standalone: Vec<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -76,11 +79,17 @@ pub(crate) struct Objects<'a> {
 // === impl Manifests ===
 
 impl Manifests {
+    pub(crate) fn new(paths: Vec<PathBuf>) -> Self {
+        Self { paths, standalone: Vec::new() }
+    }
+
     /// Reads the directories. Without a valid configuration, it returns the findings of all files.
     pub(crate) fn load(&self) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
-        let mut source = DirectorySource::open(self.dirs.iter().cloned())?;
+        let paths = [&self.paths[..], &self.standalone].concat();
+        // Standard input may be a terminal, so it is read before the progress is shown.
+        input::open(&paths);
         let _progress = output::progress("reading the manifests");
-        let scan = source.scan();
+        let scan = input::scan(&paths)?;
         let mut findings = scan.findings;
         findings.extend(config::decode_errors(scan.objects.values()));
         let objects = ConfigObjects::select(scan.objects.values().cloned());
@@ -94,7 +103,7 @@ impl Manifests {
 
     /// Renders with every validator, but without `haproxy -c`.
     ///
-    /// An invalid manifest fails the render. The output would lack its objects, while a controller keeps their last
+    /// An invalid or unreadable manifest fails the render. The output would lack its objects, while a controller keeps their last
     /// valid version.
     pub(crate) fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
         self.render_with(haproxy, |_| {})
@@ -109,7 +118,11 @@ impl Manifests {
         let rendered = match self.load()? {
             Ok(mut loaded) => {
                 adjust(&mut loaded.candidate);
-                loaded.render(haproxy)?.map(|(rendered, _)| rendered)
+                loaded.render(haproxy)?.map(|(rendered, prepared)| {
+                    let ignored = ignored_class::findings(&prepared.renderer, &prepared.store.snapshot(), &rendered);
+                    let ignored = prepared.store.locate(ignored);
+                    Rendered { findings: merged(rendered.findings, ignored), ..rendered }
+                })
             }
             Err(findings) => Err(findings),
         };
@@ -222,7 +235,16 @@ impl HaproxyChoice {
         let directory = haproxy_directory();
         let search =
             Search { explicit: self.haproxy.as_deref(), search_path: path.as_deref(), directory: directory.as_deref() };
-        Ok(HaproxyBinary::find(search)?)
+        let found = HaproxyBinary::find(search).or_else(|error| {
+            // Distributions install HAProxy in /usr/sbin, which is not in an ordinary user's PATH on Debian.
+            let bins = path.iter().flat_map(env::split_paths).filter(|directory| directory.ends_with("bin"));
+            let sbins = env::join_paths(bins.map(|bin| bin.with_file_name("sbin"))).ok();
+            match HaproxyBinary::find(Search { search_path: sbins.as_deref(), directory: None, ..search }) {
+                Err(VersionError::NoneFound(_)) => Err(error),
+                found => found,
+            }
+        });
+        Ok(found?)
     }
 
     pub(crate) fn checkers(&self) -> anyhow::Result<(HaproxyBinary, Checkers)> {
@@ -273,11 +295,10 @@ pub(crate) fn merged(mut findings: Vec<Finding>, more: Vec<Finding>) -> Vec<Find
     findings
 }
 
-/// Prints findings and returns the exit code for them: 1 if any is an error.
+/// Prints findings and returns the exit code for them, which is not 0 if any is an error.
 pub(crate) fn report(findings: &[Finding]) -> ExitCode {
     print_findings(findings);
-    let has_errors = findings.iter().any(|finding| finding.severity == Severity::Error);
-    if has_errors { ExitCode::from(exit::CHECK_FAILED) } else { ExitCode::SUCCESS }
+    failure::exit_code(findings, !failure::has_errors(findings))
 }
 
 pub(crate) fn haproxy_directory() -> Option<PathBuf> {

@@ -3,18 +3,74 @@
 use std::{
     env,
     io::{self, IsTerminal as _, Write as _},
-    sync::LazyLock,
+    sync::{
+        LazyLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
+use clap::{Args, ValueEnum};
 use indicatif::{MultiProgress, ProgressBar, ProgressFinish, ProgressStyle};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::logging::Stderr;
 
 static PROGRESS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
+static HAS_PRINTED: AtomicBool = AtomicBool::new(false);
+
+/// The `--output` of a command that has no formats besides text and JSON.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct OutputOption {
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
+    output: Format,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    #[default]
+    Text,
+    Json,
+}
+
+// === impl OutputOption ===
+
+impl OutputOption {
+    pub(crate) fn is_json(self) -> bool {
+        self.output == Format::Json
+    }
+
+    /// Prints a command's result, as JSON or as the text that `text` returns.
+    pub(crate) fn print(self, result: &impl Serialize, text: impl FnOnce() -> String) -> anyhow::Result<()> {
+        match self.output {
+            Format::Text => print(&text()),
+            Format::Json => print_json(result)?,
+        }
+        Ok(())
+    }
+}
+
+/// Writes one JSON document to standard output.
+pub(crate) fn print_json(result: &impl Serialize) -> anyhow::Result<()> {
+    print(&format!("{}\n", serde_json::to_string_pretty(result)?));
+    Ok(())
+}
+
+/// Returns Kubernetes objects as one JSON object that `kubectl apply` accepts.
+pub(crate) fn list_of(items: &[impl Serialize]) -> Value {
+    json!({ "apiVersion": "v1", "kind": "List", "items": items })
+}
+
+/// Returns whether anything was written to standard output.
+pub(crate) fn has_printed() -> bool {
+    HAS_PRINTED.load(Ordering::Relaxed)
+}
 
 /// Writes to standard output. Ignores errors, because the reader may close the pipe early.
 pub(crate) fn print(text: &str) {
+    HAS_PRINTED.store(true, Ordering::Relaxed);
     let mut out = io::stdout().lock();
     let _ = PROGRESS.suspend(|| out.write_all(text.as_bytes()).and_then(|()| out.flush()));
 }

@@ -2,26 +2,27 @@
 
 mod live;
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{fmt, path::PathBuf, process::ExitCode, time::Duration};
 
-use anyhow::Context as _;
 use clap::{ArgGroup, Args};
 use haptic_model::{CONFIG_PATH, Finding};
 use haptic_pipeline::{check::Cancellation, execute::Output};
-use haptic_store::{DirectorySource, Scan};
+use haptic_store::Scan;
+use serde::Serialize;
 
 use crate::{
-    exit,
+    failure::{self, CheckFailed},
+    ignored_class,
+    input::{self, ConfigManifests},
     offline::{self, HaproxyChoice, Loaded},
-    output,
+    output::{self, OutputOption},
     preflight::live::{ClusterReader, ResourceLine},
-    rbac::ConfigManifests,
 };
 
 /// Test a configuration against existing cluster objects before installing it.
 ///
-/// Run `helm template haptic charts/haptic --values mine.yaml > release.yaml`, then `haptic preflight --config-file
-/// release.yaml --kubeconfig ~/.kube/config`. This reads the watched resources as the kubeconfig's user, renders them,
+/// Run `helm template haptic charts/haptic --values mine.yaml > release.yaml`, then `haptic preflight release.yaml
+/// --kubeconfig ~/.kube/config`. This reads the watched resources as the kubeconfig's user, renders them,
 /// and runs every validator and `haproxy -c`. It writes nothing to the cluster.
 ///
 /// To use a dump instead, run `kubectl get ingresses,services,endpointslices,secrets -A -o yaml > DIR/all.yaml` and
@@ -48,26 +49,45 @@ pub(crate) struct PreflightOptions {
     patience: u64,
     #[command(flatten)]
     haproxy: HaproxyChoice,
+    #[command(flatten)]
+    output: OutputOption,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    valid: bool,
+    haproxy: &'a str,
+    resources: Vec<ResourceLine>,
+    /// `None` if there is no render.
+    output: Option<OutputSize>,
+    findings: &'a [Finding],
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct OutputSize {
+    backends: usize,
+    /// The number of files besides haproxy.cfg.
+    files: usize,
+    config_bytes: usize,
+    skipped_units: usize,
 }
 
 // === impl PreflightOptions ===
 
 impl PreflightOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Some(objects) = self.manifests.read()? else { return Ok(ExitCode::from(exit::CHECK_FAILED)) };
-        let mut candidate = match objects.candidate() {
-            Ok(candidate) => candidate,
-            Err(findings) => return Ok(rejected(&findings)),
-        };
+        let (objects, warnings) = self.manifests.read()?;
+        let mut candidate =
+            objects.candidate().map_err(|errors| CheckFailed::from(offline::merged(warnings.clone(), errors)))?;
         candidate.templates.write_access.installation.standalone = false;
         let (binary, checkers) = self.haproxy.checkers()?;
         let haproxy = binary.minor;
-        let Scan { changes: objects, findings, .. } = read_dump(&self.resources)?;
-        let loaded = Loaded { objects, candidate, findings };
-        let mut prepared = match loaded.prepare(&offline::plugin_loader()?) {
-            Ok(prepared) => prepared,
-            Err(findings) => return Ok(rejected(&offline::merged(loaded.findings, findings))),
-        };
+        let Scan { changes: objects, findings, .. } = input::scan(&self.resources)?;
+        let loaded = Loaded { objects, candidate, findings: offline::merged(warnings, findings) };
+        let prepared = loaded.prepare(&offline::plugin_loader()?);
+        let mut prepared =
+            prepared.map_err(|errors| CheckFailed::from(offline::merged(loaded.findings.clone(), errors)))?;
         let mut missing = Vec::new();
         let lines = match self.kubeconfig {
             Some(kubeconfig) => {
@@ -80,55 +100,64 @@ impl PreflightOptions {
             }
             None => prepared.resources.iter().map(|spec| ResourceLine::of_dump(spec, &prepared.store)).collect(),
         };
-        output::print(&format!(
-            "checking with HAProxy {}\n{}",
-            binary.version,
-            lines.iter().map(ToString::to_string).collect::<String>()
-        ));
-        if !missing.is_empty() {
-            return Ok(rejected(&missing));
-        }
-        let progress = output::progress("rendering and checking the configuration");
-        let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
-        let located = |findings| loaded.complete_findings(&prepared, findings);
-        let strict = prepared.pipeline().execute_strict(
-            &prepared.store.snapshot(),
-            haproxy,
-            &checkers,
-            offline::now(),
-            &mut memo,
-            &Cancellation::default(),
-        );
-        drop(progress);
-        match strict {
-            Err(error) => Ok(rejected(&located(error.findings))),
-            Ok(output) => {
-                output::print(&summary(&output));
-                let mut findings = output.findings;
-                findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
-                Ok(offline::report(&located(findings)))
-            }
-        }
+        let (size, findings) = if missing.is_empty() {
+            let _progress = output::progress("rendering and checking the configuration");
+            let mut memo = prepared.fetch_urls(haproxy, Some(&checkers));
+            let (snapshot, cancelled) = (prepared.store.snapshot(), Cancellation::default());
+            let strict = prepared.pipeline().execute_strict(
+                &snapshot,
+                haproxy,
+                &checkers,
+                offline::now(),
+                &mut memo,
+                &cancelled,
+            );
+            let (size, findings) = match strict {
+                Err(error) => (None, error.findings),
+                Ok(output) => {
+                    let size = OutputSize::of(&output);
+                    let mut findings = output.findings;
+                    findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
+                    findings.extend(ignored_class::summaries(&prepared.renderer, &snapshot, &output.rendered));
+                    (Some(size), findings)
+                }
+            };
+            (size, loaded.complete_findings(&prepared, findings))
+        } else {
+            (None, offline::merged(loaded.findings, missing))
+        };
+        let valid = size.is_some() && !failure::has_errors(&findings);
+        let report = Report { valid, haproxy: &binary.version, resources: lines, output: size, findings: &findings };
+        self.output.print(&report, || report.to_string())?;
+        offline::print_findings(&findings);
+        Ok(failure::exit_code(&findings, valid))
     }
 }
 
-/// Reads the dumped objects, if any paths are given.
-fn read_dump(resources: &[PathBuf]) -> anyhow::Result<Scan> {
-    Ok(DirectorySource::open(resources.iter().cloned()).context("opening the dumped objects")?.scan())
+// === impl Report ===
+
+impl fmt::Display for Report<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "checking with HAProxy {}", self.haproxy)?;
+        self.resources.iter().try_for_each(|line| line.fmt(f))?;
+        let Some(OutputSize { backends, files, config_bytes, skipped_units }) = self.output else { return Ok(()) };
+        writeln!(
+            f,
+            "output: {backends} backends, {files} files, {config_bytes} bytes of haproxy.cfg; {skipped_units} units skipped"
+        )
+    }
 }
 
-fn summary(output: &Output) -> String {
-    let rendered = &output.rendered;
-    let size = rendered.files.get(CONFIG_PATH).map_or(0, |config| config.content.len());
-    let skipped = rendered.failed_units.len() + output.rejected.len();
-    format!(
-        "output: {} backends, {} files, {size} bytes of haproxy.cfg; {skipped} units skipped\n",
-        rendered.plan.backends.len(),
-        rendered.files.len() - 1,
-    )
-}
+// === impl OutputSize ===
 
-fn rejected(findings: &[Finding]) -> ExitCode {
-    offline::print_findings(findings);
-    ExitCode::from(exit::CHECK_FAILED)
+impl OutputSize {
+    fn of(output: &Output) -> Self {
+        let rendered = &output.rendered;
+        Self {
+            backends: rendered.plan.backends.len(),
+            files: rendered.files.len() - 1,
+            config_bytes: rendered.files.get(CONFIG_PATH).map_or(0, |config| config.content.len()),
+            skipped_units: rendered.failed_units.len() + output.rejected.len(),
+        }
+    }
 }

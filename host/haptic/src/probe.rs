@@ -9,13 +9,14 @@ use clap::Args;
 use http_body_util::Empty;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use serde_json::json;
 use tokio::{
     net::TcpStream,
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, timeout, timeout_at},
 };
 
-use crate::{exit, output};
+use crate::{failure::CheckFailed, output::OutputOption};
 
 #[derive(Args, Debug)]
 pub(crate) struct ProbeOptions {
@@ -30,6 +31,8 @@ pub(crate) struct ProbeOptions {
     /// Seconds to keep retrying
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     within: u64,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 /// Interval between attempts.
@@ -49,7 +52,8 @@ impl ProbeOptions {
         while timeout_at(deadline, attempts.tick()).await.is_ok() {
             match timeout(ATTEMPT_TIMEOUT, self.attempt(&target)).await {
                 Ok(Ok(status)) if self.accepts(status) => {
-                    output::print(&format!("{} responded with {status}\n", self.url));
+                    let result = json!({ "url": self.url.to_string(), "status": status });
+                    self.output.print(&result, || format!("{} responded with {status}\n", self.url))?;
                     return Ok(ExitCode::SUCCESS);
                 }
                 Ok(Ok(status)) => last = format!("unexpected status {status}"),
@@ -57,8 +61,7 @@ impl ProbeOptions {
                 Err(_) => last = format!("no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
             }
         }
-        output::print_error(&format!("error: {} was not ready within {} s: {last}", self.url, self.within));
-        Ok(ExitCode::from(exit::CHECK_FAILED))
+        Err(CheckFailed::new(format!("{} was not ready within {} s: {last}", self.url, self.within)).into())
     }
 
     /// Returns the host and port to connect to.

@@ -1,14 +1,17 @@
 //! `haptic rbac`.
 
-use std::{path::PathBuf, process::ExitCode, sync::Arc};
+use std::process::ExitCode;
 
 use clap::Args;
 use haptic_controller::cluster::{Access, AccessNames};
-use haptic_model::Severity;
-use haptic_pipeline::config::ConfigObjects;
-use haptic_store::DirectorySource;
 
-use crate::{certificates::CertificateOptions, exit, offline, output};
+use crate::{
+    certificates::CertificateOptions,
+    failure::CheckFailed,
+    input::ConfigManifests,
+    offline,
+    output::{self, OutputOption},
+};
 
 #[derive(Args, Debug)]
 pub(crate) struct RbacOptions {
@@ -25,56 +28,24 @@ pub(crate) struct RbacOptions {
     name: String,
     #[command(flatten)]
     certificates: CertificateOptions,
-}
-
-/// The configuration with its libraries and plugins.
-#[derive(Args, Debug)]
-#[group(required = true, multiple = true)]
-pub(crate) struct ConfigManifests {
-    /// Manifest file of the configuration, a library or a plugin; can be repeated
-    #[arg(long = "config-file", value_name = "FILE", num_args = 1..)]
-    files: Vec<PathBuf>,
-    /// Directory of configuration, library and plugin manifests; can be repeated
-    #[arg(long = "config-dir", value_name = "DIR", num_args = 1..)]
-    dirs: Vec<PathBuf>,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl RbacOptions ===
 
 impl RbacOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let Some(objects) = self.manifests.read()? else { return Ok(ExitCode::from(exit::CHECK_FAILED)) };
+        let (objects, warnings) = self.manifests.read()?;
+        offline::print_findings(&warnings);
         let names = AccessNames {
             namespace: self.namespace,
             service_account: self.service_account,
             name: self.name,
             certificates: self.certificates.names()?,
         };
-        match Access::of(&objects, names) {
-            Ok(access) => {
-                output::print(&access.yaml());
-                Ok(ExitCode::SUCCESS)
-            }
-            Err(findings) => {
-                offline::print_findings(&findings);
-                Ok(ExitCode::from(exit::CHECK_FAILED))
-            }
-        }
-    }
-}
-
-// === impl ConfigManifests ===
-
-impl ConfigManifests {
-    /// Reads the manifests and prints their findings. Returns `None` if any is invalid, because output based on the
-    /// rest could be incomplete.
-    pub(crate) fn read(self) -> anyhow::Result<Option<ConfigObjects>> {
-        let mut source = DirectorySource::open(self.files.into_iter().chain(self.dirs))?;
-        let scan = source.scan();
-        offline::print_findings(&scan.findings);
-        if scan.findings.iter().any(|finding| finding.severity == Severity::Error) {
-            return Ok(None);
-        }
-        Ok(Some(ConfigObjects::select(scan.objects.values().map(Arc::clone))))
+        let access = Access::of(&objects, names).map_err(CheckFailed::from)?;
+        self.output.print(&output::list_of(&access.manifests()), || access.yaml())?;
+        Ok(ExitCode::SUCCESS)
     }
 }

@@ -5,23 +5,24 @@ use std::{
     fs,
     io::{self, Write as _},
     os::unix::fs::OpenOptionsExt as _,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
 use anyhow::Context as _;
 use clap::Args;
-use haptic_model::FileKind;
+use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
     config::Candidate,
     declared::{deployed_statuses, printable_objects},
     redact::{redacted, without_hashes},
 };
+use serde_json::{Value, json};
 
 use crate::{
-    exit,
+    failure::CheckFailed,
     offline::{self, HaproxyChoice, Manifests},
-    output,
+    output::OutputOption,
 };
 
 #[derive(Args, Debug)]
@@ -45,6 +46,8 @@ pub(crate) struct RenderOptions {
     /// Render as a controller in a cluster does: `installation.standalone` is false
     #[arg(long)]
     cluster: bool,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 // === impl RenderOptions ===
@@ -55,52 +58,68 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let rendered = match self.manifests.render_with(minor, adjust)? {
-            Ok(rendered) => rendered,
-            Err(findings) => {
-                offline::print_findings(&findings);
-                return Ok(ExitCode::from(exit::CHECK_FAILED));
-            }
-        };
+        let rendered = self.manifests.render_with(minor, adjust)?.map_err(CheckFailed::from)?;
         let code = offline::report(&rendered.findings);
-        if self.statuses || self.resources {
-            let select = if self.statuses { deployed_statuses } else { printable_objects };
-            output::print(&haptic_api::yaml::write(&select(&rendered.declarations))?);
-            return Ok(code);
-        }
-        if let Some(dir) = &self.out {
-            for file in rendered.files.values() {
-                let path = dir.join(file.path.as_str());
-                let parent = path.parent().unwrap_or(dir);
-                fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
-                // Like the agent, make private keys owner-only. Remove an existing file first, so that its mode is not
-                // kept.
-                let mode = if file.sensitive || file.kind == FileKind::Cert { 0o600 } else { 0o644 };
-                let written = fs::remove_file(&path).or_else(ignore_not_found).and_then(|()| {
-                    let mut options = fs::OpenOptions::new();
-                    options.write(true).create_new(true).mode(mode).open(&path)?.write_all(&file.content)
-                });
-                written.with_context(|| format!("writing {}", path.display()))?;
-            }
-            return Ok(code);
-        }
-        let wanted = self.file.as_deref().unwrap_or(haptic_model::CONFIG_PATH);
-        let Some(file) = rendered.files.get(wanted) else {
-            let known: Vec<&str> = rendered.files.keys().map(haptic_model::FilePath::as_str).collect();
-            anyhow::bail!("`{wanted}` is not a rendered file; available files: {}", known.join(", "));
-        };
-        // Never print private keys.
-        if file.kind == FileKind::Cert {
-            anyhow::bail!("`{wanted}` contains a private key; use --out to write it to a directory");
-        }
-        if file.sensitive {
-            anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
-        }
-        let text = String::from_utf8_lossy(&file.content);
-        let text = if file.kind == FileKind::Config { redacted(&text) } else { Cow::Borrowed(&*text) };
-        output::print(&without_hashes(&text));
+        let (mut result, text) = self.select(&rendered)?;
+        result["findings"] = json!(rendered.findings);
+        self.output.print(&result, || text)?;
         Ok(code)
     }
+
+    /// Returns the requested part of the render, as JSON and as text.
+    fn select(&self, rendered: &Rendered) -> anyhow::Result<(Value, String)> {
+        if self.statuses || self.resources {
+            let (field, declared) = if self.statuses {
+                ("statuses", deployed_statuses(&rendered.declarations))
+            } else {
+                ("resources", printable_objects(&rendered.declarations))
+            };
+            return Ok((json!({ field: declared }), haptic_api::yaml::write(&declared)?));
+        }
+        if let Some(dir) = &self.out {
+            return Ok((json!({ "written": write_files(rendered, dir)? }), String::new()));
+        }
+        let wanted = self.file.as_deref().unwrap_or(haptic_model::CONFIG_PATH);
+        let text = printable_file(rendered, wanted)?;
+        Ok((json!({ "path": wanted, "content": text }), text))
+    }
+}
+
+/// Writes every file, and returns the paths.
+fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
+    let mut paths = Vec::new();
+    for file in rendered.files.values() {
+        let path = dir.join(file.path.as_str());
+        let parent = path.parent().unwrap_or(dir);
+        fs::create_dir_all(parent).with_context(|| format!("creating {}", parent.display()))?;
+        // Like the agent, make private keys owner-only. Remove an existing file first, so that its mode is not kept.
+        let mode = if file.sensitive || file.kind == FileKind::Cert { 0o600 } else { 0o644 };
+        let written = fs::remove_file(&path).or_else(ignore_not_found).and_then(|()| {
+            let mut options = fs::OpenOptions::new();
+            options.write(true).create_new(true).mode(mode).open(&path)?.write_all(&file.content)
+        });
+        written.with_context(|| format!("writing {}", path.display()))?;
+        paths.push(path.display().to_string());
+    }
+    Ok(paths)
+}
+
+/// Returns the text of a file, with passwords masked.
+fn printable_file(rendered: &Rendered, wanted: &str) -> anyhow::Result<String> {
+    let Some(file) = rendered.files.get(wanted) else {
+        let known: Vec<&str> = rendered.files.keys().map(haptic_model::FilePath::as_str).collect();
+        anyhow::bail!("`{wanted}` is not a rendered file; available files: {}", known.join(", "));
+    };
+    // Never print private keys.
+    if file.kind == FileKind::Cert {
+        anyhow::bail!("`{wanted}` contains a private key; use --out to write it to a directory");
+    }
+    if file.sensitive {
+        anyhow::bail!("`{wanted}` is sensitive; use --out to write it to a directory");
+    }
+    let text = String::from_utf8_lossy(&file.content);
+    let text = if file.kind == FileKind::Config { redacted(&text) } else { Cow::Borrowed(&*text) };
+    Ok(without_hashes(&text).into_owned())
 }
 
 fn ignore_not_found(error: io::Error) -> io::Result<()> {

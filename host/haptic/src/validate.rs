@@ -14,7 +14,7 @@ use haptic_pipeline::{
 };
 
 use crate::{
-    exit,
+    failure, ignored_class,
     offline::{self, HaproxyChoice, Loaded, Manifests},
     output,
     request_test::SandboxRunner,
@@ -34,7 +34,7 @@ pub(crate) struct ValidateOptions {
     #[arg(long, value_enum, default_value_t, value_name = "WHEN")]
     requests: RequestMode,
     /// Output format
-    #[arg(long, short, value_enum, default_value_t)]
+    #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Output,
     /// Print the rendered files of each test, except certificates and sensitive files
     #[arg(long)]
@@ -74,7 +74,7 @@ impl ValidateOptions {
         let report = Report::new(&results, &findings);
         match self.output {
             Output::Text => output::print(&report.text()),
-            Output::Json => output::print(&format!("{}\n", serde_json::to_string_pretty(&report)?)),
+            Output::Json => output::print_json(&report)?,
             Output::Yaml => output::print(&haptic_api::yaml::write(&report)?),
             Output::Junit => output::print(&report.junit()),
         }
@@ -82,7 +82,7 @@ impl ValidateOptions {
             output::print_error(&report::rendered(&results));
         }
         offline::print_findings(&findings);
-        Ok(if report.valid { ExitCode::SUCCESS } else { ExitCode::from(exit::CHECK_FAILED) })
+        Ok(failure::exit_code(&findings, report.valid))
     }
 
     /// Runs the validation tests, then a strict render of the objects in the directories.
@@ -129,6 +129,7 @@ impl ValidateOptions {
                 findings.extend(output.rejected.into_iter().map(|rejected| rejected.finding));
                 let (objects, settings) = (loaded.objects_for(&prepared), &loaded.candidate.templates.extra_context);
                 findings.extend(ignored::foreign_policies(&objects, &output.rendered, settings));
+                findings.extend(ignored_class::findings(&prepared.renderer, &snapshot, &output.rendered));
                 findings.extend(ignored::orphans(&objects, &output.rendered));
                 findings
             }

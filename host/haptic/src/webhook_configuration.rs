@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use haptic_controller::cluster::{self, WebhookConfiguration, WebhookNames};
 
-use crate::{exit, offline, output, rbac::ConfigManifests};
+use crate::{failure::CheckFailed, input::ConfigManifests, offline, output::OutputOption};
 
 #[derive(Args, Debug)]
 pub(crate) struct WebhookConfigurationOptions {
@@ -27,6 +27,8 @@ pub(crate) struct WebhookConfigurationOptions {
     /// CA of the webhook certificate (PEM) [default: the caBundle is managed externally]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -45,7 +47,8 @@ impl WebhookConfigurationOptions {
             Some(path) => Some(fs::read(path).with_context(|| format!("reading the CA {}", path.display()))?),
             None => None,
         };
-        let Some(objects) = self.manifests.read()? else { return Ok(ExitCode::from(exit::CHECK_FAILED)) };
+        let (objects, warnings) = self.manifests.read()?;
+        offline::print_findings(&warnings);
         let names = WebhookNames {
             namespace: self.namespace,
             name: self.name,
@@ -56,15 +59,8 @@ impl WebhookConfigurationOptions {
             },
             ca_bundle,
         };
-        match WebhookConfiguration::of(&objects, names) {
-            Ok(configuration) => {
-                output::print(&configuration.yaml());
-                Ok(ExitCode::SUCCESS)
-            }
-            Err(findings) => {
-                offline::print_findings(&findings);
-                Ok(ExitCode::from(exit::CHECK_FAILED))
-            }
-        }
+        let configuration = WebhookConfiguration::of(&objects, names).map_err(CheckFailed::from)?;
+        self.output.print(&configuration.manifest(), || configuration.yaml())?;
+        Ok(ExitCode::SUCCESS)
     }
 }

@@ -190,6 +190,12 @@ impl Renderer {
         &self.compiled.write_access
     }
 
+    /// Returns a top-level string of the `extraContext`.
+    pub fn text_setting(&self, name: &str) -> Option<String> {
+        let (_, value) = self.compiled.env.globals().find(|(global, _)| *global == name)?;
+        value.as_str().map(str::to_owned)
+    }
+
     /// Finds the template and line that most likely produced a rendered line.
     pub fn locate(&self, text: &str) -> Option<(Arc<str>, u32)> {
         locate::locate(&self.compiled, text)

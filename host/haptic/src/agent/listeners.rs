@@ -9,6 +9,8 @@ use haptic_agent_api::tls::{CONTROLLER_NAME, PeerName};
 use tokio::{net::TcpListener, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
+use crate::ports;
+
 #[derive(Args, Debug)]
 pub(super) struct ListenOptions {
     /// Also serve the API on this TCP address; requires --tls-cert, --tls-key and --client-ca, or --insecure-loopback
@@ -149,7 +151,8 @@ impl Listeners {
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
-    let listener = haptic_util::listen(address).await.with_context(|| format!("listening on {option} {address}"))?;
+    let listener = haptic_util::listen(address).await.with_context(|| format!("listening on {option} {address}"));
+    let listener = ports::name_holder(listener, address, option)?;
     tracing::info!(option, address = %listener.local_addr()?, "listening");
     Ok(listener)
 }

@@ -6,15 +6,19 @@ use anyhow::ensure;
 use clap::{ArgGroup, Args, value_parser};
 use haptic_compare::{Address, Aspect, Plan, Settings, compare};
 use haptic_kubernetes::Access;
-use haptic_model::Severity;
 use serde_json::Value;
 
 use super::input::Input;
-use crate::{exit, offline, output, plugin::Output};
+use crate::{
+    exit,
+    failure::{self, UnusableInput},
+    offline,
+    output::{self, OutputOption},
+};
 
 #[derive(Args, Debug)]
 #[command(
-    group = ArgGroup::new("objects").required(true).args(["resources", "kubeconfig"]),
+    group = ArgGroup::new("objects").required(true).args(["paths", "resources", "kubeconfig"]),
     after_help = "ADDRESS is a host name or an IP address, with the ports 80 and 443. Set other ports as in \
          `127.0.0.1,http=8080,https=8443`, and skip a scheme with `http=off` or `https=off`.\nThe requests are GET and \
          HEAD without credentials, and they reach the backends.\nExit codes: 0 = no difference, 1 = the responses \
@@ -27,7 +31,10 @@ pub(crate) struct CompareOptions {
     /// Address of the controller that replaces it
     #[arg(long, value_name = "ADDRESS")]
     new: Address,
-    /// Directory or file of dumped objects, or `-` for standard input; can be repeated
+    /// Directory or file of dumped objects, or `-` for standard input
+    #[arg(value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Same as PATH
     #[arg(long, value_name = "PATH", num_args = 1..)]
     resources: Vec<PathBuf>,
     /// Read the objects from the cluster in this kubeconfig
@@ -51,9 +58,8 @@ pub(crate) struct CompareOptions {
     /// Accept differences in `certificate`, `protocol` or this response header; can be repeated
     #[arg(long = "ignore", value_name = "NAME")]
     ignored: Vec<Aspect>,
-    /// Output format
-    #[arg(long, value_enum, value_name = "FORMAT", default_value_t = Output::Text)]
-    output: Output,
+    #[command(flatten)]
+    output: OutputOption,
 }
 
 const API_TIMEOUT: Duration = Duration::from_mins(1);
@@ -72,10 +78,7 @@ impl CompareOptions {
         if let Some(note) = note {
             report.add_note(note);
         }
-        output::print(&match self.output {
-            Output::Text => report.text(),
-            Output::Json => report.json()?,
-        });
+        output::print(&if self.output.is_json() { report.json()? } else { report.text() });
         Ok(if report.has_differences() { ExitCode::from(exit::CHECK_FAILED) } else { ExitCode::SUCCESS })
     }
 
@@ -86,18 +89,17 @@ impl CompareOptions {
                 let access = Access::Kubeconfig { path, context: self.context.clone() };
                 Input::from_cluster(&access, API_TIMEOUT, None).await?
             }
-            None => Input::from_dump(&self.resources)?,
+            None => Input::from_dump(&[&self.paths[..], &self.resources].concat())?,
         };
-        offline::print_findings(&input.findings);
         // An Ingress that could not be read would pass without a request.
-        let is_complete = input.findings.iter().all(|finding| finding.severity != Severity::Error);
-        ensure!(is_complete, "some manifests are invalid; correct or remove them");
+        ensure!(!failure::has_errors(&input.findings), UnusableInput(input.findings));
+        offline::print_findings(&input.findings);
         Ok(input)
     }
 
     /// Derives the requests for the selected Ingresses, and a note if that excludes some without a class.
     fn plan(&self, input: &Input) -> anyhow::Result<(Plan, Option<String>)> {
-        ensure!(input.of_kind("Ingress").next().is_some(), "found no Ingress; check --resources or --context");
+        ensure!(input.of_kind("Ingress").next().is_some(), "found no Ingress; check the path or --context");
         let is_wanted = |class: &str| self.classes.iter().any(|wanted| wanted == class);
         let classes = || input.of_kind("IngressClass").filter(|class| is_wanted(&class.name));
         let takes_classless = classes().any(|class| {

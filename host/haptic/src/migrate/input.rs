@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use haptic_kubernetes::{Access, Api, ApiError, Limits, Objects, connect};
 use haptic_model::{Finding, SourceLocation};
 use haptic_pipeline::config::BundledLibrary;
-use haptic_store::{DirectorySource, RawObject};
+use haptic_store::RawObject;
 use serde_json::Value;
 
 use super::custom_resources::CustomResources;
@@ -43,7 +43,7 @@ const RESOURCES: [Resource; 7] = [
 
 impl Input {
     pub(super) fn from_dump(paths: &[PathBuf]) -> anyhow::Result<Self> {
-        let scan = DirectorySource::open(paths.iter().cloned()).context("opening the dumped objects")?.scan();
+        let scan = crate::input::scan(paths)?;
         let is_wanted = |object: &&Arc<RawObject>| {
             // An Ingress of a removed API version is kept, so that the render reports it.
             let is_ingress = &*object.kind == "Ingress" && matches!(object.group(), "networking.k8s.io" | "extensions");

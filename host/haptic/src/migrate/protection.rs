@@ -225,7 +225,7 @@ fn obstacle(name: &str, key: &GlobalKey, target: &str, vocabularies: &Vocabulari
     } else if NOT_CARRIED.iter().any(|start| name.starts_with(start))
         || !matches!(class_of(key, target, vocabularies), Some(Class::Supported | Class::Approximated))
     {
-        Some("haptic has no default for it. docs/reference/annotations.md lists the keys for each Ingress.")
+        Some("haptic has no default for it. `haptic docs reference/annotations` lists the keys for each Ingress.")
     } else if key.text.contains(|it| is_control(it) && it != '\n') {
         Some("The value has a control character.")
     } else if (name.ends_with("-secret") || ["server-ca", "server-crt"].contains(&name)) && !key.text.contains('/') {

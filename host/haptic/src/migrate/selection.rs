@@ -55,7 +55,7 @@ impl Selection {
         let mut selection = Self { ingresses, also_served: Vec::new(), classes: classes.collect() };
         ensure!(
             !selection.ingresses.is_empty() || gateways.exist(),
-            "found no Ingress or Gateway; check --resources or --context"
+            "found no Ingress or Gateway; check the path or --context"
         );
         let used = selection.class_names();
         for class in wanted {

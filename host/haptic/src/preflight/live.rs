@@ -8,6 +8,7 @@ use haptic_kubernetes::{
 };
 use haptic_model::{Finding, FindingCode};
 use haptic_store::{RawChange, Store, WatchedResource};
+use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 /// The cluster to read from, and the timeout.
@@ -18,6 +19,7 @@ pub(super) struct ClusterReader {
 }
 
 /// The summary line of one watched resource.
+#[derive(Serialize)]
 pub(super) struct ResourceLine {
     name: Arc<str>,
     /// The API version that was read, or the reason why none was.

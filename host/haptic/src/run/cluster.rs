@@ -25,8 +25,9 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     builtin,
     certificates::CertificateOptions,
+    ignored_class,
     offline::{self, HaproxyChoice},
-    plugin, process_metrics,
+    plugin, ports, process_metrics,
     run::{lifetimes::LifetimeArgs, otlp},
 };
 
@@ -102,23 +103,28 @@ impl ClusterArgs {
         let (traces, exporter) = otlp::traces(otlp_endpoint.as_deref(), &identity, &mut registry.write())?;
 
         // The probe and debug servers start before anything is loaded, and stop last.
-        let probes = ProbeServer::bind(self.probe_listen, health.clone()).await?;
+        let probes = ProbeServer::bind(self.probe_listen, health.clone()).await;
+        let probes = ports::name_holder(probes, self.probe_listen, "--probe-listen")?;
         let debug =
             DebugServer::bind(debug_listen, health.clone(), history.clone(), debug_state.clone(), registry.clone())
-                .await?;
+                .await;
+        let debug = ports::name_holder(debug, debug_listen, "--debug-listen")?;
         let shutdown = CancellationToken::new();
         let mut servers = JoinSet::new();
         servers.spawn(probes.run(shutdown.clone()));
         servers.spawn(debug.run(shutdown.clone()));
+        servers.spawn(ignored_class::log(debug_state.overview().clone(), shutdown.clone()));
         if let Some(address) = self.metrics_listen {
-            let metrics = MetricsServer::bind(address, registry.clone()).await?;
+            let metrics = MetricsServer::bind(address, registry.clone()).await;
+            let metrics = ports::name_holder(metrics, address, "--metrics-listen")?;
             servers.spawn(metrics.run(shutdown.clone()));
         }
 
         let webhook = match self.webhook_listen.zip(self.webhook_tls.clone()) {
             Some((address, dir)) => {
                 let clock = WallClock::system();
-                let webhook = WebhookServer::bind(address, dir, health.clone(), clock, &registry).await?;
+                let webhook = WebhookServer::bind(address, dir, health.clone(), clock, &registry).await;
+                let webhook = ports::name_holder(webhook, address, "--webhook-listen")?;
                 let handle = webhook.handle();
                 servers.spawn(webhook.run(shutdown.clone()));
                 Some(handle)

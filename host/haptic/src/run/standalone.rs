@@ -1,4 +1,4 @@
-//! `haptic run --standalone`.
+//! `haptic run PATH`, the standalone mode.
 
 use std::{
     net::SocketAddr,
@@ -13,20 +13,24 @@ use bytes::Bytes;
 use clap::Args;
 use haptic_admin::{DebugServer, DebugState, Health, MetricsServer, MetricsText, SharedRegistry};
 use haptic_agent::{Agent, AgentConfig, AgentMetrics, AgentTask};
-use haptic_controller::{RunMode, StandaloneOptions, run_standalone};
+use haptic_controller::{RunMode, StandaloneError, StandaloneOptions, run_standalone, standalone::OnceError};
 use haptic_haproxy::version::HaproxyBinary;
+use haptic_model::Finding;
 use haptic_pipeline::clock::WallClock;
 use haptic_plugin_host::PluginHost;
 use haptic_stages::telemetry::{commentator::History, traces::Traces};
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::{SpanExport, host_command},
-    builtin, exit,
-    logging::{self, LogFormat},
+    builtin,
+    failure::CheckFailed,
+    ignored_class, input,
+    logging::{self, LogOptions},
     offline::{self, HaproxyChoice},
-    output, plugin, process_metrics,
+    output, plugin, ports, process_metrics,
     run::{create_private_dir, otlp},
 };
 
@@ -35,14 +39,17 @@ const DRAIN: Duration = Duration::from_secs(10);
 
 #[derive(Args, Debug)]
 pub(super) struct StandaloneArgs {
-    /// Run in standalone mode on this directory or file of manifests (YAML or JSON, any kind), or `-` for standard
-    /// input; can be repeated, and the first definition of an object wins
-    #[arg(long = "standalone", required_unless_present = "config", conflicts_with = "config", value_name = "PATH")]
-    dirs: Vec<PathBuf>,
-    /// With --standalone, render, validate and deploy once, wait for the acknowledgement, and exit with HAProxy still
-    /// running
+    /// Run standalone on this directory or file of manifests (YAML or JSON, any kind), or `-` for standard input; the
+    /// first definition of an object wins
+    #[arg(required_unless_present_any = ["standalone", "config"], value_name = "PATH")]
+    #[arg(conflicts_with_all = ["standalone", "config"])]
+    paths: Vec<PathBuf>,
+    /// Same as PATH; can be repeated
+    #[arg(long, conflicts_with = "config", value_name = "PATH")]
+    standalone: Vec<PathBuf>,
+    /// Render, validate and deploy the manifests once, wait for the acknowledgement, and exit with HAProxy still running
     #[arg(long, conflicts_with = "config")]
-    once: bool,
+    pub(super) once: bool,
 }
 
 /// The in-process agent and its server.
@@ -55,6 +62,20 @@ struct LocalAgent {
 // === impl StandaloneArgs ===
 
 impl StandaloneArgs {
+    /// Fails unless every path can be opened. Without one of them, a route might be served without its policy.
+    pub(super) fn check_paths(&self) -> Result<(), CheckFailed> {
+        let (_, findings) = input::open(&self.paths());
+        if findings.is_empty() {
+            return Ok(());
+        }
+        // Without the reason, the exit code is 1, as for every other problem with the manifests of `run`.
+        Err(findings.into_iter().map(|finding| Finding { reason: None, ..finding }).collect::<Vec<_>>().into())
+    }
+
+    fn paths(&self) -> Vec<PathBuf> {
+        [&self.paths[..], &self.standalone].concat()
+    }
+
     #[expect(clippy::too_many_arguments, reason = "it has one caller, and the arguments are unrelated")]
     pub(super) async fn run(
         self,
@@ -63,14 +84,14 @@ impl StandaloneArgs {
         metrics_listen: Option<SocketAddr>,
         state: &Path,
         otlp_endpoint: Option<String>,
-        log_format: LogFormat,
+        log: LogOptions,
         stop: CancellationToken,
     ) -> anyhow::Result<ExitCode> {
         let console = logging::never_block()?;
         let choice = match haproxy.as_slice() {
             [] => HaproxyChoice::any(),
             [one] => HaproxyChoice::of(one.clone()),
-            _ => bail!("--haproxy can be given only once with --standalone"),
+            _ => bail!("--haproxy can be given only once in standalone mode"),
         };
         let binary = choice.find()?;
         tracing::info!(version = %binary.version, path = %binary.path.display(), "HAProxy");
@@ -83,27 +104,30 @@ impl StandaloneArgs {
         let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
         let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
-        config.request_host = (!self.once).then(|| host_command(log_format));
+        config.request_host = (!self.once).then(|| host_command(log.format()));
+        config.port_check = Some(ports::check_for(&run));
         let agent_metrics = config.metrics.clone();
         let host_metrics: MetricsText = Arc::new(move || agent_metrics.request_host_text());
         let exited = CancellationToken::new();
         let mut servers = JoinSet::new();
         if let Some(address) = debug_listen {
             let (health, history) = (options.health.clone(), options.history.clone());
-            let server =
-                DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await?;
+            let server = DebugServer::bind(address, health, history, options.debugged.clone(), registry.clone()).await;
+            let server = ports::name_holder(server, address, "--debug-listen")?;
             tracing::info!("status page: http://{}/", server.address());
             config.own_ports.insert(server.address().port());
             servers.spawn(server.with_metrics(host_metrics.clone()).run(exited.clone()));
         }
         if let Some(address) = metrics_listen {
-            let server = MetricsServer::bind(address, registry.clone()).await?;
+            let server = MetricsServer::bind(address, registry.clone()).await;
+            let server = ports::name_holder(server, address, "--metrics-listen")?;
             config.own_ports.insert(server.address().port());
             servers.spawn(server.with_metrics(host_metrics).run(exited.clone()));
         }
         if let Some(exporter) = exporter {
             servers.spawn(exporter.run(exited.clone()));
         }
+        servers.spawn(ignored_class::log(options.debugged.overview().clone(), exited.clone()));
         let spans = SpanExport::start(&mut config);
         // The agent may start HAProxy at once, which needs the ports of the servers.
         let mut local = LocalAgent::start(config, options.agent_socket.clone()).await?;
@@ -113,28 +137,23 @@ impl StandaloneArgs {
         };
         exited.cancel();
         while servers.join_next().await.is_some() {}
-        let code = match outcome {
-            Ok(Some(report)) => {
-                for pod in &report.pods {
-                    output::print(&format!("{pod}\n"));
-                }
-                ExitCode::SUCCESS
-            }
-            Ok(None) => {
-                tracing::info!("shutting down: draining traffic");
-                local.agent.start_draining().await.context("marking HAProxy as draining")?;
-                local.agent.stop_haproxy(DRAIN).await.context("stopping HAProxy")?;
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                let error = anyhow::Error::new(error);
-                tracing::error!("{error:#}");
-                ExitCode::from(exit::CHECK_FAILED)
-            }
-        };
+        if matches!(outcome, Ok(None)) {
+            tracing::info!("shutting down: draining traffic");
+            local.agent.start_draining().await.context("marking HAProxy as draining")?;
+            local.agent.stop_haproxy(DRAIN).await.context("stopping HAProxy")?;
+        }
         local.stop().await?;
         spans.stop().await;
-        Ok(code)
+        if let Some(report) = outcome.map_err(check_failed)? {
+            // Queued access logs come first. They have one line each, and so has the result.
+            logging::flush();
+            output::print(&if log.output.is_json() {
+                format!("{}\n", json!({ "pods": report.pods, "findings": report.render.output.findings }))
+            } else {
+                haptic_util::join(&report.pods, "\n") + "\n"
+            });
+        }
+        Ok(ExitCode::SUCCESS)
     }
 
     fn options(
@@ -148,7 +167,7 @@ impl StandaloneArgs {
         let host = PluginHost::with_compiler(Some(state.join("plugin-cache")), plugin::compiler())
             .context("setting up the plugin host")?;
         Ok(StandaloneOptions {
-            dirs: self.dirs.clone(),
+            dirs: self.paths(),
             state_dir: state.to_owned(),
             checkers: vec![offline::checker(&binary.path)?],
             haproxy: binary.minor,
@@ -166,6 +185,16 @@ impl StandaloneArgs {
             traces,
             stop,
         })
+    }
+}
+
+fn check_failed(error: StandaloneError) -> CheckFailed {
+    match error {
+        StandaloneError::ConfigInvalid(findings) | StandaloneError::Once(OnceError::Rejected(findings)) => {
+            findings.into()
+        }
+        StandaloneError::Once(OnceError::Pipeline(error)) => error.findings.clone().into(),
+        error => CheckFailed::new(haptic_util::ErrorChain(&error).to_string()),
     }
 }
 

@@ -13,15 +13,15 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 /// An empty working directory. Dropping it stops the processes whose command line names it.
-struct Directory(TempDir);
+pub(crate) struct Directory(pub(crate) TempDir);
 
 impl Directory {
-    fn new() -> Result<Self> {
+    pub(crate) fn new() -> Result<Self> {
         Ok(Self(tempfile::Builder::new().prefix("h").tempdir_in("/tmp")?))
     }
 
     /// Prepares a shell command line, in which `haptic` and `haproxy` are the programs under test.
-    fn shell(&self, script: &str) -> Result<Command> {
+    pub(crate) fn shell(&self, script: &str) -> Result<Command> {
         let programs = self.0.path().join(".bin");
         if fs::create_dir(&programs).is_ok() {
             std::os::unix::fs::symlink(binary(), programs.join("haptic"))?;
@@ -33,18 +33,18 @@ impl Directory {
         Ok(command)
     }
 
-    fn run(&self, script: &str) -> Result<CommandOutput> {
+    pub(crate) fn run(&self, script: &str) -> Result<CommandOutput> {
         CommandOutput::of(&mut self.shell(script)?)
     }
 
     /// Runs a command line that must succeed without printing to standard error.
-    fn ok(&self, script: &str) -> Result<String> {
+    pub(crate) fn ok(&self, script: &str) -> Result<String> {
         let outcome = self.run(script)?;
         assert_eq!((outcome.code, &*outcome.err), (0, ""), "{script}: {}", outcome.out);
         Ok(outcome.out)
     }
 
-    fn read(&self, path: &str) -> String {
+    pub(crate) fn read(&self, path: &str) -> String {
         fs::read_to_string(self.0.path().join(path)).unwrap_or_default()
     }
 }

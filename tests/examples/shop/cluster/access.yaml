@@ -1,7 +1,7 @@
 # The minimal RBAC rules for the controller. This file is the output of
 #
-#   haptic rbac --namespace haptic --config-file tests/examples/shop/cluster/config.yaml \
-#     --config-dir charts/libraries --config-file tests/examples/shop/common/plugins.yaml
+#   haptic rbac --namespace haptic tests/examples/shop/cluster/config.yaml \
+#     charts/libraries tests/examples/shop/common/plugins.yaml
 #
 # Regenerate it when you change the watched resources or the plugin sources.
 ---
