@@ -645,6 +645,12 @@ spec:
         frontend gateway from haptic
           {{ render_each("gateway-http-binds", ports) }}
           {% if "mtls" in modes %}
+          {% if proxy_protocol_sources %}
+          {# HAProxy warns about a connection rule that follows a session rule. #}
+          {% set accept_proxy %}{% include "frontend/00-accept-proxy" %}{% endset %}
+          {% set rules = rules | replace(accept_proxy | trim, "") %}
+          {{ accept_proxy }}
+          {% endif %}
           {{ render_each("_gateway-http-clients", ports) }}
           {{ verify_clients("gateway-clients") }}
           {% endif %}

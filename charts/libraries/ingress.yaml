@@ -1091,7 +1091,7 @@ spec:
             {{ fail(result.problem, hint="fix or shorten the settings of the route") }}
           {% elif result.problem %}
             {{ warn("the route is closed with 403: " ~ result.problem, reason="RouteClosed", severity="error",
-                hint="fix the object or the template; docs/reference/routes.md lists the fields") }}
+                hint="fix the object or the template; `haptic docs reference/routes` lists the fields") }}
           {% endif %}
           {% for entry in declared.entries %}
             {{ map_entry(entry.map, key=entry.key, join=entry.join or none, guard=declared.guard, value=entry.value or declared.value,

@@ -709,7 +709,7 @@ spec:
         {% endfor %}
         {% if total.cost > 32768 %}
           {{ warn("some users in the Secrets of namespace " ~ item[0] ~ " cannot log in, because their hashes cost too much in total",
-              reason="LimitExceeded", hint="use a lower cost, or auth-url; docs/annotations.md has the limit") }}
+              reason="LimitExceeded", hint="use a lower cost, or auth-url; `haptic docs annotations#passwords` has the limit") }}
         {% endif %}
     backends/36-firewall:
       template: |
