@@ -38,10 +38,10 @@ async fn names_the_port_and_the_first_haptic() -> Result<()> {
     assert_error(&taken, 2, &[&haptic, &metrics, "--metrics-listen"]);
     assert_error(&run("m --state \"$PWD/b\" --once")?, 1, &[&haptic, &haproxy, &http, &https, "change the port"]);
 
-    // A `bind` line that a template writes as text is in no plan.
+    // The address of a stats socket is in no plan.
+    let snippet = format!("global/x: {{template: stats socket {http}}}");
     directory.ok(&format!(
-        "cp -r m n && sed -i 's/8080/8081/; s/8443/8444/; s|^  templateSnippets:|&\\n    frontends/x: {{template: \"listen x\\\\n  \
-         bind {http}\"}}|' n/config.yaml"
+        "cp -r m n && sed -i 's/8080/8081/; s/8443/8444/; s|^  templateSnippets:|&\\n    {snippet}|' n/config.yaml"
     ))?;
     let shared = run("n --state \"$PWD/b\" --once")?;
     let error = shared.err.lines().find(|line| line.starts_with("error")).unwrap_or_default();
