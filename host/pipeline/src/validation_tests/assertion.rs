@@ -176,7 +176,7 @@ impl<'a> Subject<'a> {
                 ));
             }
         };
-        let files = &self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?.files;
+        let files = &self.outcome.as_ref().map_err(String::clone)?.files;
         match files.get(path.as_str()) {
             Some(file) => {
                 Ok(Target { text: String::from_utf8_lossy(&file.content).into_owned(), quoting: Quoting::of(file) })
@@ -186,10 +186,7 @@ impl<'a> Subject<'a> {
     }
 
     fn declarations(&self) -> Result<&Declarations, String> {
-        self.outcome
-            .as_ref()
-            .map(|rendered| &rendered.declarations)
-            .map_err(|error| format!("the render failed: {error}"))
+        self.outcome.as_ref().map(|rendered| &rendered.declarations).map_err(String::clone)
     }
 
     fn haproxy_valid(&self) -> Result<(), String> {
@@ -207,7 +204,7 @@ impl<'a> Subject<'a> {
     }
 
     fn deterministic(&self) -> Result<(), String> {
-        let first = self.outcome.as_ref().map_err(|error| format!("the render failed: {error}"))?;
+        let first = self.outcome.as_ref().map_err(String::clone)?;
         let second = self.render_once().map_err(|error| format!("the second render failed: {error}"))?;
         if second.declarations != first.declarations {
             return Err("the statuses or owned objects differ between two renders of the same input".to_owned());

@@ -115,7 +115,7 @@ pub(super) fn evaluate(
         if assertion.kind != AssertionType::Request {
             continue;
         }
-        let rendered = rendered.map_err(|error| format!("the render failed: {error}"));
+        let rendered = rendered.map_err(String::clone);
         match rendered.and_then(|rendered| prepare(assertion, &rendered.plan)) {
             Ok(request) => {
                 indexes.push(index);
