@@ -52,11 +52,13 @@ impl DebugState {
 
     pub(crate) fn values(&self) -> Map<String, Value> {
         let registered = self.registered.read().as_ref().map(|it| (it.iteration, it.variables.clone()));
-        // Evaluate without the lock, because a variable may take its own lock.
-        let Some((iteration, variables)) = registered else { return Map::new() };
-        let mut values: Map<_, _> = variables.0.iter().map(|(name, read)| ((*name).to_owned(), read())).collect();
-        values.insert("iteration".to_owned(), json!(iteration));
+        let mut values = Map::new();
         values.extend(self.overview.route_list_work().map(|work| ("routeList".to_owned(), work)));
+        // Evaluate without the lock, because a variable may take its own lock.
+        if let Some((iteration, variables)) = registered {
+            values.extend(variables.0.iter().map(|(name, read)| ((*name).to_owned(), read())));
+            values.insert("iteration".to_owned(), json!(iteration));
+        }
         values
     }
 }
