@@ -74,6 +74,18 @@ async fn leader_and_follower_report_status_and_answer_explain_queries() -> Resul
         ensure!(page.body.contains(role), "the page must show the controller's role");
     }
 
+    // The leader sums the traffic of both pods. `add_route` has sent a request through each.
+    let figures = eventually("the traffic of the new route", async || {
+        let mut routes = json(leader.address(), "/debug/routes?routes=found.localhost").await?;
+        let figures = routes.pointer_mut("/shown/0/targets/0/figures")?.take();
+        (routes["pods"] == 2 && figures["requests"].as_u64()? >= 2 && figures["rates"].is_object()).then_some(figures)
+    })
+    .await;
+    ensure!(figures["healthy"].as_u64() > Some(0), "{figures}");
+    let routes = json(follower.address(), "/debug/routes?routes=found.localhost").await.context("no route list")?;
+    ensure!(routes["matches"] == 1 && routes["shown"][0]["targets"][0]["figures"].is_null(), "{routes}");
+    ensure!(routes["unknown"][0].as_str().is_some_and(|reason| reason.contains("follower")), "{routes}");
+
     // The leader's page lists a rejected object with a next step.
     let annotations = [("haptic.rs/load-balance", "dice")];
     stack.env.apply_text(&ingress("bad", "bad.localhost", "/", &annotations, "web")).await?;

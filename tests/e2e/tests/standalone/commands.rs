@@ -137,7 +137,7 @@ async fn status_page_guide_matches_the_output_of_explain() -> Result<()> {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations/status-page.md");
     let guide = fs::read_to_string(&guide).with_context(|| format!("read {}", guide.display()))?;
     let mut shown = 0;
-    for example in guide.split("```\n$ haptic explain --standalone DIR ").skip(1) {
+    for example in guide.split("```\n$ haptic explain DIR ").skip(1) {
         let (query, rest) = example.split_once('\n').context("the command has no line break")?;
         let expected = rest.split("```").next().unwrap_or_default();
         let query: Vec<&str> = match query.split_once('\'') {

@@ -6,6 +6,7 @@ mod accessibility;
 mod hostile;
 mod objects;
 mod overview;
+mod routes;
 mod search;
 
 use anyhow::{Context as _, Result};

@@ -5,7 +5,8 @@ use haptic_e2e::{CONFIG, Scripts, Shop, eventually, get, ingress};
 
 use super::Fixture;
 
-const MARKUP: &str = r#"<img src=x onerror="document.title='owned'"><script>document.title='owned'</script>"#;
+pub(super) const MARKUP: &str =
+    r#"<img src=x onerror="document.title='owned'"><script>document.title='owned'</script>"#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn escapes_markup_in_objects_and_searches() -> Result<()> {
@@ -30,7 +31,7 @@ async fn escapes_markup_in_objects_and_searches() -> Result<()> {
     Ok(())
 }
 
-async fn check_no_injection(fixture: &Fixture) -> Result<()> {
+pub(super) async fn check_no_injection(fixture: &Fixture) -> Result<()> {
     ensure!(fixture.browser.title().await?.ends_with("· haptic"), "an injected script ran");
     ensure!(fixture.browser.count("img[src=x]").await? == 0, "an injected element was created");
     ensure!(fixture.browser.count("script").await? == 1, "the page must have only its own script");
@@ -60,7 +61,7 @@ async fn page_and_debug_endpoints_do_not_leak_secrets() -> Result<()> {
         "?host=shop.localhost&path=/".to_owned(),
     ];
     for query in queries {
-        for page in ["/", "/debug/explain", "/debug/status", "/debug/vars", "/debug/events"] {
+        for page in ["/", "/debug/explain", "/debug/status", "/debug/routes", "/debug/vars", "/debug/events"] {
             let response = get(fixture.shop.debug(), "localhost", &format!("{page}{query}")).await?;
             ensure!(!response.body.contains("planted-password"), "{page}{query}: {}", response.body);
             ensure!(!response.body.contains(&key_line), "{page}{query} shows a key");

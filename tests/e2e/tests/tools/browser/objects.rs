@@ -74,7 +74,7 @@ async fn shows_a_rejected_configuration_while_the_last_good_one_is_active() -> R
     );
     ensure!(output.contains("active"), "the last good configuration must stay active:\n{output}");
     ensure!(
-        fixture.browser.text("#serving [role=alert]").await?.contains("rejected"),
+        fixture.browser.text("#notices [role=alert]").await?.contains("rejected"),
         "the overview must show an alert"
     );
     fixture.shop.edit(haptic_e2e::CONFIG, " {{ nowhere }}", "")?;
