@@ -159,7 +159,8 @@ fn of_filters(filters: &Filters) -> Vec<String> {
 fn of_limits(limits: &Limits) -> String {
     let rate = |rate: &str| {
         let (microseconds, burst) = rate.split_once(':')?;
-        Some(format!("one request every {} ms with a burst of {burst}", microseconds.parse::<f64>().ok()? / 1000.0))
+        let (at_once, milliseconds) = (burst.parse::<u64>().ok()? + 1, microseconds.parse::<f64>().ok()? / 1000.0);
+        Some(format!("one request every {milliseconds} ms and {at_once} at once"))
     };
     let rates = limits.rates.iter().flat_map(|rates| rates.split(',')).filter_map(rate);
     let connections = (limits.connections > 0).then(|| format!("{} concurrent requests", limits.connections));

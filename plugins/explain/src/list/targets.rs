@@ -80,7 +80,7 @@ pub(super) fn complete(render: &mut Render<'_>, maps: SideMaps, mut row: Row, va
 fn add_test(row: &mut Row, test: &str) {
     match test.split(':').collect::<Vec<_>>()[..] {
         ["path", _, "matches", pattern, ..] if row.path == "/" => (row.path, row.matching) = (decode(pattern), "regex"),
-        [subject @ ("path" | "method"), _, _, text, ..] => row.conditions.push(format!("{subject} {}", decode(text))),
+        [subject @ ("path" | "method"), _, _, value, ..] => row.conditions.push(format!("{subject} {}", decode(value))),
         [subject, name, ..] => row.conditions.push(format!("{subject} {}", decode(name))),
         _ => {}
     }
