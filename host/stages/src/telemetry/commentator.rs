@@ -4,13 +4,14 @@
 //! Each line is a `tracing` event that repeats its values as fields, for both text and JSON logs.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, HashSet, VecDeque},
     fmt::Write as _,
+    hash::BuildHasher as _,
     sync::Arc,
     time::Duration,
 };
 
-use haptic_model::{Mode, Severity};
+use haptic_model::{Finding, Mode, Severity};
 use haptic_pipeline::clock::{Timestamp, WallClock};
 use haptic_util::truncate;
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ const MAX_IN_FLIGHT: usize = 64;
 const MAX_DETAIL_BYTES: usize = 500;
 /// Maximum number of reload reasons listed in one line.
 const MAX_LISTED_REASONS: usize = 3;
+/// Maximum number of new warnings logged for one reconciliation.
+const MAX_NEW_WARNINGS: usize = 20;
 
 /// The most recent events, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -49,13 +52,16 @@ pub struct Commentator {
     clock: WallClock,
     history: History,
     deployed: BTreeMap<Correlation, Arc<[PodReport]>>,
+    /// The hashes of the warnings of the last completed reconciliation.
+    warnings: HashSet<u64>,
 }
 
 // === impl Commentator ===
 
 impl Commentator {
     pub fn new(bus: &Arc<EventBus>, clock: WallClock, history: History) -> Self {
-        Self { events: bus.observe("Commentator", &EventKind::ALL), clock, history, deployed: BTreeMap::new() }
+        let events = bus.observe("Commentator", &EventKind::ALL);
+        Self { events, clock, history, deployed: BTreeMap::new(), warnings: HashSet::new() }
     }
 
     /// Runs until the bus is closed.
@@ -88,6 +94,7 @@ impl Commentator {
             Event::ReconciliationCompleted { duration, render, .. } => {
                 let reports = self.deployed.remove(&correlation).unwrap_or_else(|| [].into());
                 log_completed(correlation, duration, &render, &reports);
+                self.log_findings(correlation, &render.output.findings);
             }
             Event::ReconciliationFailed { error, trigger, .. } => {
                 tracing::error!(
@@ -127,6 +134,30 @@ impl Commentator {
             _ => {}
         }
     }
+
+    /// Logs every error, and each warning when it appears. A warning can be the only sign that a route is closed.
+    fn log_findings(&mut self, correlation: Correlation, findings: &[Finding]) {
+        let mut warnings = HashSet::with_hasher(self.warnings.hasher().clone());
+        let mut new = 0;
+        for finding in findings {
+            let is_logged = finding.severity == Severity::Error || {
+                let hash = self.warnings.hasher().hash_one((&finding.object, &finding.message));
+                let is_new = warnings.insert(hash) && !self.warnings.contains(&hash);
+                new += usize::from(is_new);
+                is_new && new <= MAX_NEW_WARNINGS
+            };
+            if is_logged {
+                tracing::warn!(target: "haptic::finding", %correlation, code = %finding.code, "{finding}");
+            } else {
+                tracing::debug!(target: "haptic::finding", %correlation, code = %finding.code, "{finding}");
+            }
+        }
+        if new > MAX_NEW_WARNINGS {
+            let more = new - MAX_NEW_WARNINGS;
+            tracing::warn!(target: "haptic::finding", %correlation, more, "{more} more new warnings; HAPTIC_LOG=debug logs all");
+        }
+        self.warnings = warnings;
+    }
 }
 
 // === impl History ===
@@ -163,16 +194,6 @@ fn log_completed(correlation: Correlation, duration: Duration, render: &Render, 
             target: "haptic::reconciliation", %correlation, plan, seq, mode = fields, total_ms, render_ms,
             units_rendered = render.output.timing.units_rendered, findings = findings.len(), "{line}"
         );
-    }
-    for finding in findings {
-        match finding.severity {
-            Severity::Error => {
-                tracing::warn!(target: "haptic::finding", %correlation, code = %finding.code, "{finding}");
-            }
-            Severity::Warning => {
-                tracing::debug!(target: "haptic::finding", %correlation, code = %finding.code, "{finding}");
-            }
-        }
     }
 }
 

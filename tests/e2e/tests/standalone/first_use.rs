@@ -74,6 +74,18 @@ async fn serve_new_configuration(sources: &str) -> Result<()> {
     }
     let log = directory.read(".log");
     assert!(!log.contains("WARN") && !log.contains("ERROR"), "{log}");
+    // A warning is logged when it appears, and not again with the next change.
+    directory.ok("sed -i '0,/^  name: app/s//&\\n  annotations: {haptic.rs\\/rate-limt: 1\\/s}/' example.yaml")?;
+    let warnings = || directory.read(".log").matches("haptic.rs/rate-limt").count();
+    eventually("the warning", async || (warnings() > 0).then_some(())).await;
+    let reconciled = || directory.read(".log").matches("reconciled:").count();
+    for (from, to) in [("two.localhost", "three.localhost"), ("three.localhost", "four.localhost")] {
+        let before = reconciled();
+        directory.ok(&format!("sed -i s/{from}/{to}/ example.yaml"))?;
+        eventually("the next reconciliation", async || (reconciled() > before).then_some(())).await;
+    }
+    assert_eq!(warnings(), 1, "{}", directory.read(".log"));
+    directory.ok("sed -i /rate-limt/d example.yaml")?;
     directory.ok("haptic render --standalone .")?;
     Ok(haptic.kill().await?)
 }
