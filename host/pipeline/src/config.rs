@@ -183,7 +183,7 @@ impl ConfigObjects {
         let raw = match self.configs.as_slice() {
             [] => {
                 let finding = Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")
-                    .hint("add a manifest of kind HAProxyTemplateConfig to one of the directories");
+                    .hint("also pass the file or directory that has it, or create one with `haptic init`");
                 return Err(vec![finding]);
             }
             [one] => one,

@@ -88,7 +88,8 @@ pub(crate) fn bind_own(translation: &mut Translation, input: Input) -> Result<()
         let holder = holders.iter().find(|(_, held)| addresses.is_empty() || overlaps(held));
         let problem = if reserved.contains(&port.into()) {
             Some(format!(
-                "haptic itself listens on port {port}; choose another port, or change http_port or https_port"
+                "haptic itself listens on port {port}; choose another port, or change it in http_port, https_port, \
+                 metrics_port or tcp_services"
             ))
         } else {
             holder.map(|(other, _)| {

@@ -66,6 +66,12 @@ impl<'a> Uses<'a> {
             });
             let (message, hint) = match (library, nearest(name, &known)) {
                 (Some(library), _) => (problem, format!("add the library `{}`, or remove the setting", library.name)),
+                (None, _)
+                    if let Some((outer, inner)) = name.split_once('.')
+                        && known.contains(&outer) =>
+                {
+                    (problem, format!("nest the keys, as in `{outer}: {{{inner}: …}}`"))
+                }
                 (None, Some(near)) => (format!("{problem}: did you mean `{near}`?"), "correct the name".to_owned()),
                 (None, None) if is_library(raw) => continue,
                 (None, None) => (problem, "correct the name, or remove the setting".to_owned()),

@@ -70,7 +70,7 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<bool
     let closes = !found.access.is_empty() && input.unenforced_access_control != "serve";
     if let Some(keys) = list(found.access) {
         let (state, remedy, setting) = if closes {
-            ("closed with 403", "load a library that enforces it, remove the annotation", "serve")
+            ("closed with 403", "correct or remove the annotation, load a library that enforces it", "serve")
         } else {
             ("open to everybody", "enforce access control in the application", "close")
         };

@@ -139,3 +139,13 @@ fn misspelt_routes_and_policies_are_reported_at_their_line() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn setting_with_a_dot_gets_the_nested_form_as_its_next_step() -> Result<()> {
+    let directory = crate::first_use::Directory::new()?;
+    directory
+        .ok(r"haptic init m && sed -i 's/^  extraContext:/&\n    request_checks.allowed_urls: []/' m/config.yaml")?;
+    let printed = directory.run("haptic render m")?.err;
+    assert!(printed.contains("`request_checks: {allowed_urls: …}`"), "{printed}");
+    Ok(())
+}
