@@ -17,7 +17,7 @@ const INTRODUCTION: &str = "The `haptic` binary contains the controller, the age
 [environment variables](#environment-variables) are listed at the end.\n";
 
 /// The name, commands and meaning of each environment variable.
-const VARIABLES: [[&str; 3]; 17] = [
+const VARIABLES: [[&str; 3]; 18] = [
     ["HAPTIC_LOG", "All that log", "The log filter, such as `debug`. Default: `info`."],
     [
         "HAPTIC_HAPROXY_DIR",
@@ -52,6 +52,7 @@ const VARIABLES: [[&str; 3]; 17] = [
         "`plugin build`, `plugin toolchain`",
         "The directory for the Python and JavaScript toolchains. Default: `$XDG_CACHE_HOME/haptic`.",
     ],
+    ["CARGO_TARGET_DIR", "`plugin build`", "Cargo's build directory, for Rust plugins. Default: `target`."],
     ["CARGO_HOME", "`plugin build`", "Cargo's home directory, for Rust plugins. Default: `~/.cargo`."],
     [
         "XDG_CACHE_HOME",
