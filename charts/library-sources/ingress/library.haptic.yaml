@@ -102,10 +102,13 @@ spec:
                       - {path: /foo, pathType: Prefix, backend: {service: {name: web, port: {name: http}}}}
                       - {path: /bar, pathType: Exact, backend: {service: {name: web, port: {number: 80}}}}
       assertions:
-        # The defaults of an annotation library follow the backend as filters.
-        - {type: contains, target: "map:path-prefix-exact.map", pattern: "\\Atest\\.example/foo shop_web_web_http(?:\\|.*)?\\n\\z"}
-        - {type: contains, target: "map:path-prefix.map", pattern: "\\Atest\\.example/foo/ shop_web_web_http(?:\\|.*)?\\n\\z"}
-        - {type: contains, target: "map:path-exact.map", pattern: "\\Atest\\.example/bar shop_web_web_80(?:\\|.*)?\\n\\z"}
+        # The defaults of an annotation library follow the backend as filters, and the operator's templates may add other hosts.
+        - {type: contains, target: "map:path-prefix-exact.map", pattern: "(?m)^test\\.example/foo shop_web_web_http(?:\\|.*)?$"}
+        - {type: match_count, target: "map:path-prefix-exact.map", pattern: "(?m)^test\\.example", expected: "1"}
+        - {type: contains, target: "map:path-prefix.map", pattern: "(?m)^test\\.example/foo/ shop_web_web_http(?:\\|.*)?$"}
+        - {type: match_count, target: "map:path-prefix.map", pattern: "(?m)^test\\.example", expected: "1"}
+        - {type: contains, target: "map:path-exact.map", pattern: "(?m)^test\\.example/bar shop_web_web_80(?:\\|.*)?$"}
+        - {type: match_count, target: "map:path-exact.map", pattern: "(?m)^test\\.example", expected: "1"}
         - {type: match_count, pattern: "backend shop_web_web_.*\\n  server web-a 192\\.0\\.2\\.1:8080 weight", expected: "2"}
     ingress-renders-the-same-twice:
       extraContext: {ingress_controller: haptic.rs/ingress}

@@ -15,11 +15,9 @@ const OWN_ROUTE: &str = r#"  templateSnippets:
     units/70-own:
       template: |
         {% from "route-declarations" import declare_route, declare_backend %}
-        {% if resources.services.get_single("shop", "half") %}
         {{ declare_backend("own", {"namespace": "shop", "name": "web", "port": 80}) }}
         {{ declare_route({"name": "shop/own", "hosts": ["own.localhost"],
             "targets": [{"backend": "own", "filters": {"prefix": "/v2"}}]}) }}
-        {% endif %}
 "#;
 
 /// Searches that find one route each, with texts that its row must have.
