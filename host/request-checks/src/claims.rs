@@ -47,15 +47,12 @@ impl ClaimRules {
         Ok(Self { required, headers })
     }
 
-    pub(crate) fn are_met_by(&self, claims: &Claims) -> bool {
-        self.required.iter().all(|(name, expected)| match (find(claims, name), expected) {
-            (None, _) => false,
-            (Some(value), None) => value != false && value != "" && value.as_array().is_none_or(|it| !it.is_empty()),
-            (Some(Value::Array(items)), Some(expected)) => items.iter().any(|item| text(item) == *expected),
-            (Some(Value::String(scopes)), Some(expected)) if SCOPE_CLAIMS.contains(&name.as_str()) => {
-                scopes.split(' ').any(|scope| scope == expected)
-            }
-            (Some(value), Some(expected)) => text(value) == *expected,
+    /// Describes the first requirement that the claims do not meet. The text has no values, so clients may see it.
+    pub(crate) fn unmet_by(&self, claims: &Claims) -> Option<String> {
+        self.required.iter().find_map(|(name, expected)| match find(claims, name) {
+            None => Some(format!("the claim `{name}` is missing")),
+            Some(value) if meets(name, value, expected.as_deref()) => None,
+            Some(_) => Some(format!("the claim `{name}` does not have the required value")),
         })
     }
 
@@ -70,6 +67,17 @@ impl ClaimRules {
             Some(value) => HeaderEdit::Set(header.clone(), escape(&text(value)).into()),
         };
         self.headers.iter().map(edit).collect()
+    }
+}
+
+fn meets(name: &str, value: &Value, expected: Option<&str>) -> bool {
+    match (value, expected) {
+        (_, None) => value != false && value != "" && value.as_array().is_none_or(|it| !it.is_empty()),
+        (Value::Array(items), Some(expected)) => items.iter().any(|item| text(item) == expected),
+        (Value::String(scopes), Some(expected)) if SCOPE_CLAIMS.contains(&name) => {
+            scopes.split(' ').any(|scope| scope == expected)
+        }
+        (_, Some(expected)) => text(value) == expected,
     }
 }
 

@@ -107,7 +107,7 @@ impl Jwt {
         };
         let valid_until = expiry(&claims).saturating_add(LEEWAY_SECONDS);
         let mut bytes = 512 + claims_bytes(&claims);
-        let decision = if self.claim_rules.are_met_by(&claims) {
+        let decision = if self.claim_rules.unmet_by(&claims).is_none() {
             let request_edits = self.claim_rules.header_edits(&claims);
             bytes += request_edits.iter().map(edit_bytes).sum::<usize>();
             Decision::Continue { request_edits, response_edits: Vec::new(), claims: Some(Arc::new(claims)) }

@@ -148,8 +148,9 @@ impl Visit<'_> {
             Freshness::Ended => return self.begin_login().await,
         };
         let claims = session.claims();
-        if !self.oidc.claim_rules.are_met_by(&claims) {
-            let text = format!("Your account has no access. To use another one, open {}.", self.oidc.logout_path);
+        if let Some(reason) = self.oidc.claim_rules.unmet_by(&claims) {
+            let logout = &self.oidc.logout_path;
+            let text = format!("Your account has no access: {reason}. To use another one, open {logout}.");
             return Ok(respond(403, &text, cookies));
         }
         let mut request_edits = self.oidc.claim_rules.header_edits(&claims);

@@ -105,8 +105,13 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
         assert_eq!(Browser(vec![(name.clone(), value.to_owned())]).status(&oidc, "/").await, 303);
     }
 
-    let stricter = policy(&provider.url, &json!({ "required_claims": [["groups", "admins"]] }));
-    assert_eq!(browser.status(&Oidc::new(&stricter).unwrap(), "/").await, 403);
+    for (claim, reason) in [("team", "`team` is missing"), ("sub", "`sub` does not have")] {
+        let stricter = policy(&provider.url, &json!({ "required_claims": [[claim, "admins"]] }));
+        let decision = browser.open(&Oidc::new(&stricter).unwrap(), "/").await.unwrap();
+        let Decision::Respond(response) = decision else { panic!("the request passed without `{claim}`") };
+        let body = String::from_utf8_lossy(&response.body);
+        assert!(response.status == 403 && body.contains(reason) && !body.contains("admins"), "{body}");
+    }
     let shorter = Oidc::new(&policy(&provider.url, &json!({ "session_seconds": 1 }))).unwrap();
     eventually(async || (browser.status(&shorter, "/").await == 303).then_some(())).await;
 }
