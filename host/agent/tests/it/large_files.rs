@@ -1,9 +1,9 @@
 //! Patches of large files, which the agent writes after its response and keeps in its history as patches.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
+use haptic_agent::{ApplyStep, Fault, FaultAction, FaultHook, FaultTarget, ScriptedFault};
 use haptic_agent_api::{ApplyManifest, ApplyMode, FilePatch, PatchRange};
 use haptic_model::{Content, FileKind, Mode, Op};
 
@@ -102,6 +102,37 @@ async fn previous_set_is_restored_if_the_stored_patches_are_lost() {
     pod.reopen_after_crash().await;
     assert_settled(&pod, &old, &new, "without patches").await;
     pod.assert_on_disk(&old);
+}
+
+/// Puts a directory where the agent stages the first file after its response.
+struct BlockedStage(PathBuf);
+
+impl FaultHook for BlockedStage {
+    fn at(&self, step: ApplyStep, _: FaultTarget) -> Fault {
+        if step == ApplyStep::Acknowledged {
+            std::fs::create_dir(&self.0).unwrap();
+        }
+        Fault::Continue
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_write_after_the_response_is_reported_so_that_the_controller_deploys_again() {
+    let mut pod = Pod::new("3.4").await;
+    let (old, new) = large_sets(&pod).await;
+    assert!(pod.reload(&old).await.ok);
+    pod.close().await;
+    let obstacle = pod.base().join(".haptic/stage/0");
+    pod.open(Some(Arc::new(BlockedStage(obstacle.clone())))).await;
+    let (manifest, parts) = patching(&mut pod, (&old, &new), ops(), Content::digest).await;
+    assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
+    assert_settled(&pod, &old, &new, "after the failed write").await;
+    pod.assert_on_disk(&old);
+
+    std::fs::remove_dir(obstacle).unwrap();
+    assert_eq!(pod.run(&new, ops()).await.mode, Mode::Runtime);
+    assert_settled(&pod, &old, &new, "after the second apply").await;
+    pod.assert_on_disk(&new);
 }
 
 #[tokio::test(flavor = "multi_thread")]
