@@ -17,7 +17,8 @@ pub(crate) struct CommandHelp {
     pub(crate) subcommands: Vec<(String, String)>,
     /// The positional arguments and the options.
     pub(crate) arguments: Vec<Argument>,
-    /// The lines after the last option.
+    pub(crate) examples: Vec<String>,
+    /// The other lines after the last option.
     pub(crate) notes: Vec<String>,
 }
 
@@ -60,6 +61,8 @@ impl CommandHelp {
                     Some(title) => heading = title,
                     None => command.notes.push(line.to_owned()),
                 }
+            } else if heading == "Examples" {
+                command.examples.push(line.trim().to_owned());
             } else if line.starts_with(DESCRIPTION_INDENT) {
                 let argument = command.arguments.last_mut().with_context(|| format!("{name}: unexpected `{line}`"))?;
                 argument.describe(line.trim());

@@ -105,6 +105,9 @@ fn section(command: &CommandHelp) -> String {
     if !rows.is_empty() {
         text += &table(["Argument", "Default", "Description"], rows);
     }
+    if !command.examples.is_empty() {
+        text += &format!("\nExamples:\n\n```text\n{}\n```\n", command.examples.join("\n"));
+    }
     if !command.notes.is_empty() {
         text += &format!("\n{}\n", sentences(&command.notes));
     }
