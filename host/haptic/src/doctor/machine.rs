@@ -15,11 +15,13 @@ use crate::{
 };
 
 /// HAProxy's optional features, and what needs each.
-const FEATURES: [(&str, &str); 4] = [
+const FEATURES: [(&str, &str); 6] = [
     ("OPENSSL", "the library ssl"),
     ("PROMEX", "the library metrics"),
     ("QUIC", "HTTP/3"),
     ("LUA", "annotations, RoutePolicies and Gateway API"),
+    ("PCRE2", "annotations, RoutePolicies and Gateway API"),
+    ("LIBCRYPT", "hashed passwords"),
 ];
 const MINIMAL_CONFIG: &str = "frontend test\n  timeout client 1s\n  bind 127.0.0.1:8080\n";
 /// A small built-in plugin that needs no configuration.

@@ -187,7 +187,8 @@ error: Ingress default/app: unknown field `hosts` in spec.rules[0]: did you mean
 fn doctor_reports_the_machine_and_how_to_install_haproxy() -> Result<()> {
     let directory = Directory::new()?;
     let report = directory.ok("haptic doctor")?;
-    for line in ["ok   HAProxy: version 3.4", "ok   features: OPENSSL, PROMEX, QUIC", "ok   plugins: ", "failed: 0"] {
+    let features = "ok   features: OPENSSL, PROMEX, QUIC, LUA, PCRE2, LIBCRYPT";
+    for line in ["ok   HAProxy: version 3.4", features, "ok   plugins: ", "failed: 0"] {
         assert!(report.contains(line), "{report}");
     }
     assert_eq!(report.matches(" sandbox: ").count(), 4, "{report}");
