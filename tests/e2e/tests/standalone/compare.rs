@@ -253,7 +253,7 @@ async fn exits_with_2_if_it_cannot_compare() -> Result<()> {
         (compare(&old, &at(":9080"), &web, &[])?, "http=8080"),
         (nginx.compare(&[], &[])?, "no Ingress"),
         (nginx.compare(&[ingress("web", "a b", "/")], &[])?, "no host or path"),
-        (nginx.compare(&[web[0].clone(), json!({ "kind": "Ingress" })], &[])?, "invalid"),
+        (nginx.compare(&[web[0].clone(), json!({ "kind": "Ingress" })], &[])?, "InvalidManifest"),
         (nginx.compare(&web, &["--class", "nginx", "--class", "other"])?, "other"),
         (nginx.compare(&web, &["--rate", "0"])?, "--rate"),
         (nginx.compare(&web, &["--ignore", "status"])?, "cannot ignore"),
