@@ -273,9 +273,10 @@ deny: toolchain ## Check the licences, bans and sources of all Rust dependencies
 	  $(CARGO_DENY_ROOT)/bin/cargo-deny --manifest-path $$workspace/Cargo.toml --locked --log-level error \
 	    check --config .deny.toml licenses bans sources; done
 
+# With --examples, Cargo resolves the features of the dev-dependencies, and reuses the dependencies that clippy has checked.
 .PHONY: docs
 docs: plugins ## Build the API documentation; warnings are errors
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --document-private-items
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --lib --bins --examples --no-deps --document-private-items
 
 SITE ?= $(HAPTIC_CACHE)/manual
 .PHONY: site-tools

@@ -32,7 +32,9 @@ TIERS = [
     # A test of the harness, and the repeat of a scenario with Helm 3.
     (r"e2e/standalone harness::|e2e/charts install::helm_3", Tier.LONG),
     # These take a minute or more, and shorter tests cover their parts.
-    (r"e2e/charts quickstart::|e2e/tools authors::javascript_guide", Tier.LONG),
+    (r"e2e/charts (quickstart::|gateway::gateway_keeps_its_address)", Tier.LONG),
+    (r"e2e/tools authors::((javascript|python|rust)_guide|rust_builds_are_reproducible)", Tier.LONG),
+    (r"e2e/cluster migrate::serves_the_ingresses", Tier.LONG),
     # These need root, Go, plugin toolchains or a browser.
     (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
