@@ -54,11 +54,22 @@ fn the_quick_start_reaches_https_and_a_login() -> Result<()> {
     let text = text
         .replace(section(&text, "Push the images")?, "")
         .replace(gateway, &format!("{INSTALL_GATEWAY_API}{gateway}"));
-    Guide::parse(&page(), &text)?.run(|shell| {
+    let result = Guide::parse(&page(), &text)?.run(|shell| {
         shell.current_dir(&home).env_clear().env("HOME", &home);
         shell.env("PATH", format!("{}/bin:{SYSTEM_PATH}", home.display())).env("KUBECONFIG", cluster.kubeconfig());
         shell.env("REGISTRY", REGISTRY).env("GATEWAY_CRDS", definitions);
-    })
+    });
+    result.with_context(|| describe(&cluster))
+}
+
+/// Returns the objects on the path of a request, and haptic's latest log lines.
+fn describe(cluster: &Cluster) -> String {
+    let commands = [
+        "get pods,services,endpointslices,ingresses --all-namespaces",
+        "logs --namespace haptic --selector app.kubernetes.io/instance=haptic --prefix --tail 40",
+    ];
+    let outputs = commands.iter().filter_map(|it| cluster.kubectl_command().args(it.split(' ')).output().ok());
+    outputs.map(|it| String::from_utf8_lossy(&[it.stdout, it.stderr].concat()).into_owned()).collect()
 }
 
 /// Runs the section that copies the images from the output of `make images` to a registry without TLS.
