@@ -181,10 +181,10 @@ async fn run_worker(queue: Arc<AdmissionQueue>, active_reviewer: watch::Receiver
             let started = Instant::now();
             let decisions = review_batch(reviewer, &mut tickets).await;
             // This precedes the responses, so a client that writes one object after another never waits.
-            let is_concurrent = tickets.len() > 1 || !queue.is_empty();
+            let writers = tickets.len() + queue.depth();
             tickets.into_iter().zip(decisions).for_each(|(ticket, decision)| send_decision(ticket, decision));
-            if is_concurrent {
-                queue.gather(started.elapsed()).await;
+            if writers > 1 {
+                queue.gather(writers, started.elapsed()).await;
             }
         }
     }

@@ -6,7 +6,7 @@ use haptic_pipeline::admission::{AdmissionDecision, Proposal};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, oneshot},
-    time::{Instant, sleep},
+    time::{Instant, timeout},
 };
 
 use crate::cluster::webhook::metrics::WebhookMetrics;
@@ -21,7 +21,10 @@ const MAX_GATHER_STEPS: usize = 3;
 
 pub(super) struct AdmissionQueue {
     waiting: Mutex<QueueState>,
+    /// Wakes one idle worker.
     arrived: Notify,
+    /// Wakes all workers that are gathering.
+    grown: Notify,
     metrics: WebhookMetrics,
 }
 
@@ -54,7 +57,7 @@ pub(super) struct QueueFull;
 
 impl AdmissionQueue {
     pub(super) fn new(metrics: WebhookMetrics) -> Arc<Self> {
-        Arc::new(Self { waiting: Mutex::default(), arrived: Notify::new(), metrics })
+        Arc::new(Self { waiting: Mutex::default(), arrived: Notify::new(), grown: Notify::new(), metrics })
     }
 
     pub(super) fn enqueue(self: &Arc<Self>, proposal: Proposal) -> Result<PendingDecision, QueueFull> {
@@ -69,6 +72,7 @@ impl AdmissionQueue {
         self.metrics.set_queue_depth(state.tickets.len());
         drop(state);
         self.arrived.notify_one();
+        self.grown.notify_waiters();
         Ok(PendingDecision { number, queue: Arc::clone(self), decision })
     }
 
@@ -83,24 +87,31 @@ impl AdmissionQueue {
         }
     }
 
-    /// Lets concurrent requests accumulate after a review that lasted `took`. A batch costs little more than one
-    /// request, so back-to-back reviews would keep a core busy with small batches.
-    pub(super) async fn gather(&self, took: Duration) {
-        let depth = || self.waiting.lock().tickets.len();
+    /// Lets the requests of concurrent `writers` accumulate after a review that lasted `took`. A batch costs little more
+    /// than one request, so back-to-back reviews would keep a core busy with small batches. Once every writer is
+    /// waiting for a decision, a longer wait would only delay them.
+    pub(super) async fn gather(&self, writers: usize, took: Duration) {
         for _ in 0..MAX_GATHER_STEPS {
-            let before = depth();
-            if before >= MAX_BATCH_SIZE {
-                return;
-            }
-            sleep(took.min(MAX_GATHER_STEP)).await;
-            if depth() <= before {
+            let before = self.depth();
+            let filled = timeout(took.min(MAX_GATHER_STEP), self.wait_for_depth(writers.min(MAX_BATCH_SIZE))).await;
+            if filled.is_ok() || self.depth() <= before {
                 return;
             }
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.lock().tickets.is_empty()
+    pub(super) fn depth(&self) -> usize {
+        self.waiting.lock().tickets.len()
+    }
+
+    async fn wait_for_depth(&self, depth: usize) {
+        loop {
+            let grown = self.grown.notified();
+            if self.depth() >= depth {
+                return;
+            }
+            grown.await;
+        }
     }
 
     fn take_batch(&self) -> Vec<Ticket> {
@@ -138,7 +149,7 @@ impl AdmissionQueue {
 impl PendingDecision {
     /// Waits for the decision. Returns `None` on timeout or if the reviewer stopped.
     pub(super) async fn decision(mut self, budget: Duration) -> Option<AdmissionDecision> {
-        tokio::time::timeout(budget, &mut self.decision).await.ok()?.ok()
+        timeout(budget, &mut self.decision).await.ok()?.ok()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use haptic_model::ObjectRef;
 use prometheus_client::{encoding::text::encode, registry::Registry};
+use tokio::time::sleep;
 
 use super::*;
 
@@ -72,9 +73,9 @@ async fn queue_and_batch_size_are_bounded() {
     drop(waiting);
 }
 
-#[tokio::test(start_paused = true)]
-async fn steady_arrivals_are_gathered_into_one_batch() {
-    let (queue, _registry) = queue();
+/// Returns the size of the batch and the length of the wait, if a request arrives every 23 ms.
+async fn gather_steady_arrivals(writers: usize) -> (usize, Duration) {
+    let ((queue, _registry), started) = (queue(), Instant::now());
     let arrivals = async {
         let mut waiting = Vec::new();
         for number in 0..40 {
@@ -84,20 +85,30 @@ async fn steady_arrivals_are_gathered_into_one_batch() {
         waiting
     };
     let batch = async {
-        queue.gather(Duration::from_secs(5)).await;
-        queue.next().await.len()
+        queue.gather(writers, Duration::from_secs(5)).await;
+        (queue.next().await.len(), started.elapsed())
     };
-    assert_eq!(tokio::join!(arrivals, batch).1, 14, "the requests of 300 ms, however long the review took");
+    tokio::join!(arrivals, batch).1
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_arrivals_are_gathered_for_a_limited_time() {
+    assert_eq!(gather_steady_arrivals(40).await, (14, Duration::from_millis(300)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn gathering_ends_when_every_writer_is_waiting() {
+    assert_eq!(gather_steady_arrivals(6).await, (6, Duration::from_millis(5 * 23)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn gathering_ends_when_arrivals_stop_or_the_batch_is_full() {
     let ((queue, _registry), took) = (queue(), Duration::from_millis(40));
     let started = Instant::now();
-    queue.gather(took).await;
+    queue.gather(QUEUE_CAPACITY, took).await;
     assert_eq!(started.elapsed(), took);
     let _waiting: Vec<_> =
         (0..MAX_BATCH_SIZE).map(|number| queue.enqueue(proposal(&number.to_string())).unwrap()).collect();
-    queue.gather(took).await;
+    queue.gather(QUEUE_CAPACITY, took).await;
     assert_eq!(started.elapsed(), took);
 }
