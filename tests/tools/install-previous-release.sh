@@ -8,8 +8,8 @@
 #
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
-# The build reuses the compiled dependencies in CARGO_TARGET_DIR and embeds the current built-in plugins, so it compiles
-# only haptic's own crates. An existing build of the same commit is reused.
+# The build embeds the current built-in plugins, and reuses those dependencies in CARGO_TARGET_DIR whose version and
+# features are unchanged. An existing build of the same commit is reused.
 set -euo pipefail
 
 COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
@@ -28,7 +28,7 @@ fi
 git -C "$REPOSITORY" cat-file -e "$COMMIT" 2>/dev/null ||
   fail "commit ${COMMIT:0:7} is not in this clone: run git fetch --unshallow"
 
-say "building ${COMMIT:0:7}; this takes a few minutes"
+say "building ${COMMIT:0:7}; this takes 10 minutes or more on two cores"
 mkdir -p "$ROOT"
 work=$(mktemp -d "$ROOT/.build-XXXXXX")
 trap 'rm -rf "$work"' EXIT
