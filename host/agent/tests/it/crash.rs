@@ -1,7 +1,7 @@
 //! Crash recovery: whichever process dies at whichever step, the old or the new set ends up on disk and HAProxy runs
 //! it.
 
-use std::{sync::Arc, time::Duration};
+use std::{os::unix::net::UnixStream, sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
 use haptic_agent_api::ApplyMode;
@@ -135,6 +135,24 @@ async fn haproxy_survives_its_agent_and_is_adopted() {
         let result = pod.run(&new, ops()).await;
         assert!(result.ok && result.worker == worker, "{version}: {result:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_that_starts_during_a_reload_adopts_the_master() {
+    // This version's master refuses connections while it loads the configuration.
+    let mut pod = Pod::new("3.0").await;
+    let (set, _) = sets(&pod).await;
+    let config = format!("{}global\n    lua-load {}\n", set.text("haproxy.cfg"), pod.base().join("slow.lua").display());
+    let script = "local start = os.clock() while os.clock() - start < 0.5 do end";
+    let set = set.with("haproxy.cfg", FileKind::Config, config).with("slow.lua", FileKind::General, script);
+    assert!(pod.reload(&set).await.ok);
+    let master = pod.launch().adopt().await.unwrap().master;
+    pod.close().await;
+    master.signal(Signal::USR2);
+    until("the master is reloading", async || UnixStream::connect(pod.launch().master_socket()).is_err()).await;
+    pod.open(None).await;
+    assert_eq!(pod.launch().adopt().await.unwrap().master, master);
+    assert_eq!(pod.get("old.test").await, "one");
 }
 
 #[tokio::test(flavor = "multi_thread")]

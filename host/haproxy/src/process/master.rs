@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use crate::process::ProcessIdentity;
+use crate::process::{ProcessIdentity, scan::processes_naming};
 
 /// Delay before a request is retried while another reload is running or the socket is being recreated.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -60,19 +60,21 @@ pub enum ReloadError {
 // === impl Master ===
 
 impl Master {
-    /// Creates a client. `timeout` applies to each request, including all retries of a reload.
+    /// Creates a client. `timeout` applies to each request, and limits its retries.
     pub fn new(socket: &Path, timeout: Duration) -> Self {
         Self { socket: socket.to_owned(), timeout }
     }
 
-    /// Lists the processes. Retries once if the master drops the connection, as it does while it re-executes.
+    /// Lists the processes. Retries for as long as a process of this HAProxy is alive, because the master refuses
+    /// connections while it re-executes. On 3.0, that includes parsing the whole configuration.
     pub async fn show_proc(&self) -> io::Result<Processes> {
-        match self.query_processes().await {
-            Err(error) if is_transient(&error) => {
-                sleep(RETRY_DELAY).await;
-                self.query_processes().await
+        let deadline = Instant::now() + self.timeout;
+        let may_respond_later = || Instant::now() < deadline && !processes_naming(&self.socket).is_empty();
+        loop {
+            match self.query_processes().await {
+                Err(error) if is_transient(&error) && may_respond_later() => sleep(RETRY_DELAY).await,
+                response => return response,
             }
-            response => response,
         }
     }
 
@@ -206,19 +208,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn retries_when_the_master_drops_the_connection() {
+    async fn socket_of_an_exited_master_is_not_retried() {
         let directory = tempfile::tempdir().expect("create a directory");
         let socket = directory.path().join("master.sock");
-        let listener = tokio::net::UnixListener::bind(&socket).expect("bind the socket");
-        let master = async {
-            drop(listener.accept().await);
-            let (mut stream, _) = listener.accept().await.expect("accept the retry");
-            stream.read_to_end(&mut Vec::new()).await.expect("read the request");
-            stream.write_all(b"12 master 0\n# workers\n13 worker 0\n").await.expect("write the response");
-        };
-        let client = Master::new(&socket, Duration::from_secs(10));
-        let (processes, ()) = tokio::join!(client.show_proc(), master);
-        assert_eq!(processes.expect("processes").worker, Some(13));
+        drop(std::os::unix::net::UnixListener::bind(&socket).expect("bind the socket"));
+        let master = Master::new(&socket, Duration::from_hours(1));
+        let response = timeout(Duration::from_mins(1), master.show_proc()).await.expect("no retry");
+        assert_eq!(response.expect_err("nothing listens").kind(), io::ErrorKind::ConnectionRefused);
     }
 
     #[test]
