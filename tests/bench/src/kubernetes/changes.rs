@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{cluster::TestEnv, usage};
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
@@ -131,7 +132,8 @@ async fn time_changes(
     kind: ChangeKind,
     changes: impl Iterator<Item = Result<Change>>,
 ) -> Result<ChangeTimes> {
-    let (log_start, mut times) = (probe.log().len(), ChangeTimes::default());
+    let (controller_start, agent_start) = (probe.controller_log().len(), probe.agent_log().len());
+    let mut times = ChangeTimes::default();
     for change in changes {
         let (change, start) = (change?, Instant::now());
         env.objects.apply(&change.object).await?;
@@ -140,12 +142,31 @@ async fn time_changes(
         times.latency.push(probe.wait_for(change).await? - written);
         sleep(CHANGE_INTERVAL.saturating_sub(start.elapsed()).max(CHANGE_GAP)).await;
     }
-    times.own_share = probe.logged_times(log_start, "total_ms");
+    let reconciliations = logged_changes(&probe.controller_log(), controller_start);
+    let applies = logged_changes(&probe.agent_log(), agent_start);
+    let (millisecond, microsecond) = (Duration::from_millis(1), Duration::from_micros(1));
+    times.own_share = sum_fields(&reconciliations, &["total_ms"], millisecond);
     times.write.print(&format!("{}: API request", kind.label()), "");
     times.latency.print("  API response to first request served", "");
     times.own_share.print("  haptic's share: watch event to acknowledgement", "");
-    probe.logged_times(log_start, "render_ms").print("  of which rendering", "");
+    sum_fields(&reconciliations, &["render_ms"], millisecond).print("  of which rendering", "");
+    sum_fields(&applies, &["stage_us", "write_us"], microsecond).print("  of which verifying and writing files", "");
+    sum_fields(&applies, &["ops_us"], microsecond).print("  of which HAProxy's runtime commands", "");
     Ok(times)
+}
+
+/// Returns the log records after byte `start` that report a change of HAProxy.
+fn logged_changes(log: &str, start: usize) -> Vec<Value> {
+    let records = log.get(start..).unwrap_or_default().lines().filter_map(|line| serde_json::from_str(line).ok());
+    records
+        .filter(|record: &Value| matches!(record["mode"].as_str(), Some("runtime" | "reload" | "scheduled")))
+        .collect()
+}
+
+/// Returns one sample for each record that has all of the fields.
+fn sum_fields(records: &[Value], fields: &[&str], unit: Duration) -> Samples {
+    let sum = |record: &Value| fields.iter().map(|field| record[*field].as_f64()).sum::<Option<f64>>();
+    records.iter().filter_map(sum).map(|units| unit.mul_f64(units)).collect()
 }
 
 // === impl ChangeKind ===

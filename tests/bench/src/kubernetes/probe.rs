@@ -10,7 +10,6 @@ use haptic_e2e::{
     Scrape,
     cluster::{TestEnv, stack::HTTP},
 };
-use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
@@ -21,7 +20,6 @@ use super::{
 use crate::{
     pod_network::{Client, PodNetwork},
     processes,
-    stats::Samples,
 };
 
 /// The controller is idle if it uses less than a twentieth of a core for this long.
@@ -86,20 +84,12 @@ impl<'a> Probe<'a> {
         processes::total_cpu_time(self.proxy.controller.pid)
     }
 
-    pub(super) fn log(&self) -> String {
+    pub(super) fn controller_log(&self) -> String {
         self.env.log(&self.proxy.controller.pod.name, "haptic")
     }
 
-    /// Reads a field in milliseconds from the reconciliations after byte `start` of the log that changed HAProxy.
-    pub(super) fn logged_times(&self, start: usize, field: &str) -> Samples {
-        let log = self.log();
-        let lines = log.get(start..).unwrap_or_default().lines();
-        lines
-            .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-            .filter(|line| line["target"] == "haptic::reconciliation")
-            .filter(|line| matches!(line["mode"].as_str(), Some("runtime" | "reload" | "scheduled")))
-            .filter_map(|line| Some(Duration::from_secs_f64(line[field].as_f64()? / 1e3)))
-            .collect()
+    pub(super) fn agent_log(&self) -> String {
+        self.env.log(&self.proxy.server.pod.name, "haproxy")
     }
 
     pub(super) async fn reloads(&self) -> Result<f64> {
