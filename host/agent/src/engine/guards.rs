@@ -19,6 +19,8 @@ use crate::{
 
 /// Time for which a worker that cannot be updated may finish its current requests.
 const STOP_GRACE: Duration = Duration::from_secs(1);
+/// Time for which an update waits for the master to accept connections again.
+const MASTER_RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 // === impl AgentTask ===
 
@@ -76,7 +78,8 @@ impl AgentTask {
             match worker.update(maps, self.tree.base()).await {
                 // The master drops connections for a moment after a reload.
                 Err(OldWorkerError::Runtime(RuntimeError::Socket { .. } | RuntimeError::Unframed { .. })) => {
-                    let _ = self.master.show_proc().await;
+                    // The worker lacks the guard meanwhile, so the timeout of a reload would be too long.
+                    let _ = timeout(MASTER_RETRY_TIMEOUT, self.master.show_proc()).await;
                     worker.update(maps, self.tree.base()).await
                 }
                 outcome => outcome,

@@ -1,6 +1,6 @@
 //! Changes to access control reach the old workers, which serve one more request on each kept connection.
 
-use std::{fmt::Write as _, sync::Arc, time::Duration};
+use std::{fmt::Write as _, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
 use haptic_agent_api::{ApplyMode, ApplyResult};
@@ -143,6 +143,25 @@ async fn old_worker_that_lacks_the_map_of_a_guard_is_stopped() {
         apply(&mut pod, &next, Vec::new(), guarding(EXACT, "/admin")).await;
         assert_eq!(kept.route("/admin").await, None, "{version}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_worker_is_stopped_if_the_master_refuses_connections() {
+    let mut pod = Pod::new("3.4").await;
+    let open = [(PREFIX, "/ open\n")];
+    let [mut old] = serve(&mut pod, &open).await;
+    let [mut current] = serve(&mut pod, &open).await;
+    let socket = pod.launch().master_socket();
+    let moved = socket.with_extension("moved");
+    fs::rename(&socket, &moved).unwrap();
+    drop(UnixListener::bind(&socket).unwrap());
+
+    let next = routes(&pod, &[(PREFIX, "/ deny\n")]);
+    let applied = apply(&mut pod, &next, vec![Op::MapReplace { map: path(PREFIX) }], guarding(PREFIX, "/"));
+    tokio::time::timeout(TIMEOUT, applied).await.expect("the agent does not wait as long as for a reload");
+    assert_eq!(old.route("/").await, None);
+    assert_eq!(current.route("/").await.as_deref(), Some("deny"));
+    fs::rename(&moved, &socket).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
