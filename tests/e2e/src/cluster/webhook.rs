@@ -125,8 +125,9 @@ impl<'a> Webhook<'a> {
     pub async fn kubectl(&self, args: &[&str], objects: &[Value]) -> Result<WriteResult> {
         let directory = tempfile::tempdir().context("create a temporary directory")?;
         let file = directory.path().join("objects.json");
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
-        fs::write(&file, list.to_string()).context("write objects")?;
+        // To validate a `List`, kubectl downloads /openapi/v2, which the API server rebuilds after each change of a CRD.
+        let documents: Vec<_> = objects.iter().map(Value::to_string).collect();
+        fs::write(&file, documents.join("\n")).context("write objects")?;
         let mut command = tokio::process::Command::from(self.stack.env.cluster().kubectl_command());
         command.args(args).arg("-f").arg(&file).kill_on_drop(true);
         let output = command.output().await.context("run kubectl")?;
