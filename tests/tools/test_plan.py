@@ -52,7 +52,10 @@ KEPT_ON_OLDER_HAPROXY = re.compile(
     r"e2e/standalone (serve::|(changes::|guard_entries::|kill::|model::a_deployed).*_on_3_0$)"
 )
 # Deadlines are the subject of these tests, so nothing runs beside them.
-ALONE = re.compile(r"e2e/cluster leader::|e2e/standalone (latency|harness)::|plugin-host/host first_party::")
+ALONE = re.compile(
+    r"e2e/cluster leader::|e2e/standalone (latency::|harness::|tenants::guards::large_objects)"
+    r"|plugin-host/host first_party::"
+)
 # The longest suites start first, so that the short ones fill the gaps at the end.
 LONGEST_FIRST = ["e2e/cluster", "e2e/charts", "e2e/standalone", "e2e/tools", "agent/it", "plugin-host/host"]
 # These tests spend part of their time waiting, so each core runs two of them.

@@ -9,7 +9,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Authority, CONFIG, HaproxyBuild, Haptic, Shop, Subject, builds, eventually, on_haproxy, service};
+use haptic_e2e::{
+    Authority, CONFIG, HaproxyBuild, Haptic, Shop, Subject, builds, eventually, exclusive, on_haproxy, service,
+};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -41,6 +43,8 @@ async fn login(shop: &Shop, host: &str, user: &str) -> Result<u16> {
 }
 
 async fn large_objects_stay_protected(haproxy: HaproxyBuild) -> Result<()> {
+    // The slow hash takes seconds on a low-priority thread, and HAProxy waits for at most ten.
+    let _alone = exclusive().await;
     let shop = open("ingress-nginx").await?;
     shop.edit(CONFIG, "  plugins:\n", "  plugins:\n    - name: nginx\n")?;
     shop.configure(&json!({ "default_annotations": { "nginx.ingress.kubernetes.io/ssl-redirect": "false" } }))?;
