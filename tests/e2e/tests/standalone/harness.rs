@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::Result;
-use haptic_e2e::{Echo, Load, Network, Target, eventually, get};
+use haptic_e2e::{Echo, Load, Network, Target, eventually, exclusive, get};
 use tokio::{io::AsyncReadExt, net::TcpListener};
 
 fn target() -> [Target; 1] {
@@ -12,6 +12,7 @@ fn target() -> [Target; 1] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn load_is_clean_and_fast_enough_on_a_good_backend() -> Result<()> {
+    let _alone = exclusive().await;
     let network = Network::claim()?;
     let address = SocketAddr::new(network.address(1).into(), 8080);
     let echo = Echo::start("web-1", address).await?;
@@ -27,6 +28,7 @@ async fn load_is_clean_and_fast_enough_on_a_good_backend() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn load_counts_a_wrong_backend() -> Result<()> {
+    let _alone = exclusive().await;
     let network = Network::claim()?;
     let address = SocketAddr::new(network.address(1).into(), 8080);
     let echo = Echo::start("api-1", address).await?;
@@ -39,6 +41,7 @@ async fn load_counts_a_wrong_backend() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn load_counts_resets() -> Result<()> {
+    let _alone = exclusive().await;
     let network = Network::claim()?;
     let address = SocketAddr::new(network.address(1).into(), 8080);
     let listener = TcpListener::bind(address).await?;
