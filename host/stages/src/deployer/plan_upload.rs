@@ -1,6 +1,6 @@
 //! Uploads plan documents to the agent in the background, one at a time, latest wins. An upload waits until the pod is
-//! briefly idle, because serializing a large plan costs more than most applies. For the same reason, uploads take at
-//! most about a hundredth of the time.
+//! briefly idle, because serializing a large plan costs more than most applies. For the same reason, a pause follows
+//! each upload.
 
 use std::{sync::Arc, time::Duration};
 
