@@ -8,8 +8,8 @@
 #
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
-# The build embeds the current built-in plugins, and reuses those dependencies in CARGO_TARGET_DIR whose version and
-# features are unchanged. An existing build of the same commit is reused.
+# The build embeds the current built-in plugins. With `dev`, its dependencies get the current versions and features where
+# its manifests allow them, so that it reuses those in CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
 COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
@@ -28,7 +28,7 @@ fi
 git -C "$REPOSITORY" cat-file -e "$COMMIT" 2>/dev/null ||
   fail "commit ${COMMIT:0:7} is not in this clone: run git fetch --unshallow"
 
-say "building ${COMMIT:0:7}; this takes 10 minutes or more on two cores"
+say "building ${COMMIT:0:7}; this takes several minutes"
 mkdir -p "$ROOT"
 work=$(mktemp -d "$ROOT/.build-XXXXXX")
 trap 'rm -rf "$work"' EXIT
@@ -41,9 +41,18 @@ if [ "$PROFILE" = dev ]; then
   # dev-dependencies, as in `make build-debug`.
   profiles='/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
   selection=(--workspace --bin haptic --test sources)
+  # Cargo unifies the features of all members, including this one, which it does not build. It warns that haptic has
+  # no library, but still uses its features.
+  mkdir -p host/current/src
+  touch host/current/src/lib.rs
+  cat >host/current/Cargo.toml <<TOML
+package = { name = "current", edition = "2024" }
+dependencies = { haptic.path = "$REPOSITORY/host/haptic", haptic-e2e.path = "$REPOSITORY/tests/e2e" }
+TOML
+  cp "$REPOSITORY/Cargo.lock" .
 else
   profiles='/^\[profile\.release\]/,/^\[profile\.dist\]/{/^\[profile\.dist\]/d; /^haptic-plugin-host/d; p}'
-  selection=(--release -p haptic)
+  selection=(--locked --release -p haptic)
 fi
 {
   sed '/^\[profile\./,$d' Cargo.toml
@@ -53,7 +62,7 @@ mv Cargo.toml.new Cargo.toml
 
 # A separate target directory keeps the current binary in place.
 CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
-  "${CARGO:-cargo}" build --target-dir "$work/target" --locked "${selection[@]}"
+  "${CARGO:-cargo}" build --target-dir "$work/target" "${selection[@]}"
 
 rm -rf "$ROOT/charts" "$ROOT/haptic"
 cp "target/${PROFILE/dev/debug}/haptic" "$ROOT/haptic"
