@@ -8,8 +8,8 @@
 #
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
-# The build embeds the current built-in plugins. With `dev`, its dependencies get the current versions and features where
-# its manifests allow them, so that it reuses those in CARGO_TARGET_DIR. An existing build of the same commit is reused.
+# The build embeds the current built-in plugins. Its dependencies keep the released versions. While those are all current,
+# `dev` also enables their current features, to reuse CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
 COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
@@ -35,12 +35,9 @@ trap 'rm -rf "$work"' EXIT
 git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$work"
 cd "$work"
 
-# The current profiles make the dependencies identical to those that are already compiled.
-if [ "$PROFILE" = dev ]; then
-  # haptic's own crates are not optimised, which shortens their build. Selecting a test enables the features of the
-  # dev-dependencies, as in `make build-debug`.
-  profiles='/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
-  selection=(--workspace --bin haptic --test sources)
+has_current_versions() { ! grep '^checksum' Cargo.lock | grep -vxFf "$REPOSITORY/Cargo.lock" >/dev/null; }
+
+use_current_features() {
   # Cargo unifies the features of all members, including this one, which it does not build. It warns that haptic has
   # no library, but still uses its features.
   mkdir -p host/current/src
@@ -50,6 +47,15 @@ package = { name = "current", edition = "2024" }
 dependencies = { haptic.path = "$REPOSITORY/host/haptic", haptic-e2e.path = "$REPOSITORY/tests/e2e" }
 TOML
   cp "$REPOSITORY/Cargo.lock" .
+}
+
+# The current profiles make the dependencies identical to those that are already compiled.
+if [ "$PROFILE" = dev ]; then
+  # haptic's own crates are not optimised, which shortens their build. Selecting a test enables the features of the
+  # dev-dependencies, as in `make build-debug`.
+  profiles='/^haptic-/d; /^\[profile\.dev\]/,/^\[profile\.release\]/p'
+  selection=(--workspace --bin haptic --test sources)
+  if has_current_versions; then use_current_features; else selection+=(--locked); fi
 else
   profiles='/^\[profile\.release\]/,/^\[profile\.dist\]/{/^\[profile\.dist\]/d; /^haptic-plugin-host/d; p}'
   selection=(--locked --release -p haptic)
