@@ -28,9 +28,6 @@ const usage = `usage:
 func init() { runtime.LockOSThread() }
 
 func main() {
-	if len(os.Args) < 2 || os.Args[1] != "up" {
-		runtime.UnlockOSThread()
-	}
 	os.Exit(run(os.Args[1:]))
 }
 

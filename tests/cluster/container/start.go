@@ -181,6 +181,10 @@ func (n Namespaces) join() error {
 	return nil
 }
 
+// Reserves the main thread for the main goroutine, so that OnOwnThread never gets it. The runtime cannot discard that
+// thread, and /proc/self shows its namespaces.
+func init() { runtime.LockOSThread() }
+
 // OnOwnThread runs the function on a dedicated thread that exits afterwards, so that the function can change the
 // thread's namespaces.
 func OnOwnThread(run func() error) error {
