@@ -136,6 +136,8 @@ func (w *worker) run(ctx context.Context) {
 		w.runContainers(ctx)
 		stopSync()
 		syncer.Wait()
+	} else if !w.terminating() && ctx.Err() == nil {
+		w.reportSandboxError(err)
 	}
 	if release != nil {
 		release()
@@ -216,18 +218,16 @@ func (w *worker) createNetwork() (release func(), err error) {
 				cfg.Sysctls[sysctl.Name] = sysctl.Value
 			}
 		}
-		// Like the kubelet, retry until the pod is stopped. The log outlives the Event, so it has the error too.
+		// Like the kubelet, retry until the pod is stopped.
 		podNetwork, err := w.agent.network.Add(cfg)
 		for ; err != nil; podNetwork, err = w.agent.network.Add(cfg) {
-			w.event(v1.EventTypeWarning, "FailedCreatePodSandBox", err.Error())
-			fmt.Fprintf(os.Stderr, "pod %s/%s: %v\n", pod.Namespace, pod.Name, err)
+			w.reportSandboxError(err)
 			if !sleep(w.stopping, retryInterval) {
 				return release, err
 			}
 		}
 		closers = append(closers, podNetwork.Remove)
 		if err := podNetwork.Publish(hostPorts(pod, w.hostAddress)); err != nil {
-			w.event(v1.EventTypeWarning, "FailedCreatePodSandBox", err.Error())
 			release()
 			return func() {}, err
 		}
@@ -316,6 +316,12 @@ func (w *worker) snapshot() *v1.Pod {
 
 func (w *worker) event(kind, reason, message string) {
 	w.agent.recorder.Event(w.snapshot(), kind, reason, message)
+}
+
+// reportSandboxError writes the error to an Event and to the log, which outlives the Event.
+func (w *worker) reportSandboxError(err error) {
+	w.event(v1.EventTypeWarning, "FailedCreatePodSandBox", err.Error())
+	w.agent.cfg.Log(fmt.Sprintf("pod %s/%s: %v", w.namespace, w.name, err))
 }
 
 func (w *worker) processes() []ContainerProcess {
