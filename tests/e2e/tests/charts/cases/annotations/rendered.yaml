@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -269,9 +269,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   module:
     builtin:
@@ -286,9 +286,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller:
     ingressStatus:
@@ -373,8 +373,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: gateway
   namespace: edge
 spec: see charts/libraries
@@ -387,8 +387,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: gateway-listeners
   namespace: edge
 spec: see charts/libraries
@@ -401,8 +401,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: gateway-routes
   namespace: edge
 spec: see charts/libraries
@@ -415,8 +415,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: haproxy-ingress
   namespace: edge
 spec: see charts/libraries
@@ -429,8 +429,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: haproxytech
   namespace: edge
 spec: see charts/libraries
@@ -443,8 +443,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: ingress-nginx
   namespace: edge
 spec: see charts/libraries
@@ -458,9 +458,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -678,9 +678,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -104,9 +104,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -128,9 +128,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     of: workload
     team: edge
   annotations:
@@ -308,9 +308,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     of: workload
     team: edge
   annotations:
@@ -493,9 +493,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -513,9 +513,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -577,8 +577,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: annotation-routes
   namespace: edge
@@ -594,8 +594,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: annotations
   namespace: edge
@@ -611,8 +611,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: base
   namespace: edge
@@ -628,8 +628,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: ingress
   namespace: edge
@@ -645,8 +645,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: metrics
   namespace: edge
@@ -662,8 +662,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: route-access
   namespace: edge
@@ -679,8 +679,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: route-policies
   namespace: edge
@@ -696,8 +696,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: route-rules
   namespace: edge
@@ -713,8 +713,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: routing
   namespace: edge
@@ -730,8 +730,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: haptic
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   name: ssl
   namespace: edge
@@ -745,9 +745,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -765,9 +765,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -781,9 +781,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -830,9 +830,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1044,9 +1044,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1068,9 +1068,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1085,9 +1085,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1102,9 +1102,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1119,9 +1119,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1136,9 +1136,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1169,9 +1169,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1196,9 +1196,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1221,9 +1221,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1237,9 +1237,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     contact: edge@example.com
@@ -1253,9 +1253,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
     team: edge
   annotations:
     admissions.enforcer/disabled: 'true'

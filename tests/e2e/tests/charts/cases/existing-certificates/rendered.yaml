@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - apiextensions.k8s.io
@@ -93,9 +93,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -143,7 +143,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.2.0
+        image: haptic:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -232,9 +232,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -283,7 +283,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.2.0-3.4
+        image: haptic-haproxy:0.3.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -385,9 +385,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller:
     ingressStatus:
@@ -445,9 +445,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -620,9 +620,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

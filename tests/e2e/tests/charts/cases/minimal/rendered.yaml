@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -58,7 +58,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.2.0
+        image: haptic:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -133,9 +133,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -184,7 +184,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.2.0-3.4
+        image: haptic-haproxy:0.3.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -282,9 +282,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller:
     leaderElection:

@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - admissionregistration.k8s.io
@@ -94,9 +94,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -115,9 +115,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -165,7 +165,7 @@ spec:
             app.kubernetes.io/component: controller
       containers:
       - name: haptic
-        image: haptic:0.2.0
+        image: haptic:0.3.0
         imagePullPolicy: IfNotPresent
         args:
         - run
@@ -263,9 +263,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -314,7 +314,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.2.0-3.4
+        image: haptic-haproxy:0.3.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -416,9 +416,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   module:
     builtin:
@@ -433,9 +433,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller:
     ingressStatus:
@@ -593,8 +593,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: annotation-routes
   namespace: edge
 spec: see charts/libraries
@@ -607,8 +607,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: annotations
   namespace: edge
 spec: see charts/libraries
@@ -621,8 +621,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: base
   namespace: edge
 spec: see charts/libraries
@@ -635,8 +635,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: ingress
   namespace: edge
 spec: see charts/libraries
@@ -649,8 +649,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: metrics
   namespace: edge
 spec: see charts/libraries
@@ -663,8 +663,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: route-access
   namespace: edge
 spec: see charts/libraries
@@ -677,8 +677,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: route-policies
   namespace: edge
 spec: see charts/libraries
@@ -691,8 +691,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: route-rules
   namespace: edge
 spec: see charts/libraries
@@ -705,8 +705,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: routing
   namespace: edge
 spec: see charts/libraries
@@ -719,8 +719,8 @@ metadata:
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: door
-    app.kubernetes.io/version: 0.2.0
-    helm.sh/chart: haptic-0.2.0
+    app.kubernetes.io/version: 0.3.0
+    helm.sh/chart: haptic-0.3.0
   name: ssl
   namespace: edge
 spec: see charts/libraries
@@ -733,9 +733,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller: haptic.rs/front
 ---
@@ -748,9 +748,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 ---
 apiVersion: v1
 kind: Pod
@@ -761,9 +761,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: test
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -779,7 +779,7 @@ spec:
       type: RuntimeDefault
   containers:
   - name: probe
-    image: haptic:0.2.0
+    image: haptic:0.3.0
     imagePullPolicy: IfNotPresent
     args:
     - probe
@@ -806,9 +806,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -827,9 +827,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -848,9 +848,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -904,9 +904,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1131,9 +1131,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - ''
@@ -1153,9 +1153,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 rules:
 - apiGroups:
   - discovery.k8s.io
@@ -1241,9 +1241,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1262,9 +1262,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1283,9 +1283,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1304,9 +1304,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1325,9 +1325,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1339,9 +1339,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1353,9 +1353,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1367,9 +1367,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 type: Opaque
 ---
 apiVersion: v1
@@ -1381,9 +1381,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   type: LoadBalancer
   selector:
@@ -1407,9 +1407,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -1431,9 +1431,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   selector:
     app.kubernetes.io/name: door
@@ -1453,9 +1453,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 automountServiceAccountToken: false
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -1466,9 +1466,9 @@ metadata:
     app.kubernetes.io/name: door
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
   annotations:
     admissions.enforcer/disabled: 'true'
 webhooks:

@@ -8,9 +8,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: haproxy
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   replicas: 2
   revisionHistoryLimit: 5
@@ -59,7 +59,7 @@ spec:
             app.kubernetes.io/component: haproxy
       containers:
       - name: haproxy
-        image: haptic-haproxy:0.2.0-3.4
+        image: haptic-haproxy:0.3.0-3.4
         imagePullPolicy: IfNotPresent
         args:
         - agent
@@ -168,9 +168,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   module:
     builtin:
@@ -185,9 +185,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   config:
     minTlsVersion: TLSv1.2
@@ -204,9 +204,9 @@ metadata:
     app.kubernetes.io/name: haptic
     app.kubernetes.io/instance: haptic
     app.kubernetes.io/component: controller
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: haptic-0.2.0
+    helm.sh/chart: haptic-0.3.0
 spec:
   controller:
     ingressStatus:
