@@ -9,6 +9,9 @@ CACHE=${HAPTIC_CACHE:-$HOME/.cache/haptic}
 INSTALLED=${HAPTIC_HAPROXY_DIR:-$CACHE/haproxy/bin}
 HERE=$(cd "$(dirname "$0")" && pwd)
 
+# The sandbox of `haproxy -c` cannot execute a script.
+is_binary() { [ -x "$1" ] && [ "$(head -c 4 "$1")" = $'\x7fELF' ]; }
+
 recent_enough() {
   local version
   version=$("$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([0-9]*\)\..*/\1/p')
@@ -46,7 +49,7 @@ candidates() {
 pick() {
   local candidate
   while read -r candidate; do
-    if recent_enough "$candidate" && serves "$candidate"; then
+    if is_binary "$candidate" && recent_enough "$candidate" && serves "$candidate"; then
       printf '%s\n' "$candidate"
       return 0
     fi

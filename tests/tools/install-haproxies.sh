@@ -5,8 +5,8 @@
 #
 # usage: install-haproxies.sh [ROOT]      ROOT defaults to ${HAPTIC_CACHE:-$HOME/.cache/haptic}/haproxy
 #
-# The binaries come from Debian with their own loader and libraries, so they do not depend on the system's glibc. Versions
-# that are already installed and work are kept.
+# The binaries come from Debian with their own loader and libraries, so they do not depend on the system's glibc. The
+# patchelf that sets their paths comes from there too. Versions that are already installed and work are kept.
 #
 # environment:
 #   DEBIAN_MIRROR     URL of a Debian archive, ending in /debian; needed only if the apt sources contain none
@@ -32,7 +32,9 @@ fail() { printf 'haproxies: error: %s\n' "$*" >&2; exit 1; }
 version_of() { "$1" -v 2>/dev/null | sed -n '1s/^HAProxy version \([^ ]*\).*/\1/p'; }
 # accepts MINOR VERSION
 accepts() { if [ -n "${PINNED[$1]:-}" ]; then [ "$2" = "${PINNED[$1]}" ]; else [[ $2 == "$1".* ]]; fi; }
-works() { [ -x "$ROOT/bin/haproxy-$1" ] && accepts "$1" "$(version_of "$ROOT/bin/haproxy-$1")"; }
+# The sandbox of `haproxy -c` cannot execute a script.
+is_binary() { [ -x "$1" ] && [ "$(head -c 4 "$1")" = $'\x7fELF' ]; }
+works() { is_binary "$ROOT/bin/haproxy-$1" && accepts "$1" "$(version_of "$ROOT/bin/haproxy-$1")"; }
 
 missing() {
   local version
@@ -53,20 +55,16 @@ archive() {
   printf '%s\n' "$found"
 }
 
-# Installs the system packages that this script needs, which requires root.
+# Checks for apt, and as root installs Debian's signing keys.
 prerequisites() {
-  local packages=()
   if ! command -v apt-get >/dev/null || ! command -v dpkg-deb >/dev/null; then
     fail "apt-get and dpkg-deb are required; on other systems, install HAProxy 3.0, 3.2 and 3.4 as $ROOT/bin/haproxy-VERSION"
   fi
-  [ -s "$KEYRING" ] || packages+=(debian-archive-keyring)
-  command -v patchelf >/dev/null || packages+=(patchelf)
-  [ ${#packages[@]} -gt 0 ] || return 0
-  if [ "$(id -u)" = 0 ]; then
-    say "installing ${packages[*]}"
+  if [ ! -s "$KEYRING" ] && [ "$(id -u)" = 0 ]; then
+    say "installing debian-archive-keyring"
     apt-get -qq update </dev/null || say "apt-get update failed; using the existing package lists"
-    DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install "${packages[@]}" </dev/null >/dev/null ||
-      say "could not install ${packages[*]}"
+    DEBIAN_FRONTEND=noninteractive apt-get -qq -y --no-install-recommends install debian-archive-keyring </dev/null >/dev/null ||
+      say "could not install debian-archive-keyring"
   fi
   [ -s "$KEYRING" ] || fail "$KEYRING is missing: install the package debian-archive-keyring (as root) and run this again"
 }
@@ -97,13 +95,13 @@ prepare_apt() {
 
 offered() { apt-cache "${APT[@]}" policy haproxy 2>/dev/null | sed -n 's/^ *Candidate: \([0-9].*\)/\1/p'; }
 
-# Lists haproxy and all libraries that it depends on, except virtual packages.
-packages_of_haproxy() {
+# Lists haproxy, patchelf and all libraries that they depend on, except virtual packages.
+needed_packages() {
   local libraries
   libraries=$(apt-cache "${APT[@]}" depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks \
-    --no-replaces --no-enhances haproxy | grep -E '^lib[a-z0-9.+-]+$')
+    --no-replaces --no-enhances haproxy patchelf | grep -E '^lib[a-z0-9.+-]+$')
   # shellcheck disable=SC2086
-  apt-cache "${APT[@]}" policy haproxy libgcc-s1 $libraries |
+  apt-cache "${APT[@]}" policy haproxy patchelf libgcc-s1 $libraries |
     awk '/^[^ ].*:$/ {name = substr($1, 1, length($1) - 1)} /^ *Candidate: [0-9]/ {print name}' | sort -u
 }
 
@@ -118,9 +116,10 @@ download() {
   return 1
 }
 
-# Keeps the binary and exactly the libraries that its loader maps.
+# Keeps the binary and exactly the libraries that its loader maps. The result runs once it is moved to HOME.
+# assemble TREE OUT HOME
 assemble() {
-  local tree=$1 out=$2 loader
+  local tree=$1 out=$2 home=$3 loader
   mkdir -p "$out/lib" "$out/all"
   find "$tree" -name '*.so*' \( -type f -o -type l \) -not -path '*/gconv/*' -exec cp -L -n {} "$out/all/" \; 2>/dev/null || true
   loader=$(cd "$out/all" && printf '%s\n' ld-linux*.so.* | sed -n 1p)
@@ -129,27 +128,13 @@ assemble() {
     while read -r library; do cp -L "$library" "$out/lib/"; done
   # glibc loads libgcc_s with dlopen when a thread exits.
   cp "$out/all/$loader" "$out/all/libgcc_s.so.1" "$out/lib/"
+  "$out/all/$loader" --library-path "$out/all" "$tree/usr/bin/patchelf" \
+    --set-interpreter "$home/lib/$loader" --force-rpath --set-rpath "$home/lib" "$out/haproxy"
   rm -rf "$out/all"
-  printf '%s\n' "$loader"
-}
-
-# Makes ROOT/bin/haproxy-VERSION start the assembled binary.
-link_binary() {
-  local version=$1 loader=$2 home=$ROOT/$1 entry=$ROOT/bin/haproxy-$1
-  rm -f "$entry"
-  if command -v patchelf >/dev/null; then
-    patchelf --set-interpreter "$home/lib/$loader" --force-rpath --set-rpath "$home/lib" "$home/haproxy"
-    ln -s "$home/haproxy" "$entry"
-  else
-    # The master re-executes argv[0] on reload, so argv[0] must be this wrapper.
-    printf '#!/bin/sh\nexec %s --library-path %s --argv0 %s %s "$@"\n' \
-      "$home/lib/$loader" "$home/lib" "$entry" "$home/haproxy" >"$entry"
-    chmod 755 "$entry"
-  fi
 }
 
 install_from() {
-  local suite=$1 apt=$ROOT/.apt/$1 candidate version loader package
+  local suite=$1 apt=$ROOT/.apt/$1 candidate version package
   prepare_apt "$suite" "$apt"
   say "$suite: reading package lists"
   if ! apt-get "${APT[@]}" -qq update </dev/null 2>"$apt/errors"; then
@@ -163,15 +148,15 @@ install_from() {
     return 0
   fi
   say "$suite: downloading HAProxy $version and its libraries"
-  mapfile -t packages < <(packages_of_haproxy)
+  mapfile -t packages < <(needed_packages)
   rm -rf "$apt/tree" "$ROOT/.new-$version"
   download "$apt/debs" "${packages[@]}" || fail "$suite: the download failed: run this again, or set DEBIAN_MIRROR"
   mkdir -p "$apt/tree"
   for package in "$apt"/debs/*.deb; do dpkg-deb -x "$package" "$apt/tree"; done
-  loader=$(assemble "$apt/tree" "$ROOT/.new-$version")
+  assemble "$apt/tree" "$ROOT/.new-$version" "$ROOT/$version"
   rm -rf "${ROOT:?}/$version" "$apt/tree" "$apt/debs"
   mv "$ROOT/.new-$version" "$ROOT/$version"
-  link_binary "$version" "$loader"
+  ln -sf "$ROOT/$version/haproxy" "$ROOT/bin/haproxy-$version"
   works "$version" || fail "HAProxy $version from $suite does not run: try $ROOT/bin/haproxy-$version -v"
   say "$suite: $("$ROOT/bin/haproxy-$version" -v | sed -n 1p)"
 }
