@@ -37,6 +37,7 @@ DIST_BUILD = RUSTFLAGS="$(RUSTFLAGS) $(REMAPS:%=--remap-path-prefix=%)" CFLAGS="
   $(CARGO) build --locked --profile dist
 BENCH := HAPTIC_BIN=$(DIST) TRAEFIK=$(or $(TRAEFIK),$(HAPTIC_REGISTRY_TOOLS_DIR)/traefik) $(CARGO_TARGET_DIR)/dist/haptic-bench
 BASELINE := $(HAPTIC_CACHE)/previous-release-optimised
+NEEDS_BASELINE = $(filter targets %-baseline,$(or $(filter-out --%,$(ARGS)),targets))
 DEBUG := $(CARGO_TARGET_DIR)/debug/haptic
 HAPTIC_CLUSTER := $(HAPTIC_REGISTRY_TOOLS_DIR)/haptic-cluster
 CARGO_DENY_ROOT := $(HAPTIC_CACHE)/cargo-deny
@@ -147,6 +148,10 @@ browser: ## Install Chromium and its driver for the tests of the status page and
 helm-tools: ## Install Helm 3 and Helm 4 for the chart tests
 	tests/tools/install-helm.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 
+.PHONY: promtool
+promtool: ## Install promtool for the test of the alerts
+	tests/tools/install-promtool.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
+
 .PHONY: conformance-tools
 conformance-tools: ## Build the Gateway API conformance suite from its Go module
 	tests/tools/install-conformance.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
@@ -172,7 +177,7 @@ build-debug: plugins guests
 	$(CARGO) build --workspace --all-targets
 
 .PHONY: test-tools
-test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools
+test-tools: test-prerequisites toolchain haproxies browser registry-tools oauth2-proxy oidc-provider cluster-tools helm-tools promtool conformance-tools
 
 .PHONY: check
 check: check-prerequisites haproxies lint build-debug check-generated test-side ## Run the lints and the tests that need no root, Go, plugin toolchains or browser
@@ -307,7 +312,7 @@ generate: haproxies build-debug libraries ## Regenerate crds/, charts/libraries 
 	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: e2e/standalone
 
 .PHONY: generate-charts
-generate-charts: helm-tools build-debug ## Regenerate the chart schemas, values reference and expected manifests
+generate-charts: helm-tools promtool build-debug ## Regenerate the chart schemas, values reference and expected manifests
 	HAPTIC_BLESS=1 HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --filter reference:: --filter cases:: e2e/charts
 
 .PHONY: check-generated
@@ -335,7 +340,7 @@ bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests a
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
-	tests/tools/install-previous-release.sh $(BASELINE) release
+	$(if $(NEEDS_BASELINE),tests/tools/install-previous-release.sh $(BASELINE) release)
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
 
 .PHONY: bench-gateway

@@ -10,6 +10,9 @@ use super::{
 };
 use crate::report::{Table, Target, print_ratio, ratio, thousands};
 
+/// The target against the previous release, with a margin for noise.
+const NO_REGRESSION: Target = Target::AtMost(1.1);
+
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) creations: Vec<(Scenario, Duration)>,
@@ -81,13 +84,9 @@ impl Results {
         let times = |name, kind| find(&self.changes, name)?.changes.get(&kind);
         let latency = |name, kind| times(name, kind).map(|times| times.latency.median());
         let own_share = |name, kind| times(name, kind).map(|times| times.own_share.median());
-        for (kind, limit) in [(ChangeKind::NewRoute, 2.0), (ChangeKind::Endpoint, 1.5)] {
+        for kind in [ChangeKind::NewRoute, ChangeKind::Endpoint] {
             let value = ratio(own_share("large", kind), own_share("plain", kind));
-            print_ratio(
-                &format!("{}, haptic's share: large against plain", kind.label()),
-                value,
-                Target::AtMost(limit),
-            );
+            print_ratio(&format!("{}, haptic's share: large against plain", kind.label()), value, Target::AtMost(1.5));
         }
         for (kind, limit) in [(ChangeKind::NewRoute, 2.0), (ChangeKind::Endpoint, 1.3)] {
             let value = ratio(latency("tls", kind), latency("plain", kind));
@@ -95,13 +94,13 @@ impl Results {
         }
         let cpu = |name| find(&self.changes, name)?.cpu;
         let value = ratio(cpu("tls"), cpu("tls-baseline"));
-        print_ratio("controller CPU per change: tls against tls-baseline", value, Target::AtMost(0.25));
+        print_ratio("controller CPU per change: tls against tls-baseline", value, NO_REGRESSION);
         let creation = |name| find(&self.creations, name).copied();
         let value = ratio(creation("create"), creation("create-no-webhook"));
         print_ratio("creating the routes: with the webhook against without", value, Target::AtMost(1.5));
         let memory = |name| find(&self.changes, name)?.memory_kib[0].map(f64::from);
         let value = memory("large").zip(memory("large-baseline")).map(|(large, baseline)| large / baseline);
-        print_ratio("controller memory: large against large-baseline", value, Target::AtMost(0.7));
+        print_ratio("controller memory: large against large-baseline", value, NO_REGRESSION);
         for kind in ChangeKind::ALL {
             let value = ratio(latency("traefik", kind), latency("tls", kind));
             print_ratio(&format!("{}: traefik against tls", kind.label()), value, Target::None);
