@@ -30,7 +30,9 @@ metadata:
   {{- include "haptic.metadata" (list . "controller" (dict "annotations" $annotations)) | nindent 2 }}
 webhooks:
 {{- range $name, $kind := $checked }}
-  - name: {{ $name }}.haptic.rs
+{{- /* Deletions have a webhook that ignores failures, so that a namespace can be deleted while no controller runs. */}}
+{{- range $purpose := ternary (list "writes" "deletions") (list "lenient") (hasKey $kind "strict") }}
+  - name: {{ if eq $purpose "deletions" }}deletion.{{ end }}{{ $name }}.haptic.rs
     admissionReviewVersions: [v1]
     clientConfig:
       {{- if and (eq $.Values.certificates.mode "existing") $.Values.certificates.existing.webhookAuthority }}
@@ -41,7 +43,7 @@ webhooks:
         namespace: {{ $.Release.Namespace }}
         path: /validate
         port: 443
-    failurePolicy: {{ if $kind.strict }}{{ $webhook.failurePolicy }}{{ else }}Ignore{{ end }}
+    failurePolicy: {{ if eq $purpose "writes" }}{{ $webhook.failurePolicy }}{{ else }}Ignore{{ end }}
     matchPolicy: Equivalent
     sideEffects: None
     timeoutSeconds: {{ $webhook.timeoutSeconds }}
@@ -62,26 +64,39 @@ webhooks:
     objectSelector:
       {{- toYaml . | nindent 6 }}
     {{- end }}
-    {{- if and (eq $name "ingresses.networking.k8s.io") $webhook.matchIngressClass (has "ingress" $.Values.libraries) }}
-    {{- $classes := concat (list $.Values.ingressClass.name) ($webhook.extraIngressClasses | default list) }}
-    {{- if $.Values.ingressClass.default }}
-    {{- $classes = append $classes "" }}
-    {{- end }}
-    # As in the `ingress` library, the field overrides the annotation. Checking both objects covers deletions and class
-    # changes in either direction.
+    {{- $matchesClass := and (eq $name "ingresses.networking.k8s.io") $webhook.matchIngressClass (has "ingress" $.Values.libraries) }}
+    {{- if or $kind.strict $matchesClass }}
     matchConditions:
+      {{- /* An update of an object that is being deleted may remove its finalizers. */}}
+      {{- $isDeletion := `request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))` }}
+      {{- if eq $purpose "writes" }}
+      - name: no-deletion
+        expression: {{ printf "!(%s)" $isDeletion | quote }}
+      {{- else if eq $purpose "deletions" }}
+      - name: deletion
+        expression: {{ quote $isDeletion }}
+      {{- end }}
+      {{- if $matchesClass }}
+      {{- $classes := concat (list $.Values.ingressClass.name) ($webhook.extraIngressClasses | default list) }}
+      {{- if $.Values.ingressClass.default }}
+      {{- $classes = append $classes "" }}
+      {{- end }}
+      # As in the `ingress` library, the field overrides the annotation. Checking both objects covers deletions and class
+      # changes in either direction.
       - name: ingress-class
         expression: |-
           [object, oldObject].exists(ingress, ingress != null &&
             ingress.?spec.?ingressClassName
               .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
               .orValue("") in {{ $classes | uniq | toJson }})
+      {{- end }}
     {{- end }}
     rules:
       - apiGroups: [{{ $kind.group | quote }}]
         apiVersions: {{ toJson $kind.versions }}
         resources: [{{ $kind.resource | quote }}]
-        operations: [CREATE, UPDATE{{ if $kind.strict }}, DELETE{{ end }}]
+        operations: {{ ternary "[UPDATE, DELETE]" "[CREATE, UPDATE]" (eq $purpose "deletions") }}
         scope: "*"
+{{- end }}
 {{- end }}
 {{- end }}

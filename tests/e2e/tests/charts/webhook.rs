@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{cluster::TestEnv, within};
+use haptic_e2e::{
+    cluster::{INGRESS, NAMESPACE, TestEnv},
+    within,
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -58,6 +61,7 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
         env.objects.apply(&ingress(&env, name, class)).await?;
     }
     env.objects.apply(&ingress(&env, "overridden", OURS_OVERRIDDEN)).await?;
+    env.objects.merge(INGRESS, env.shop(), "ours", &finalizers(&["example.com/cleanup"])).await?;
     // Without this, the webhook would block the Ingresses of other tests.
     let only = json!([{ "key": "kubernetes.io/metadata.name", "operator": "In", "values": [env.shop()] }]);
     let only = format!("--set-json=webhook.namespaceExpressions={only}");
@@ -84,8 +88,8 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
         (Update("classless", OURS_BY_ANNOTATION), Blocked),
         (Update("classless", NONE), Admitted),
         (Update("overridden", OURS_OVERRIDDEN), Admitted),
-        (Delete("ours"), Blocked),
-        (Delete("annotated"), Blocked),
+        (Delete("ours"), Admitted),
+        (Delete("annotated"), Admitted),
         (Delete("foreign"), Admitted),
         (Delete("classless"), Admitted),
     ];
@@ -94,7 +98,7 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
     deploy("--set=ingressClass.default=true")?;
     let expected = [
         (Update("classless", NONE), Blocked),
-        (Delete("classless"), Blocked),
+        (Delete("classless"), Admitted),
         (Create(NONE), Blocked),
         (Create(EMPTY_ANNOTATION), Blocked),
         (Create(FOREIGN), Admitted),
@@ -103,10 +107,25 @@ async fn blocks_only_ingresses_of_its_own_classes_while_haptic_is_down() -> Resu
     check(&env, &expected).await?;
 
     deploy("--set=webhook.matchIngressClass=false")?;
-    check(&env, &[(Create(FOREIGN), Blocked), (Delete("foreign"), Blocked)]).await?;
+    check(&env, &[(Create(FOREIGN), Blocked), (Delete("foreign"), Admitted)]).await?;
+    check_namespace_deletion(&env).await?;
 
     tokio::task::block_in_place(|| helm.run(&["uninstall", "haptic", "--namespace", env.system()]))?;
     env.close().await
+}
+
+/// Deletes the namespace with its Ingresses, one of which waits for another controller to remove its finalizer.
+async fn check_namespace_deletion(env: &TestEnv) -> Result<()> {
+    env.objects.delete(NAMESPACE, "", env.shop()).await?;
+    let is_terminating = |ingress: &Value| ingress["metadata"]["deletionTimestamp"].is_string().then_some(());
+    env.objects.until((INGRESS, env.shop(), "ours"), "the Ingress to be terminating", is_terminating).await?;
+    env.objects.merge(INGRESS, env.shop(), "ours", &finalizers(&[])).await?;
+    let is_gone = |namespace: &Value| namespace.is_null().then_some(());
+    env.objects.until((NAMESPACE, "", env.shop()), "the namespace to be deleted", is_gone).await
+}
+
+fn finalizers(names: &[&str]) -> Value {
+    json!({ "metadata": { "finalizers": names } })
 }
 
 /// Checks the outcome of each write. The first one must show that the API server has loaded the webhook configuration.

@@ -8,7 +8,8 @@ use haptic_store::WatchedResource;
 use k8s_openapi::{
     ByteString,
     api::admissionregistration::v1::{
-        RuleWithOperations, ServiceReference, ValidatingWebhook, ValidatingWebhookConfiguration, WebhookClientConfig,
+        MatchCondition, RuleWithOperations, ServiceReference, ValidatingWebhook, ValidatingWebhookConfiguration,
+        WebhookClientConfig,
     },
     apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement, ObjectMeta},
 };
@@ -53,11 +54,26 @@ struct WebhookScope {
     namespaces: BTreeSet<String>,
 }
 
+/// The requests that one webhook receives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// Creates and updates of kinds without `lenientAdmission`.
+    Writes,
+    /// Deletions of those kinds. Failures are ignored, so that a namespace can be deleted while no controller runs.
+    Deletions,
+    /// Creates and updates of kinds with `lenientAdmission`.
+    Lenient,
+}
+
 /// Group, plural name, and versions.
 type Rule = (String, String, Vec<String>);
 
 /// Exempt from admission like the controller's own namespace, so that a cluster can always recover.
 const EXEMPT_NAMESPACE: &str = "kube-system";
+
+/// Includes updates of an object that is being deleted, because they remove its finalizers.
+const IS_DELETION: &str =
+    r#"request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))"#;
 
 // === impl WebhookConfiguration ===
 
@@ -79,11 +95,14 @@ impl WebhookConfiguration {
         let name = self.names.name.clone().unwrap_or_else(|| format!("haptic-{}", self.namespace));
         let mut webhooks = Vec::new();
         // The groups are numbered separately, because a webhook that is renamed loses an injected `caBundle`.
-        for (prefix, is_lenient) in [("admission", false), ("lenient", true)] {
+        for (prefix, purpose) in
+            [("admission", Purpose::Writes), ("deletion", Purpose::Deletions), ("lenient", Purpose::Lenient)]
+        {
+            let is_lenient = purpose == Purpose::Lenient;
             let group: Vec<_> = self.rules.iter().filter(|(scope, _)| scope.is_lenient == is_lenient).collect();
             for (index, (scope, rules)) in group.iter().enumerate() {
                 let number = if group.len() > 1 { format!("-{index}") } else { String::new() };
-                webhooks.push(self.webhook(&format!("{prefix}{number}.haptic.rs"), scope, rules));
+                webhooks.push(self.webhook(&format!("{prefix}{number}.haptic.rs"), purpose, scope, rules));
             }
         }
         let metadata = ObjectMeta { name: Some(name), ..ObjectMeta::default() };
@@ -96,7 +115,7 @@ impl WebhookConfiguration {
         format!("---\n{yaml}")
     }
 
-    fn webhook(&self, name: &str, scope: &WebhookScope, rules: &BTreeSet<Rule>) -> ValidatingWebhook {
+    fn webhook(&self, name: &str, purpose: Purpose, scope: &WebhookScope, rules: &BTreeSet<Rule>) -> ValidatingWebhook {
         let service = ServiceReference {
             name: self.names.service.clone(),
             namespace: self.namespace.clone(),
@@ -104,16 +123,16 @@ impl WebhookConfiguration {
             port: Some(443),
         };
         let ca_bundle = self.names.ca_bundle.clone().map(ByteString);
-        let (operations, failure_policy): (&[&str], _) = if scope.is_lenient {
-            (&["CREATE", "UPDATE"], FailurePolicy::Ignore)
-        } else {
-            (&["CREATE", "UPDATE", "DELETE"], self.names.failure_policy)
+        let (operations, failure_policy) = match purpose {
+            Purpose::Writes => (["CREATE", "UPDATE"], self.names.failure_policy),
+            Purpose::Deletions => (["UPDATE", "DELETE"], FailurePolicy::Ignore),
+            Purpose::Lenient => (["CREATE", "UPDATE"], FailurePolicy::Ignore),
         };
         let rules = rules.iter().cloned().map(|(group, resources, versions)| RuleWithOperations {
             api_groups: Some(vec![group]),
             api_versions: Some(versions),
             resources: Some(vec![resources]),
-            operations: Some(operations.iter().copied().map(str::to_owned).collect()),
+            operations: Some(operations.map(str::to_owned).into()),
             scope: Some("*".to_owned()),
         });
         ValidatingWebhook {
@@ -121,6 +140,7 @@ impl WebhookConfiguration {
             admission_review_versions: vec!["v1".to_owned()],
             client_config: WebhookClientConfig { service: Some(service), ca_bundle, url: None },
             failure_policy: Some(failure_policy.name().to_owned()),
+            match_conditions: purpose.condition().map(|condition| vec![condition]),
             match_policy: Some("Equivalent".to_owned()),
             namespace_selector: Some(self.namespace_selector(&scope.namespaces)),
             rules: Some(rules.collect()),
@@ -143,6 +163,19 @@ impl WebhookConfiguration {
             requirements.push(requirement("In", namespaces));
         }
         LabelSelector { match_expressions: Some(requirements), match_labels: None }
+    }
+}
+
+// === impl Purpose ===
+
+impl Purpose {
+    fn condition(self) -> Option<MatchCondition> {
+        let (name, expression) = match self {
+            Self::Writes => ("no-deletion", format!("!({IS_DELETION})")),
+            Self::Deletions => ("deletion", IS_DELETION.to_owned()),
+            Self::Lenient => return None,
+        };
+        Some(MatchCondition { name: name.to_owned(), expression })
     }
 }
 

@@ -64,7 +64,7 @@ fn each_kind_gets_one_rule_for_the_namespaces_it_is_watched_in() {
 }
 
 #[test]
-fn small_configuration_has_one_webhook_and_an_empty_one_has_none() {
+fn small_configuration_has_two_webhooks_and_an_empty_one_has_none() {
     let one = json!({ "services": { "apiVersion": "v1", "resources": "services", "enableValidationWebhook": true } });
     compare("small.yaml", &configuration(&one, names()).yaml());
     let none = configuration(&json!({ "services": { "apiVersion": "v1", "resources": "services" } }), names());
@@ -86,7 +86,8 @@ fn kind_is_lenient_only_if_all_its_validated_resources_are() {
     };
     let webhooks = configuration(&watched, names()).manifest().webhooks.unwrap();
     let expected = [
-        json!(["admission.haptic.rs", "Fail", ["services"], ["CREATE", "UPDATE", "DELETE"]]),
+        json!(["admission.haptic.rs", "Fail", ["services"], ["CREATE", "UPDATE"]]),
+        json!(["deletion.haptic.rs", "Ignore", ["services"], ["UPDATE", "DELETE"]]),
         json!(["lenient.haptic.rs", "Ignore", ["pods"], ["CREATE", "UPDATE"]]),
     ];
     assert_eq!(webhooks.iter().map(summary).collect::<Vec<_>>(), expected);
