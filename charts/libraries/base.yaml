@@ -356,7 +356,12 @@ spec:
       {% if dns_servers or not sections | regex_match("(?m)^\\s*resolvers\\s+haptic\\s") %}
       resolvers haptic
         {% if not dns_servers %}
+        {# HAProxy does not start if the file is missing. The C library then uses the local name server. #}
+        .if defined(HAPTIC_NO_RESOLV_CONF)
+        nameserver local 127.0.0.1:53
+        .else
         parse-resolv-conf
+        .endif
         {% endif %}
         {% for server in dns_servers or [] %}
         nameserver dns{{ loop.index }} {{ server }}
@@ -367,8 +372,11 @@ spec:
       {{ sections }}
 
       {% from "frontend-macros" import with_shortcuts %}
+      {% from "_listen-ports" import listen_ports %}
       frontend http from haptic
-        {{ bind("http", http_port, address=bind_address, dual_stack=true) }}
+        {% for port in listen_ports("http", http_port) | split | map("int") %}
+        {{ bind("http", port, address=bind_address, dual_stack=true) }}
+        {% endfor %}
         {{ with_shortcuts(hook("frontend") ~ hook("frontend-http")) }}
         default_backend haptic-default
 
@@ -412,6 +420,32 @@ spec:
             {% set text.rules = text.rules | replace(always, decided) %}
           {% endfor %}
           {{- text.rules -}}
+        {% endmacro %}
+    _listen-ports:
+      template: |
+        {# Prints `port`, and the other numbers that HAProxy pods declare under its `name`. A Service connects to the number that each
+           pod declares, so all of them must be open while a rollout changes it. The Helm chart watches the pods. #}
+        {% macro listen_ports(name, port, protocol="TCP") %}
+          {{ port }}
+          {% if resources.haptic_pods is defined %}
+            {% set fleet = namespace(ports=[], lowest=1) %}
+            {% for pod in resources.haptic_pods.list() %}
+              {% for container in pod.spec.containers if container.name == "haproxy" %}
+                {% for declared in container | dig("ports") or [] if (declared | dig("protocol") or "TCP") == protocol %}
+                  {% set fleet.ports = fleet.ports + [declared] %}
+                {% endfor %}
+                {% if "NET_BIND_SERVICE" not in (container | dig("securityContext", "capabilities", "add") or []) %}
+                  {% set fleet.lowest = 1024 %}
+                {% endif %}
+              {% endfor %}
+            {% endfor %}
+            {% set taken = [http_port, https_port | default(none), metrics_port | default(none)]
+                + tcp_services | default({}) | items | map("last") | map(attribute="port") | list
+                + fleet.ports | rejectattr("name", "eq", name) | map(attribute="containerPort") | list %}
+            {% for other in fleet.ports | map(attribute="containerPort") | unique | sort if other >= fleet.lowest and other not in taken %}
+          {{ other }}
+            {% endfor %}
+          {% endif %}
         {% endmacro %}
     _route-lookup:
       template: |
@@ -793,6 +827,10 @@ spec:
         {% if not dns_servers and "haproxy.cfg" in find_templates("if dns_servers %.\\s+resolvers haptic\\s")
             and not find_templates("(?m)^\\s*resolvers\\s+haptic\\s") | reject("in", own) | list %}
         resolvers haptic
+          .if defined(HAPTIC_NO_RESOLV_CONF)
+          nameserver local 127.0.0.1:53
+          .else
           parse-resolv-conf
+          .endif
           accepted_payload_size 8192
         {% endif %}

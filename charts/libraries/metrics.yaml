@@ -43,7 +43,10 @@ spec:
     frontends/90-metrics:
       template: |
         {# This frontend does not route by host, so it uses neither the routing table nor the `frontend` hook. #}
+        {% from "_listen-ports" import listen_ports %}
         frontend metrics from haptic
-          {{ bind("metrics", metrics_port, address=metrics_address or bind_address, dual_stack=true) }}
+          {% for port in listen_ports("metrics", metrics_port) | split | map("int") %}
+          {{ bind("metrics", port, address=metrics_address or bind_address, dual_stack=true) }}
+          {% endfor %}
           http-request use-service prometheus-exporter if { path /metrics }
           http-request return status 404 content-type text/plain string "this is /metrics and nothing else\n"

@@ -16,6 +16,7 @@ spec:
       - metadata.namespace
       - metadata.name
       fieldSelector: type!=helm.sh/release.v1,type!=kubernetes.io/service-account-token,type!=bootstrap.kubernetes.io/token,type!=kubernetes.io/dockerconfigjson,type!=kubernetes.io/dockercfg
+      onDemandAbove: 16Ki
   extraContext:
     https_port: 8443
     default_certificate:
@@ -118,14 +119,19 @@ spec:
         {% set inner = "abns@haptic-https-" ~ (bind_address or "") | replace("*", "") ~ ":" ~ https_port %}
         {% include "tls-passthrough" %}
         {% endif %}
+        {% from "_listen-ports" import listen_ports %}
         frontend https from haptic
           {% if tls_passthrough %}
           {{ bind("https", address=inner, accept_proxy=true, alpn=alpn, **tls) }}
           {% else %}
-          {{ bind("https", https_port, address=bind_address, dual_stack=true, alpn=alpn, **tls) }}
+          {% for port in listen_ports("https", https_port) | split | map("int") %}
+          {{ bind("https", port, address=bind_address, dual_stack=true, alpn=alpn, **tls) }}
+          {% endfor %}
           {% endif %}
           {% if http3.enabled %}
-          {{ bind("https", https_port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
+          {% for port in listen_ports("http3", https_port, "UDP") | split | map("int") %}
+          {{ bind("https", port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
+          {% endfor %}
           http-after-response set-header Alt-Svc 'h3=":{{ public_https_port }}"; ma=86400'
           {% endif %}
           {% from "frontend-macros" import with_shortcuts %}
@@ -161,9 +167,12 @@ spec:
       template: |
         {# Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
         {% from "log-macros" import log_connections %}
+        {% from "_listen-ports" import listen_ports %}
         {% set hosts = map_file("tls-hosts.map") %}
         frontend tls from haptic-tcp
-          {{ bind("tls", https_port, address=bind_address, dual_stack=true) }}
+          {% for port in listen_ports("https", https_port) | split | map("int") %}
+          {{ bind("tls", port, address=bind_address, dual_stack=true) }}
+          {% endfor %}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["host", "var(sess.sni),bytes(0,256)", "text"], ["backend", "%b", "word"]]) }}
           tcp-request inspect-delay {{ request_timeout }}

@@ -51,6 +51,7 @@ spec:
     frontends/70-tcp:
       template: |
         {% from "log-macros" import log_connections %}
+        {% from "_listen-ports" import listen_ports %}
         {% set ports = namespace(used=[http_port, extraContext | dig("https_port"), extraContext | dig("metrics_port")]) %}
         {% for name, entry in tcp_services | dictsort %}
         {% if entry.port in ports.used %}
@@ -58,7 +59,9 @@ spec:
         {% endif %}
         {% set ports.used = ports.used + [entry.port] %}
         frontend tcp:{{ name }} from haptic-tcp
-          {{ bind("tcp:" ~ name, entry.port, address=bind_address, dual_stack=true) }}
+          {% for port in listen_ports(name, entry.port) | split | map("int") %}
+          {{ bind("tcp:" ~ name, port, address=bind_address, dual_stack=true) }}
+          {% endfor %}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["namespace", entry.namespace, "word"], ["service", entry.service, "word"]]) }}
           default_backend tcp-service:{{ name }}

@@ -12,6 +12,8 @@ spec:
       indexBy: ["metadata.namespace", "metadata.name"]
       # No template can use these types, and Helm's releases are large.
       fieldSelector: type!=helm.sh/release.v1,type!=kubernetes.io/service-account-token,type!=bootstrap.kubernetes.io/token,type!=kubernetes.io/dockerconfigjson,type!=kubernetes.io/dockercfg
+      # Key pairs are smaller, and few of the larger Secrets belong to routes.
+      onDemandAbove: 16Ki
   extraContext:
     https_port: 8443
     default_certificate:
