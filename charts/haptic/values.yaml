@@ -7,6 +7,7 @@ commonAnnotations: {}
 imageRegistry: ""
 imagePullSecrets: []
 platformChoosesUser: false
+allowInterruption: false
 
 libraries: [base, ssl, ingress]
 nativeAnnotations: null
@@ -198,6 +199,7 @@ haproxy:
 
 rbac:
   create: true
+  aggregate: true
 
 metrics:
   interval: 30s

@@ -30,6 +30,7 @@ is a comma-separated list of resource names, or empty for all objects.
 {{- $_ := set $releaseGrants (printf "|secrets|%s" $spec.credentialsSecretRef.name) $watch -}}
 {{- $retained := list (printf "%s-retained" $fullname) -}}
 {{- range until 16 -}}{{- $retained = append $retained (printf "%s-retained-%d" $fullname .) -}}{{- end -}}
+{{- $retained = append $retained (printf "%s-retained-objects" $fullname) -}}
 {{- $_ := set $releaseGrants (printf "|secrets|%s" (join "," $retained)) (list "create" "get" "patch") -}}
 {{- range include "haptic.plugins" . | fromYaml -}}
 {{- with dig "module" "oci" "pullSecret" "" . -}}{{- $_ := set $releaseGrants (printf "|secrets|%s" .) $watch -}}{{- end -}}
@@ -122,7 +123,7 @@ the admission webhook may have to fetch an object that is not in its cache yet.
 {{- $listsAddresses := and $withStatus (or $resource.addressList (eq $kind "networking.k8s.io/ingresses")) -}}
 {{- $writesStatus := or $listsAddresses (kindIs "map" $resource.status) -}}
 {{- $verbs := list "list" "watch" -}}
-{{- if or $writesStatus (eq ($resource.store | default "") "on-demand") (and $hasWebhook $byNames (not $clusterScoped)) -}}
+{{- if or $writesStatus (eq ($resource.store | default "") "on-demand") $resource.onDemandAbove (and $hasWebhook $byNames (not $clusterScoped)) -}}
 {{- $verbs = prepend $verbs "get" -}}
 {{- end -}}
 {{- range ternary (list "") ($resource.namespaces | default (list "")) $clusterScoped -}}

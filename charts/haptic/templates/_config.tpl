@@ -170,6 +170,10 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- $policies := (include "haptic.watchedResources" . | fromYaml).haptic_routepolicies -}}
 {{- if ($policies).namespaces -}}{{- $_ := set $spec.watchedResources "haptic_routepolicies" $policies -}}{{- end -}}
 {{- end -}}
+{{- if has "base" .Values.libraries -}}
+{{- $pods := dict "haptic_pods" (include "haptic.podWatch" . | fromYaml) -}}
+{{- $_ := set $spec "watchedResources" (merge ($spec.watchedResources | default dict) $pods) -}}
+{{- end -}}
 {{- /* Plugins are sorted by name. */ -}}
 {{- $plugins := list -}}
 {{- $validators := list -}}
@@ -185,7 +189,9 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- /* Controller settings that other objects in the chart depend on. */ -}}
 {{- $controller := $spec.controller | default dict -}}
 {{- $election := $controller.leaderElection | default dict -}}
-{{- $_ := set $controller "leaderElection" (merge $election (dict "leaseName" (include "haptic.leaseName" .))) -}}
+{{- /* The CRD's defaults. Without them, an existing object would keep those that an earlier release has stored in it. */ -}}
+{{- $timings := dict "leaseDuration" "12s" "renewDeadline" "8s" "retryPeriod" "2s" -}}
+{{- $_ := set $controller "leaderElection" (merge $election (dict "leaseName" (include "haptic.leaseName" .)) $timings) -}}
 {{- if and .Values.haproxy.service.enabled .Values.ingressStatus.fromService -}}
 {{- $status := $controller.ingressStatus | default dict -}}
 {{- $_ := set $controller "ingressStatus" (merge $status (dict "publishService" (dict "name" (printf "%s-haproxy" $fullname)))) -}}

@@ -50,6 +50,10 @@ topologySpreadConstraints:
     labelSelector:
       matchLabels:
         {{- include "haptic.selector" (list $root (index $ 1)) | nindent 8 }}
+    {{- if ne ($workload.kind | default "") "DaemonSet" }}
+    # Old pods do not count, or a rollout could leave all new pods in one place.
+    matchLabelKeys: [pod-template-hash]
+    {{- end }}
   {{- end }}
 {{- end }}
 {{- end -}}

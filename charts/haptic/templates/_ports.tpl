@@ -83,6 +83,23 @@ paths:
 {{- include "haptic.checkGatewayPorts" (list (first .) $numbers) -}}
 {{- end -}}
 
+{{- /*
+The watch from which the libraries read the ports of old and new HAProxy pods. It needs no permission beyond those for
+discovery, because nothing looks up a pod by name.
+*/ -}}
+{{- define "haptic.podWatch" -}}
+{{- $labels := list -}}
+{{- range $name, $value := include "haptic.selector" (list . "haproxy") | fromYaml -}}
+{{- $labels = append $labels (printf "%s=%v" $name $value) -}}
+{{- end -}}
+apiVersion: v1
+resources: pods
+namespaces: [{{ quote .Release.Namespace }}]
+labelSelector: {{ join "," $labels }}
+indexBy: [metadata.namespace]
+ignoreFields: [status]
+{{- end -}}
+
 {{- /* The HTTPS port that clients connect to, for redirects and Alt-Svc. */ -}}
 {{- define "haptic.publicHttpsPort" -}}
 {{- $haproxy := .Values.haproxy -}}

@@ -50,4 +50,19 @@ subjects:
     name: {{ $account }}
     namespace: {{ $.Release.Namespace }}
 {{- end }}
+{{- /* `--reuse-values` lacks the value after an upgrade from an older chart. */}}
+{{- if ne (toString .Values.rbac.aggregate) "false" }}
+{{- $read := list "get" "list" "watch" }}
+{{- range $role, $verbs := dict "view" $read "edit" (concat $read (list "create" "delete" "deletecollection" "patch" "update")) }}
+---
+# Kubernetes adds `view` to `edit`, and `edit` to `admin`. haptic's other kinds configure the proxy for all namespaces.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $qualifiedName }}:{{ $role }}
+  {{- $labels := dict (printf "rbac.authorization.k8s.io/aggregate-to-%s" $role) "true" }}
+  {{- include "haptic.metadata" (list $ "controller" (dict "labels" $labels)) | nindent 2 }}
+{{ include "haptic.rules" (dict "haptic.rs|routepolicies|" $verbs) }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,5 @@
 {{- $fullname := include "haptic.fullname" . }}
+{{- include "haptic.checkUpgrade" . }}
 {{- range (include "haptic.libraries" . | fromYaml).libraries }}
 ---
 {{- $_ := set .metadata "namespace" $.Release.Namespace }}

@@ -19,7 +19,10 @@ spec:
     {{- if .Values.webhook.enabled }}
     # Open to all sources: the API server has no labels, and its address is often not known in advance.
     - ports:
-        - {port: {{ .Values.webhook.port }}, protocol: TCP}
+        {{- $ports := list (dict "name" "webhook" "port" .Values.webhook.port) }}
+        {{- range concat $ports (include "haptic.previousPorts" (list . "Deployment" "controller" $ports) | fromYamlArray) }}
+        - {port: {{ .port }}, protocol: TCP}
+        {{- end }}
         {{- if eq (int .Values.webhook.port) 10250 }}
         # The default of the previous release, whose controllers still run during an upgrade.
         - {port: 9443, protocol: TCP}
@@ -73,7 +76,8 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        {{- range include "haptic.trafficPorts" . | fromYamlArray }}
+        {{- $ports := include "haptic.trafficPorts" . | fromYamlArray }}
+        {{- range concat $ports (include "haptic.previousPorts" (list . .Values.haproxy.kind "haproxy" $ports) | fromYamlArray) }}
         - {port: {{ .port }}, protocol: {{ .protocol }}}
         {{- end }}
         {{- $range := include "haptic.gatewayPorts" . | fromYaml }}

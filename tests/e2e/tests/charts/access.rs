@@ -102,7 +102,10 @@ fn roles_match_haptic_rbac_and_have_no_wildcards() -> Result<()> {
             continue;
         };
         let needed = rbac(&rendered, binding)?;
-        let found = grants(&rendered);
+        // The aggregated roles are for users.
+        let is_aggregated = |object: &Value| object["metadata"]["labels"].to_string().contains("/aggregate-to-");
+        let of_controller: Vec<_> = rendered.iter().filter(|object| !is_aggregated(object)).cloned().collect();
+        let found = grants(&of_controller);
         assert_eq!(found, grants(&needed), "{}", case.name);
         assert_eq!(bindings(&rendered), bindings(&needed), "{}", case.name);
         assert!(found.iter().all(|grant| grant.iter().all(|part| part != "*")), "{}: {found:?}", case.name);
@@ -143,6 +146,7 @@ fn canonical(value: &Value) -> String {
                 fields.iter().map(|(name, value)| format!("{name}: {}", canonical(value))).collect();
             format!("{fields:?}")
         }
+        Value::Array(items) => format!("{:?}", items.iter().map(canonical).collect::<Vec<_>>()),
         other => other.to_string(),
     }
 }

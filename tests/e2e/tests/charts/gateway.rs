@@ -61,9 +61,13 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     };
     env.objects.until((GATEWAY, env.shop(), "moved"), "the status to be cleared", is_cleared).await?;
 
-    // The controller name of a class is immutable, but Helm has changed the configuration by then.
     let renamed = json!({ "gateway": { "controller": "example.com/renamed" } });
-    ensure!(release.apply(&chart, &renamed).is_err(), "the upgrade must fail");
+    check_rejected_upgrades(&release, &renamed).await?;
+    assert_eq!(programmed(env, "True").await?, addresses);
+
+    // Tools that render the chart without a cluster change the configuration, although the class is immutable.
+    let setting = json!({ "spec": { "extraContext": { "gateway_controller": "example.com/renamed" } } });
+    env.objects.merge(TEMPLATE_CONFIG, env.system(), "haptic", &setting).await?;
     event(env, "Gateway", "edge", "another controller").await;
     env.objects.until((GATEWAY, env.shop(), "edge"), "the status to be cleared", is_cleared).await?;
     env.objects.delete(GATEWAY, env.shop(), "renamed").await?;
@@ -91,6 +95,22 @@ async fn gateway_keeps_its_address_until_it_moves_or_the_release_is_uninstalled(
     release.helm(&["uninstall", "haptic", "--wait", "--timeout", "300s"])?;
     services(env, &[]).await?;
     release.env.close().await
+}
+
+/// Checks that the upgrades that would close the Gateways' ports fail before they change the configuration.
+async fn check_rejected_upgrades(release: &Release, renamed: &Value) -> Result<()> {
+    let config = async || release.env.objects.get(TEMPLATE_CONFIG, release.env.system(), "haptic").await;
+    let before = config().await?;
+    for (values, path) in [
+        (renamed, "gateway.controller:"),
+        (&json!({ "gateway": { "className": "renamed" } }), "gateway.className:"),
+        (&json!({ "gateway": { "ports": { "first": 30_000 } } }), "gateway.ports:"),
+    ] {
+        let upgrade = release.apply(&chart("haptic"), values);
+        ensure!(format!("{upgrade:?}").contains(path), "{values}: {upgrade:?}");
+    }
+    assert_eq!(config().await?["spec"], before["spec"]);
+    Ok(())
 }
 
 /// Installs a release in a cluster of its own, because other tests run without the Gateway API. The Gateways inherit

@@ -1,11 +1,13 @@
 //! The lifecycle of a release: install, test, upgrade under load, roll back and uninstall.
 
+mod rejected;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load, Scrape, binary,
-    cluster::{INGRESS, SECRET, TEMPLATE_CONFIG, TestEnv, condition_summary, images_of},
+    cluster::{INGRESS, POD, SECRET, TEMPLATE_CONFIG, TestEnv, condition_summary, images_of},
     get, ingress, within,
 };
 use serde_json::{Value, json};
@@ -15,6 +17,9 @@ use crate::{
     release::{CONTROLLERS, HAPROXIES, HTTP, Release, inventory},
     traffic,
 };
+
+/// The HTTP port of the second revision.
+const MOVED_HTTP: u16 = 9080;
 
 /// Returns values that add a header with the revision's name to every response.
 fn revision(name: &str) -> Value {
@@ -75,7 +80,7 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     release.deploy(older.to_str().context("the path is not UTF-8")?, &revision("first"))?;
     release.all_ready().await?;
     release.check_routes().await?;
-    release.wait_for_header("x-revision", Some("first")).await?;
+    release.wait_for_header(HTTP, "x-revision", Some("first")).await?;
     let accepted = |config: &Value| Some(condition_summary(config, "Accepted")).filter(|it| it.starts_with("True "));
     let config = (TEMPLATE_CONFIG, env.system(), "haptic");
     let summary = env.objects.until(config, "the configuration to be accepted", accepted).await?;
@@ -84,25 +89,31 @@ async fn run_lifecycle(release: Release, check: impl AsyncFnOnce(&Release) -> Re
     check_logs_are_clean(&release).await?;
     check_metrics(&release).await?;
     check_admission(&release).await?;
+    check_deletions_are_reviewed(&release).await?;
+    check_aggregated_roles(env).await?;
     check_release_size(&release).await?;
     check(&release).await?;
     let output = release.helm(&["test", "haptic", "--timeout", "300s"])?;
     assert!(output.contains("Succeeded"), "{output}");
 
-    // The upgrade changes the configuration and the chart version, and replaces both controller and HAProxy pods.
+    // The upgrade changes the configuration, the ports and the chart version, and replaces controller and HAProxy pods.
     let service = env.service("haptic-haproxy", 80).await?;
     let load = Load::start(service.address(), &Release::targets());
     load.wait_for_requests(300).await;
     let mut second = revision("second");
     second["controller"] = json!({ "logLevel": "info,haptic=debug" });
     second["haproxy"] = json!({ "podAnnotations": { "revision": "second" }, "priorityClassName": "" });
+    second["haproxy"]["ports"] = json!({ "http": MOVED_HTTP, "https": 9443 });
+    second["networkPolicies"] = json!({ "enabled": true });
     release.deploy(&chart("haptic"), &second)?;
     release.all_ready().await?;
-    release.wait_for_header("x-revision", Some("second")).await?;
+    release.wait_for_header(MOVED_HTTP, "x-revision", Some("second")).await?;
+    check_moved_ports(&release).await?;
+    check_spread(env).await?;
     load.wait_for_requests(300).await;
     release.helm(&["rollback", "haptic", "1", "--wait", "--timeout", "300s"])?;
     release.all_ready().await?;
-    release.wait_for_header("x-revision", Some("first")).await?;
+    release.wait_for_header(HTTP, "x-revision", Some("first")).await?;
     load.wait_for_requests(300).await;
     let report = load.finish().await;
     assert_eq!(report.failed, 0, "{} of {} requests failed: {:#?}", report.failed, report.requests, report.samples);
@@ -131,6 +142,68 @@ async fn check_nginx_snippet(release: &Release) -> Result<()> {
         .await;
     }
     release.env.objects.delete(INGRESS, release.env.shop(), "snippet").await
+}
+
+/// Checks that the NetworkPolicy has admitted the ports of the old pods, and that HAProxy closes them after those pods.
+async fn check_moved_ports(release: &Release) -> Result<()> {
+    let path = "--output=jsonpath={.spec.ingress[0].ports[*].port}";
+    let arguments = ["get", "networkpolicy/haptic-haproxy", "--namespace", release.env.system(), path];
+    assert_eq!(release.env.cluster().kubectl(&arguments).await?.trim(), "9080 9443 8080 8443");
+    for (pod, forward) in release.port_forwards(HTTP).await? {
+        within(Duration::from_mins(2), &format!("{} to close the old port", pod.name), async || {
+            get(forward.address(), "unrouted.localhost", "/").await.err()
+        })
+        .await;
+    }
+    Ok(())
+}
+
+/// Checks that the topology spread of each pod counts only the pods of its revision.
+async fn check_spread(env: &TestEnv) -> Result<()> {
+    for labels in [CONTROLLERS, HAPROXIES] {
+        for pod in env.objects.list(POD, env.system(), labels).await? {
+            for constraint in pod["spec"]["topologySpreadConstraints"].as_array().context("the pod is not spread")? {
+                assert_eq!(constraint["matchLabelKeys"], json!(["pod-template-hash"]));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a deletion reaches a controller. Its webhook ignores failures, so only the metrics show that.
+async fn check_deletions_are_reviewed(release: &Release) -> Result<()> {
+    let env = &release.env;
+    let allowed = async || {
+        let mut all = Scrape::default();
+        for pod in env.ready_pods(CONTROLLERS, 2).await? {
+            all.add(Scrape::of(env.tunnel(&pod, 9090).await?.address()).await?);
+        }
+        anyhow::Ok(all.sum("haptic_webhook_requests_total", &[("result", "allowed")]))
+    };
+    let before = allowed().await?;
+    env.cluster().kubectl(&["delete", "ingress", "chat", "--namespace", env.shop(), "--dry-run=server"]).await?;
+    assert!(allowed().await? > before, "no controller reviewed the deletion");
+    Ok(())
+}
+
+/// Checks what the users of a namespace can do through Kubernetes' own roles.
+async fn check_aggregated_roles(env: &TestEnv) -> Result<()> {
+    let kubectl = async |command: String| {
+        let arguments: Vec<_> = command.split(' ').chain(["--namespace", env.shop()]).collect();
+        env.cluster().kubectl(&arguments).await
+    };
+    for (role, writes) in [("view", false), ("edit", true), ("admin", true)] {
+        kubectl(format!("create rolebinding {role} --clusterrole={role} --user={role}")).await?;
+        within(Duration::from_mins(1), &format!("{role} to list RoutePolicies"), async || {
+            kubectl(format!("get routepolicies --as={role}")).await.ok()
+        })
+        .await;
+        let can_create = async |kind: &str| kubectl(format!("auth can-i create {kind} --as={role}")).await.is_ok();
+        assert_eq!(can_create("routepolicies").await, writes, "{role}");
+        assert!(!can_create("haproxytemplatelibraries").await, "{role}");
+        kubectl(format!("delete rolebinding {role}")).await?;
+    }
+    Ok(())
 }
 
 /// Checks that Helm's release Secret, which contains every library, leaves a quarter of its 1 MiB for further

@@ -1,5 +1,7 @@
 //! HTTP/3 and TCP services, added to a running release.
 
+mod rollout;
+
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};

@@ -15,7 +15,7 @@ use crate::{
     helm::{Helm, root},
     install::check_admission,
     quickstart::push_the_images,
-    release::{HAPROXIES, Release},
+    release::{HAPROXIES, HTTP, Release},
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -70,7 +70,7 @@ async fn the_pushed_charts_run_on_the_pushed_images() -> Result<()> {
     release.deploy(&format!("{work}/haptic-{VERSION}.tgz"), &values)?;
     release.all_ready().await?;
     release.check_routes().await?;
-    release.wait_for_header("x-images", Some("pushed")).await?;
+    release.wait_for_header(HTTP, "x-images", Some("pushed")).await?;
     check_host_is_hidden(&release).await?;
     check_admission(&release).await?;
     let output = release.helm(&["test", "haptic", "--timeout", "300s"])?;

@@ -136,9 +136,9 @@ impl Release {
         Ok(())
     }
 
-    /// Waits until every HAProxy pod responds with this header value, or without the header for `None`.
-    pub(crate) async fn wait_for_header(&self, name: &str, value: Option<&str>) -> Result<()> {
-        for (pod, forward) in self.port_forwards(HTTP).await? {
+    /// Waits until every HAProxy pod responds on `port` with this header value, or without the header for `None`.
+    pub(crate) async fn wait_for_header(&self, port: u16, name: &str, value: Option<&str>) -> Result<()> {
+        for (pod, forward) in self.port_forwards(port).await? {
             let description = format!("{name}: {value:?} through {}", pod.name);
             within(Duration::from_mins(2), &description, async || {
                 let response = get(forward.address(), HOSTS[0].0, "/").await.ok()?;

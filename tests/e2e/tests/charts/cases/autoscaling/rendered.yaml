@@ -48,6 +48,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -56,6 +58,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4

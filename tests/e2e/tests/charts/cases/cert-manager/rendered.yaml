@@ -246,6 +246,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -254,6 +256,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -530,6 +534,7 @@ rules:
   - haptic-retained-13
   - haptic-retained-14
   - haptic-retained-15
+  - haptic-retained-objects
   verbs:
   - create
   - get
@@ -579,6 +584,8 @@ webhooks:
       - edge
       - kube-system
   matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   - name: ingress-class
     expression: |-
       [object, oldObject].exists(ingress, ingress != null &&
@@ -594,6 +601,45 @@ webhooks:
     - ingresses
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
     - UPDATE
     - DELETE
     scope: '*'

@@ -290,6 +290,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -298,6 +300,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -404,7 +408,10 @@ metadata:
 spec:
   controller:
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -445,6 +452,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -654,6 +672,7 @@ rules:
   - haptic-retained-13
   - haptic-retained-14
   - haptic-retained-15
+  - haptic-retained-objects
   verbs:
   - create
   - get

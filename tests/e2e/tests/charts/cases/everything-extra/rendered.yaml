@@ -97,6 +97,61 @@ rules:
   - watch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: haptic-edge:edit
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.3.0
+    rbac.authorization.k8s.io/aggregate-to-edit: 'true'
+    team: edge
+  annotations:
+    contact: edge@example.com
+rules:
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - delete
+  - deletecollection
+  - patch
+  - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: haptic-edge:view
+  labels:
+    app.kubernetes.io/name: haptic
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.3.0
+    rbac.authorization.k8s.io/aggregate-to-view: 'true'
+    team: edge
+  annotations:
+    contact: edge@example.com
+rules:
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: haptic-edge
@@ -525,7 +580,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -566,6 +624,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
@@ -1011,6 +1080,7 @@ rules:
   - haptic-retained-13
   - haptic-retained-14
   - haptic-retained-15
+  - haptic-retained-objects
   verbs:
   - create
   - get
@@ -1282,6 +1352,8 @@ webhooks:
       - edge
       - kube-system
   matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   - name: ingress-class
     expression: |-
       [object, oldObject].exists(ingress, ingress != null &&
@@ -1297,6 +1369,45 @@ webhooks:
     - ingresses
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic",""])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
     - UPDATE
     - DELETE
     scope: '*'

@@ -133,6 +133,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -141,6 +143,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -273,6 +277,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -281,6 +287,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -394,7 +402,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: our-controller
   extraContext:
@@ -435,6 +446,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -590,6 +612,7 @@ rules:
   - haptic-retained-13
   - haptic-retained-14
   - haptic-retained-15
+  - haptic-retained-objects
   verbs:
   - create
   - get
@@ -654,6 +677,8 @@ webhooks:
     matchLabels:
       checked: yes
   matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   - name: ingress-class
     expression: |-
       [object, oldObject].exists(ingress, ingress != null &&
@@ -669,6 +694,52 @@ webhooks:
     - ingresses
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    caBundle: LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCmJtOGdZMlZ5ZEdsbWFXTmhkR1U9Ci0tLS0tRU5EIENFUlRJRklDQVRFLS0tLS0K
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+      - sandbox
+    - key: haptic.rs/unchecked
+      operator: DoesNotExist
+  objectSelector:
+    matchLabels:
+      checked: yes
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
     - UPDATE
     - DELETE
     scope: '*'

@@ -313,6 +313,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -321,6 +323,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -440,7 +444,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -527,6 +534,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
@@ -852,6 +870,8 @@ webhooks:
       - edge
       - kube-system
   matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   - name: ingress-class
     expression: |-
       [object, oldObject].exists(ingress, ingress != null &&
@@ -867,6 +887,45 @@ webhooks:
     - ingresses
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: haptic-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["haptic"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
     - UPDATE
     - DELETE
     scope: '*'

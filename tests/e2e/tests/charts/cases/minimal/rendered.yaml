@@ -48,6 +48,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -56,6 +58,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -174,6 +178,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -182,6 +188,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -288,7 +296,10 @@ metadata:
 spec:
   controller:
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: a
   extraContext:
@@ -304,11 +315,25 @@ spec:
       app.kubernetes.io/instance: haptic
       app.kubernetes.io/name: haptic
   watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
     services:
       apiVersion: v1
       resources: services
 ---
 'not rendered: ClusterRole  haptic-edge'
+---
+'not rendered: ClusterRole  haptic-edge:edit'
+---
+'not rendered: ClusterRole  haptic-edge:view'
 ---
 'not rendered: ClusterRoleBinding  haptic-edge'
 ---

@@ -78,6 +78,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -86,6 +88,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -228,6 +232,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -236,6 +242,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -349,7 +357,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -395,6 +406,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -87,6 +87,55 @@ rules:
   - watch
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: front-edge:edit
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.3.0
+    rbac.authorization.k8s.io/aggregate-to-edit: 'true'
+rules:
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+  - create
+  - delete
+  - deletecollection
+  - patch
+  - update
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: front-edge:view
+  labels:
+    app.kubernetes.io/name: door
+    app.kubernetes.io/instance: haptic
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: haptic-0.3.0
+    rbac.authorization.k8s.io/aggregate-to-view: 'true'
+rules:
+- apiGroups:
+  - haptic.rs
+  resources:
+  - routepolicies
+  verbs:
+  - get
+  - list
+  - watch
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: front-edge
@@ -155,6 +204,8 @@ spec:
             app.kubernetes.io/name: door
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -163,6 +214,8 @@ spec:
             app.kubernetes.io/name: door
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: controller
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haptic
         image: haptic:0.3.0
@@ -304,6 +357,8 @@ spec:
             app.kubernetes.io/name: door
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -312,6 +367,8 @@ spec:
             app.kubernetes.io/name: door
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -443,7 +500,10 @@ spec:
         name: balancer
         namespace: network
     leaderElection:
+      leaseDuration: 12s
       leaseName: front-door
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: front-controller
   extraContext:
@@ -509,6 +569,16 @@ spec:
       - shop
       resources: nodes
       status: {}
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=door
+      namespaces:
+      - edge
+      resources: pods
     haptic_routepolicies:
       apiVersion: haptic.rs/v1alpha1
       enableValidationWebhook: true
@@ -527,6 +597,7 @@ spec:
       - shop
       optional: true
       resources: routepolicies
+      retainOnCrdDeletion: true
       status:
         ownConditions:
         - Accepted
@@ -1092,6 +1163,7 @@ rules:
   - front-retained-13
   - front-retained-14
   - front-retained-15
+  - front-retained-objects
   verbs:
   - create
   - get
@@ -1492,6 +1564,9 @@ webhooks:
       values:
       - edge
       - kube-system
+  matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   rules:
   - apiGroups:
     - gateway.networking.k8s.io
@@ -1502,6 +1577,40 @@ webhooks:
     - httproutes
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.httproutes.gateway.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: front-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  rules:
+  - apiGroups:
+    - gateway.networking.k8s.io
+    apiVersions:
+    - v1
+    - v1beta1
+    resources:
+    - httproutes
+    operations:
     - UPDATE
     - DELETE
     scope: '*'
@@ -1531,6 +1640,8 @@ webhooks:
       - blog
       - shop
   matchConditions:
+  - name: no-deletion
+    expression: '!(request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp)))'
   - name: ingress-class
     expression: |-
       [object, oldObject].exists(ingress, ingress != null &&
@@ -1546,6 +1657,50 @@ webhooks:
     - ingresses
     operations:
     - CREATE
+    - UPDATE
+    scope: '*'
+- name: deletion.ingresses.networking.k8s.io.haptic.rs
+  admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: front-webhook
+      namespace: edge
+      path: /validate
+      port: 443
+  failurePolicy: Ignore
+  matchPolicy: Equivalent
+  sideEffects: None
+  timeoutSeconds: 10
+  namespaceSelector:
+    matchExpressions:
+    - key: kubernetes.io/metadata.name
+      operator: NotIn
+      values:
+      - edge
+      - kube-system
+    - key: kubernetes.io/metadata.name
+      operator: In
+      values:
+      - blog
+      - shop
+  matchConditions:
+  - name: deletion
+    expression: request.operation == "DELETE" || (oldObject != null && has(oldObject.metadata.deletionTimestamp))
+  - name: ingress-class
+    expression: |-
+      [object, oldObject].exists(ingress, ingress != null &&
+        ingress.?spec.?ingressClassName
+          .or(ingress.metadata.?annotations[?"kubernetes.io/ingress.class"])
+          .orValue("") in ["front"])
+  rules:
+  - apiGroups:
+    - networking.k8s.io
+    apiVersions:
+    - v1
+    resources:
+    - ingresses
+    operations:
     - UPDATE
     - DELETE
     scope: '*'
@@ -1587,6 +1742,10 @@ webhooks:
     scope: '*'
 ---
 'not rendered: ClusterRole  haptic-edge'
+---
+'not rendered: ClusterRole  haptic-edge:edit'
+---
+'not rendered: ClusterRole  haptic-edge:view'
 ---
 'not rendered: ClusterRoleBinding  haptic-edge'
 ---

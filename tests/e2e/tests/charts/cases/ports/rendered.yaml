@@ -49,6 +49,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
@@ -57,6 +59,8 @@ spec:
             app.kubernetes.io/name: haptic
             app.kubernetes.io/instance: haptic
             app.kubernetes.io/component: haproxy
+        matchLabelKeys:
+        - pod-template-hash
       containers:
       - name: haproxy
         image: haptic-haproxy:0.3.0-3.4
@@ -183,7 +187,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -241,6 +248,17 @@ spec:
   - files:
     - general/*.http
     plugin: error-file
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
 ---
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary

@@ -34,7 +34,10 @@ spec:
       publishService:
         name: haptic-haproxy
     leaderElection:
+      leaseDuration: 12s
       leaseName: haptic-leader
+      renewDeadline: 8s
+      retryPeriod: 2s
   credentialsSecretRef:
     name: haptic-controller
   extraContext:
@@ -131,3 +134,14 @@ spec:
     files:
     - general/spoe-*.conf
     plugin: spoe
+  watchedResources:
+    haptic_pods:
+      apiVersion: v1
+      ignoreFields:
+      - status
+      indexBy:
+      - metadata.namespace
+      labelSelector: app.kubernetes.io/component=haproxy,app.kubernetes.io/instance=haptic,app.kubernetes.io/name=haptic
+      namespaces:
+      - edge
+      resources: pods
