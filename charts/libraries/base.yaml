@@ -372,9 +372,9 @@ spec:
       {{ sections }}
 
       {% from "frontend-macros" import with_shortcuts %}
-      {% from "_listen-ports" import listen_ports %}
       frontend http from haptic
-        {% for port in listen_ports("http", http_port) | split | map("int") %}
+        {% set others %}{% with name = "http", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+        {% for port in [http_port] + others | split | map("int") | list %}
         {{ bind("http", port, address=bind_address, dual_stack=true) }}
         {% endfor %}
         {{ with_shortcuts(hook("frontend") ~ hook("frontend-http")) }}
@@ -421,32 +421,29 @@ spec:
           {% endfor %}
           {{- text.rules -}}
         {% endmacro %}
-    _listen-ports:
+    _pod-ports:
       template: |
-        {# Prints `port`, and the other numbers that HAProxy pods declare under its `name`. A Service connects to the number that each
-           pod declares, so all of them must be open while a rollout changes it. The Helm chart watches the pods. #}
-        {% macro listen_ports(name, port, protocol="TCP") %}
-          {{ port }}
-          {% if resources.haptic_pods is defined %}
-            {% set fleet = namespace(ports=[], lowest=1) %}
-            {% for pod in resources.haptic_pods.list() %}
-              {% for container in pod.spec.containers if container.name == "haproxy" %}
-                {% for declared in container | dig("ports") or [] if (declared | dig("protocol") or "TCP") == protocol %}
-                  {% set fleet.ports = fleet.ports + [declared] %}
-                {% endfor %}
-                {% if "NET_BIND_SERVICE" not in (container | dig("securityContext", "capabilities", "add") or []) %}
-                  {% set fleet.lowest = 1024 %}
-                {% endif %}
+        {# Prints the other numbers that HAProxy pods declare for the port with this `name` and `protocol`. A Service connects to the
+           number that each pod declares, so all of them must be open while a rollout changes it. The Helm chart watches the pods. #}
+        {% if resources.haptic_pods is defined %}
+          {% set fleet = namespace(ports=[], lowest=1) %}
+          {% for pod in resources.haptic_pods.list() %}
+            {% for container in pod.spec.containers if container.name == "haproxy" %}
+              {% for declared in container | dig("ports") or [] if (declared | dig("protocol") or "TCP") == protocol %}
+                {% set fleet.ports = fleet.ports + [declared] %}
               {% endfor %}
+              {% if "NET_BIND_SERVICE" not in (container | dig("securityContext", "capabilities", "add") or []) %}
+                {% set fleet.lowest = 1024 %}
+              {% endif %}
             {% endfor %}
-            {% set taken = [http_port, https_port | default(none), metrics_port | default(none)]
-                + tcp_services | default({}) | items | map("last") | map(attribute="port") | list
-                + fleet.ports | rejectattr("name", "eq", name) | map(attribute="containerPort") | list %}
-            {% for other in fleet.ports | map(attribute="containerPort") | unique | sort if other >= fleet.lowest and other not in taken %}
+          {% endfor %}
+          {% set taken = [http_port, https_port | default(none), metrics_port | default(none)]
+              + tcp_services | default({}) | items | map("last") | map(attribute="port") | list
+              + fleet.ports | rejectattr("name", "eq", name) | map(attribute="containerPort") | list %}
+          {% for other in fleet.ports | map(attribute="containerPort") | unique | sort if other >= fleet.lowest and other not in taken %}
           {{ other }}
-            {% endfor %}
-          {% endif %}
-        {% endmacro %}
+          {% endfor %}
+        {% endif %}
     _route-lookup:
       template: |
         {# Returns the expressions that look up `txn.key`, and then the default backend of `host`. #}

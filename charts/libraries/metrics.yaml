@@ -43,9 +43,9 @@ spec:
     frontends/90-metrics:
       template: |
         {# This frontend does not route by host, so it uses neither the routing table nor the `frontend` hook. #}
-        {% from "_listen-ports" import listen_ports %}
         frontend metrics from haptic
-          {% for port in listen_ports("metrics", metrics_port) | split | map("int") %}
+          {% set others %}{% with name = "metrics", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+          {% for port in [metrics_port] + others | split | map("int") | list %}
           {{ bind("metrics", port, address=metrics_address or bind_address, dual_stack=true) }}
           {% endfor %}
           http-request use-service prometheus-exporter if { path /metrics }

@@ -119,17 +119,18 @@ spec:
         {% set inner = "abns@haptic-https-" ~ (bind_address or "") | replace("*", "") ~ ":" ~ https_port %}
         {% include "tls-passthrough" %}
         {% endif %}
-        {% from "_listen-ports" import listen_ports %}
         frontend https from haptic
           {% if tls_passthrough %}
           {{ bind("https", address=inner, accept_proxy=true, alpn=alpn, **tls) }}
           {% else %}
-          {% for port in listen_ports("https", https_port) | split | map("int") %}
+          {% set others %}{% with name = "https", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+          {% for port in [https_port] + others | split | map("int") | list %}
           {{ bind("https", port, address=bind_address, dual_stack=true, alpn=alpn, **tls) }}
           {% endfor %}
           {% endif %}
           {% if http3.enabled %}
-          {% for port in listen_ports("http3", https_port, "UDP") | split | map("int") %}
+          {% set others %}{% with name = "http3", protocol = "UDP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+          {% for port in [https_port] + others | split | map("int") | list %}
           {{ bind("https", port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
           {% endfor %}
           http-after-response set-header Alt-Svc 'h3=":{{ public_https_port }}"; ma=86400'
@@ -167,10 +168,10 @@ spec:
       template: |
         {# Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
         {% from "log-macros" import log_connections %}
-        {% from "_listen-ports" import listen_ports %}
         {% set hosts = map_file("tls-hosts.map") %}
         frontend tls from haptic-tcp
-          {% for port in listen_ports("https", https_port) | split | map("int") %}
+          {% set others %}{% with name = "https", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+          {% for port in [https_port] + others | split | map("int") | list %}
           {{ bind("tls", port, address=bind_address, dual_stack=true) }}
           {% endfor %}
           {% include "frontend/00-accept-proxy" %}

@@ -51,7 +51,6 @@ spec:
     frontends/70-tcp:
       template: |
         {% from "log-macros" import log_connections %}
-        {% from "_listen-ports" import listen_ports %}
         {% set ports = namespace(used=[http_port, extraContext | dig("https_port"), extraContext | dig("metrics_port")]) %}
         {% for name, entry in tcp_services | dictsort %}
         {% if entry.port in ports.used %}
@@ -59,7 +58,8 @@ spec:
         {% endif %}
         {% set ports.used = ports.used + [entry.port] %}
         frontend tcp:{{ name }} from haptic-tcp
-          {% for port in listen_ports(name, entry.port) | split | map("int") %}
+          {% set others %}{% with protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
+          {% for port in [entry.port] + others | split | map("int") | list %}
           {{ bind("tcp:" ~ name, port, address=bind_address, dual_stack=true) }}
           {% endfor %}
           {% include "frontend/00-accept-proxy" %}
