@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use haptic_model::{Digest, Framer};
 use serde::{Deserialize, Serialize};
 
-/// A check of the applied set that the request host does not run as its file describes it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A check of the applied set that the request host does not run as its file describes it, or that has no keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedCheck {
     /// The name of the check's file, without `.json`.
     pub id: String,
@@ -16,6 +16,9 @@ pub struct FailedCheck {
     pub owner: String,
     /// The reason.
     pub error: String,
+    /// Whether the check is loaded, but has no keys of its identity provider.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_keys: bool,
 }
 
 /// The decisions of one namespace's checks of one name since the request host started. `GET /v1/checks` lists them.

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::{
     APPLY_CONTENT_TYPE, AgentState, ApplyBody, ApplyManifest, ApplyResult, BackendTraffic, CheckTotals, ErrorBody,
-    Serving,
+    KeyExchange, Serving,
     client::pool::{Age, Pool, PooledConnection, Transport},
     tls::ClientIdentity,
 };
@@ -163,6 +163,20 @@ impl AgentClient {
         match self.request(&Method::PUT, &path, "application/wasm", module, self.timeouts.apply).await? {
             (StatusCode::NO_CONTENT, _) => Ok(()),
             (status, response) => Err(unexpected("PUT", &path, status, &response)),
+        }
+    }
+
+    /// Sends `POST /v1/keys`. Returns `None` if the agent is too old for it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the agent is unreachable or its response is unexpected.
+    pub async fn exchange_keys(&self, request: &KeyExchange) -> Result<Option<KeyExchange>, ClientError> {
+        let (path, body) = ("/v1/keys", serde_json::to_vec(request).expect("a digest is a valid key"));
+        match self.request(&Method::POST, path, "application/json", body.into(), self.timeouts.read).await? {
+            (StatusCode::OK, response) => decode("POST", path, &response).map(Some),
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (status, response) => Err(unexpected("POST", path, status, &response)),
         }
     }
 

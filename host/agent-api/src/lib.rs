@@ -1,5 +1,5 @@
 //! The messages between controller and agent, API version 1: `/v1/state`, `/v1/serving`, `/v1/apply`, `/v1/plan`,
-//! `/v1/modules`, `/v1/checks` and `/v1/backends`.
+//! `/v1/modules`, `/v1/keys`, `/v1/checks` and `/v1/backends`.
 //!
 //! This crate defines the message types and the framing of an apply body. The `tls` feature adds mTLS authentication,
 //! and the `client` feature adds a thin client over a Unix socket or mTLS. It contains no deployment logic. Its users
@@ -15,6 +15,7 @@ mod body;
 mod checks;
 #[cfg(feature = "client")]
 mod client;
+mod keys;
 pub mod limits;
 #[cfg(feature = "tls")]
 pub mod tls;
@@ -30,6 +31,7 @@ pub use body::{ApplyBody, MalformedBody};
 pub use checks::{CheckTotals, FailedCheck};
 #[cfg(feature = "client")]
 pub use client::{AgentAddress, AgentClient, ApplyError, ClientError, ClientTimeouts, HandshakeError};
+pub use keys::{KeyExchange, KeyRing, MAX_KEY_EXCHANGE_BYTES, ProviderKeys};
 pub use traffic::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
 
 /// The version of this API. A version mismatch causes a full file set and a reload, never a rejection.

@@ -10,7 +10,9 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post, put},
 };
-use haptic_agent_api::{ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_MODULE_BYTES, MAX_TRAFFIC_BACKENDS};
+use haptic_agent_api::{
+    ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_KEY_EXCHANGE_BYTES, MAX_MODULE_BYTES, MAX_TRAFFIC_BACKENDS,
+};
 use haptic_model::{Digest, PlanId};
 use haptic_util::ErrorChain;
 use serde::Deserialize;
@@ -45,6 +47,7 @@ impl Agent {
             .route("/v1/apply", post(apply).layer(DefaultBodyLimit::max(MAX_BODY_BYTES)))
             .route("/v1/plan", put(put_plan).layer(DefaultBodyLimit::max(MAX_PLAN_BYTES)))
             .route("/v1/modules/{digest}", put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)))
+            .route("/v1/keys", post(exchange_keys).layer(DefaultBodyLimit::max(MAX_KEY_EXCHANGE_BYTES)))
             .route("/v1/checks", get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }))
             .route("/v1/backends", post(backends))
             .route("/healthz", get(healthz))
@@ -123,6 +126,13 @@ async fn put_module(
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error @ AgentError::ModuleDigest(_)) => failure(StatusCode::BAD_REQUEST, error.to_string()),
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
+    }
+}
+
+async fn exchange_keys(State(agent): State<Agent>, CompleteBody(body): CompleteBody) -> Response {
+    match serde_json::from_slice(&body) {
+        Ok(request) => Json(agent.keys.exchange(request)).into_response(),
+        Err(error) => failure(StatusCode::BAD_REQUEST, format!("the body is not a valid exchange of keys: {error}")),
     }
 }
 

@@ -42,13 +42,21 @@ use std::{
 };
 
 use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, CheckTotals, Conflict, Serving};
-use haptic_haproxy::{process::StartError, version::HaproxyBinary};
+use haptic_haproxy::{
+    process::{ProcessIdentity, StartError},
+    version::HaproxyBinary,
+};
 use haptic_model::{Digest, PlanId};
 use haptic_otlp::SpanQueue;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::{metrics::DropReason, request_host::ModuleStore, traffic::TrafficReader, watchdog::WorkerHealth};
+use crate::{
+    metrics::DropReason,
+    request_host::{KeyStore, ModuleStore},
+    traffic::TrafficReader,
+    watchdog::WorkerHealth,
+};
 
 pub use console::{Console, LineQueue};
 pub use engine::AgentTask;
@@ -80,7 +88,7 @@ pub struct AgentConfig {
     /// Directory of the file set. The agent owns every entry whose name does not start with a dot. The `.haptic`
     /// subdirectory holds staged files and backups, so that renames never cross file systems.
     pub base_dir: PathBuf,
-    /// Directory of the agent's record, the stored plan documents and the modules of checks.
+    /// Directory of the agent's record, the stored plan documents, and the modules and keys of checks.
     pub state_dir: PathBuf,
     /// Directory of the sockets, `agent.cfg`, the fallback certificate and HAProxy's output pipes. Keep it short,
     /// because Unix socket paths are limited to 97 bytes.
@@ -126,6 +134,7 @@ pub struct Agent {
     serving: watch::Receiver<Serving>,
     health: Arc<WorkerHealth>,
     modules: Arc<ModuleStore>,
+    keys: Arc<KeyStore>,
     traffic: Arc<TrafficReader>,
     metrics: AgentMetrics,
 }
@@ -183,6 +192,7 @@ enum Request {
     Apply { body: Box<ApplyBody>, reply: oneshot::Sender<Result<ApplyResult, ApplyRejection>> },
     PutPlan { plan_id: PlanId, document: bytes::Bytes, reply: oneshot::Sender<Result<PlanStored, AgentError>> },
     MarkDraining { reply: oneshot::Sender<()> },
+    StopListening { reply: oneshot::Sender<Option<ProcessIdentity>> },
     StopHaproxy { drain: Duration, reply: oneshot::Sender<Result<(), StartError>> },
 }
 
@@ -246,7 +256,7 @@ impl Agent {
         let health = Arc::new(WorkerHealth::default());
         let task = AgentTask::open(config, inbox, serving_tx, health.clone()).await?;
         let traffic = Arc::new(TrafficReader::new(task.inspector()));
-        Ok((Self { requests, serving, health, modules: task.modules(), traffic, metrics }, task))
+        Ok((Self { requests, serving, health, modules: task.modules(), keys: task.keys(), traffic, metrics }, task))
     }
 
     pub async fn state(&self, with_plan: bool, verify: bool) -> Result<AgentState, AgentError> {
@@ -300,6 +310,7 @@ impl Agent {
         match (serving.worker, serving.running_plan) {
             _ if self.health.is_draining() => Readiness::Draining,
             (Some(_), _) if self.health.is_unresponsive() => Readiness::Unresponsive,
+            (Some(_), Some(_)) if self.keys.wait.delays_readiness() => Readiness::FetchingKeys,
             (Some(_), Some(_)) => Readiness::Ready,
             (Some(_), None) => Readiness::Unacknowledged,
             (None, _) => Readiness::NoWorker,

@@ -5,6 +5,7 @@
 
 mod check_file;
 mod fixed;
+mod keys;
 mod modules;
 mod process;
 mod supervisor;
@@ -29,6 +30,7 @@ use crate::{AgentConfig, AgentError, request_host::supervisor::Supervisor, tree:
 
 pub(crate) use check_file::{CheckFile, check_id};
 pub use fixed::FixedHost;
+pub(crate) use keys::KeyStore;
 pub(crate) use modules::ModuleStore;
 pub use process::{HostCommand, HostFailure};
 pub(crate) use table::Table;
@@ -41,10 +43,11 @@ const SOCKET_NAME: &str = "checks.sock";
 pub(crate) struct RequestHost {
     pub(crate) socket: PathBuf,
     pub(crate) modules: Arc<ModuleStore>,
+    pub(crate) keys: Arc<KeyStore>,
     table: watch::Sender<Table>,
     /// The directory with the files of the retired checks, which a restarted agent needs for the old workers.
     retired: PathBuf,
-    _supervisor: JoinSet<()>,
+    _tasks: JoinSet<()>,
 }
 
 // === impl RequestHost ===
@@ -56,14 +59,18 @@ impl RequestHost {
         // A relative path also works, because HAProxy then inherits the agent's working directory.
         let socket = std::path::absolute(&socket).ok().filter(|path| check_socket_path(path).is_ok()).unwrap_or(socket);
         let modules = Arc::new(ModuleStore::open(config.state_dir.join("modules"))?);
+        let keys = Arc::new(KeyStore::open(config.state_dir.join("provider-keys"))?);
         let retired = config.state_dir.join("retired-checks");
         let table = watch::Sender::new(read_retired(&retired)?);
-        let mut supervisor = JoinSet::new();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(keys.clone().write_changes());
         match &config.request_host {
-            Some(command) => drop(supervisor.spawn(Supervisor::new(config, command, &socket, &modules, &table).run())),
+            Some(command) => {
+                drop(tasks.spawn(Supervisor::new(config, command, &socket, &modules, &keys, &table).run()))
+            }
             None => table.send_modify(Table::disable),
         }
-        Ok(Self { socket, modules, table, retired, _supervisor: supervisor })
+        Ok(Self { socket, modules, keys, table, retired, _tasks: tasks })
     }
 
     pub(crate) fn table(&self) -> watch::Ref<'_, Table> {

@@ -11,6 +11,7 @@ use haptic_model::{
 };
 use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
 use haptic_request_checks::{
+    Providers,
     jwt::Jwt,
     oidc::Oidc,
     rate_limit::{RateLimit, Store},
@@ -129,8 +130,8 @@ impl CheckCatalog {
             return Err(format!("the settings and Secrets are larger than {} KiB", MAX_INPUT_BYTES >> 10));
         }
         let result = match &spec.kind {
-            CheckKind::Jwt { .. } => Jwt::new(spec).map(drop),
-            CheckKind::Oidc { .. } => Oidc::new(spec).map(drop),
+            CheckKind::Jwt { .. } => Jwt::new(spec, &mut Providers::default()).map(drop),
+            CheckKind::Oidc { .. } => Oidc::new(spec, &mut Providers::default()).map(drop),
             CheckKind::RateLimit => RateLimit::new(spec, Store::default()).map(drop),
             CheckKind::Plugin(plugin) => return self.plugin(&plugin.name)?.validate(&settings, &spec.secrets),
         };

@@ -12,7 +12,8 @@ use serde_json::Value;
 use crate::{
     cache::{Cache, CacheKey, cache_key},
     claims::{ClaimRules, Claims},
-    provider::{Provider, Source},
+    provider::Provider,
+    providers::Providers,
     response::{header, respond},
     token::{InvalidToken, KeySet, LEEWAY_SECONDS, TokenRules, expiry},
 };
@@ -45,7 +46,7 @@ struct Settings {
 
 enum Keys {
     Secret(KeySet),
-    Provider(Provider),
+    Provider(Arc<Provider>),
 }
 
 struct Verified {
@@ -58,7 +59,7 @@ struct Verified {
 
 impl Jwt {
     /// Validates the settings. It does no I/O.
-    pub fn new(spec: &CheckSpec) -> Result<Self, CheckError> {
+    pub fn new(spec: &CheckSpec, providers: &mut Providers) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
         let settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
         if settings.issuer.is_empty() || settings.audiences.is_empty() || settings.audiences.contains(&String::new()) {
@@ -78,8 +79,7 @@ impl Jwt {
             (None, _) if algorithms.iter().any(|it| it.family() == AlgorithmFamily::Hmac) => {
                 return Err(invalid("the keys for HS256, HS384 and HS512 must come from a Secret"));
             }
-            (None, Some(url)) => Keys::Provider(Provider::new(Source::key_set(spec, url)?)),
-            (None, None) => Keys::Provider(Provider::new(Source::discovery(spec, &settings.issuer)?)),
+            (None, _) => Keys::Provider(providers.of(spec)?),
         };
         Ok(Self {
             identity: cache_key(&[spec.tenant.as_bytes(), spec.settings.to_string().as_bytes()]),

@@ -6,6 +6,9 @@ pub mod http;
 pub mod jwt;
 pub mod oidc;
 mod provider;
+mod providers;
 pub mod rate_limit;
 mod response;
 mod token;
+
+pub use providers::Providers;

@@ -24,6 +24,7 @@ use self::{
 use crate::{
     cache::cache_key,
     claims::ClaimRules,
+    providers::Providers,
     response::{header, respond},
 };
 
@@ -78,7 +79,7 @@ struct Visit<'a> {
 
 impl Oidc {
     /// Validates the settings. It does no I/O.
-    pub fn new(spec: &CheckSpec) -> Result<Self, CheckError> {
+    pub fn new(spec: &CheckSpec, providers: &mut Providers) -> Result<Self, CheckError> {
         let invalid = |reason: &str| CheckError::Settings(reason.to_owned());
         let settings = Settings::deserialize(&spec.settings).map_err(|error| invalid(&error.to_string()))?;
         if settings.client_id.is_empty() || settings.session_seconds == 0 {
@@ -103,7 +104,7 @@ impl Oidc {
         }
         let identity = [&spec.tenant, &spec.owner, &settings.issuer, &settings.client_id].map(String::as_bytes);
         Ok(Self {
-            client: Arc::new(Client::new(spec, &settings, client_secret)?),
+            client: Arc::new(Client::new(spec, &settings, client_secret, providers.of(spec)?)),
             refreshes: refreshes_of(&spec.tenant),
             cookie_key: CookieKey::new(session_secret, &cache_key(&identity)),
             claim_rules: ClaimRules::new(settings.required_claims, settings.claim_headers)?,

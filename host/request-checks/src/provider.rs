@@ -4,10 +4,10 @@ mod fetch;
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_request::CheckError;
+use haptic_request::{CheckError, FetchedKeys, MissingKeys};
 use tokio::{
     sync::{Semaphore, watch},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 pub(crate) use self::fetch::{Metadata, Source};
@@ -22,7 +22,10 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const REFRESH_AGE: Duration = Duration::from_mins(5);
 /// The age at which a request waits for that fetch, so that a revoked key is not accepted after an idle period.
 const WAIT_AGE: Duration = Duration::from_mins(10);
+/// The time after the start of that fetch for which requests wait.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// The age at which keys are fetched again without a request, so that they are recent when an outage begins.
+const IDLE_REFRESH_AGE: Duration = Duration::from_hours(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How long keys stay in use while the provider is down.
 const MAX_AGE: Duration = Duration::from_hours(24);
@@ -30,10 +33,11 @@ const MAX_AGE: Duration = Duration::from_hours(24);
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// The size that a smaller request counts as, here and in that queue.
 const MIN_REQUEST_BYTES: usize = 4 << 10;
+const MAX_ERROR_BYTES: usize = 300;
 
-/// A provider whose keys are fetched on demand, by one task at a time.
+/// A provider whose keys are fetched by one task at a time.
 pub(crate) struct Provider {
-    source: Arc<Source>,
+    pub(crate) source: Arc<Source>,
     state: watch::Sender<State>,
     waiting_bytes: Semaphore,
 }
@@ -51,7 +55,18 @@ struct State {
     snapshot: Option<Arc<Snapshot>>,
     /// The time and the error of the latest fetch, if it failed.
     failure: Option<(Instant, CheckError)>,
+    /// The start of the latest fetch.
+    attempted_at: Option<Instant>,
     is_fetching: bool,
+    unreported: Option<FetchedKeys>,
+}
+
+// === impl State ===
+
+impl State {
+    fn has_keys(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(|snapshot| snapshot.requested_at.elapsed() < MAX_AGE)
+    }
 }
 
 // === impl Provider ===
@@ -78,7 +93,7 @@ impl Provider {
         }
         // An old failure does not show that the provider is still down.
         if age >= WAIT_AGE && failed_at.is_none_or(|at| at.elapsed() >= REFRESH_AGE) {
-            if let Ok(Ok(newer)) = timeout(MAX_WAIT, self.newer_than(Some(&snapshot))).await {
+            if let Ok(Ok(newer)) = timeout_at(self.start_fetch() + MAX_WAIT, self.newer_than(Some(&snapshot))).await {
                 return Ok(newer);
             }
         } else if age >= REFRESH_AGE && failed_at.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL) {
@@ -119,6 +134,57 @@ impl Provider {
         }
     }
 
+    /// Uses the keys of an earlier process or another pod, with their age, unless it has keys.
+    pub(crate) fn adopt(&self, fetched: &FetchedKeys) {
+        let age = fetch::age_of(fetched).filter(|age| *age < MAX_AGE);
+        let Some(requested_at) = age.and_then(|age| Instant::now().checked_sub(age)) else { return };
+        if self.state.borrow().has_keys() {
+            return;
+        }
+        let Ok((keys, metadata)) = self.source.parse(fetched) else { return };
+        self.state.send_modify(|state| {
+            // A fetch may have finished meanwhile.
+            if !state.has_keys() {
+                state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
+            }
+        });
+    }
+
+    /// Returns whether a fetch should start although no request needs it. Adopted keys are replaced at once.
+    pub(crate) fn is_due(&self) -> bool {
+        let state = self.state.borrow();
+        let backoff = if state.has_keys() { REFRESH_AGE } else { RETRY_INTERVAL };
+        let is_old = state.snapshot.as_ref().is_none_or(|it| it.requested_at.elapsed() >= IDLE_REFRESH_AGE);
+        let may_retry = state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= backoff);
+        state.attempted_at.is_none() || (is_old && may_retry && !state.is_fetching)
+    }
+
+    pub(crate) fn is_fetching(&self) -> bool {
+        self.state.borrow().is_fetching
+    }
+
+    pub(crate) fn attempted_at(&self) -> Option<Instant> {
+        self.state.borrow().attempted_at
+    }
+
+    pub(crate) fn missing_keys(&self) -> Option<MissingKeys> {
+        let state = self.state.borrow();
+        (!state.has_keys()).then(|| MissingKeys {
+            source: self.source.id,
+            error: state.failure.as_ref().map(|(_, error)| haptic_util::truncate(&error.to_string(), MAX_ERROR_BYTES)),
+        })
+    }
+
+    /// Returns the result of the latest fetch, once.
+    pub(crate) fn take_unreported(&self) -> Option<FetchedKeys> {
+        let mut fetched = None;
+        self.state.send_if_modified(|state| {
+            fetched = state.unreported.take();
+            false
+        });
+        fetched
+    }
+
     async fn newer_than(&self, known: Option<&Arc<Snapshot>>) -> Result<Arc<Snapshot>, CheckError> {
         let mut changes = self.state.subscribe();
         loop {
@@ -141,36 +207,44 @@ impl Provider {
         }
     }
 
-    /// Fetches in a task of its own, which outlasts the deadline of the request that needed it.
-    fn start_fetch(&self) {
-        let mut start = None;
+    /// Fetches in a task of its own, which outlasts the deadline of the request that needed it. Returns the start of
+    /// that fetch, or of the one that is already running.
+    pub(crate) fn start_fetch(&self) -> Instant {
+        let (mut start, mut was_fetching) = (Instant::now(), false);
         self.state.send_if_modified(|state| {
-            if !std::mem::replace(&mut state.is_fetching, true) {
-                start = Some(state.snapshot.as_ref().map_or_else(Instant::now, |it| it.requested_at + MIN_INTERVAL));
-            }
+            was_fetching = std::mem::replace(&mut state.is_fetching, true);
+            start = match state.attempted_at.filter(|_| was_fetching) {
+                Some(running_since) => running_since,
+                None => state.snapshot.as_ref().map_or(start, |it| start.max(it.requested_at + MIN_INTERVAL)),
+            };
+            state.attempted_at = Some(start);
             false
         });
-        let Some(start) = start else { return };
-        let (source, state) = (self.source.clone(), self.state.clone());
-        tokio::spawn(async move {
-            sleep_until(start).await;
-            let requested_at = Instant::now();
-            let result = source.fetch().await;
-            state.send_modify(|state| {
-                state.is_fetching = false;
-                match result {
-                    Ok((keys, metadata)) => {
-                        state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
-                        state.failure = None;
-                    }
-                    Err(error) => {
-                        if state.failure.is_none() {
-                            tracing::warn!(policy = %source.policy, %error, "cannot fetch the identity provider's keys");
-                        }
-                        state.failure = Some((Instant::now(), error));
-                    }
-                }
-            });
-        });
+        if !was_fetching {
+            tokio::spawn(refresh(self.source.clone(), self.state.clone(), start));
+        }
+        start
     }
+}
+
+async fn refresh(source: Arc<Source>, state: watch::Sender<State>, start: Instant) {
+    sleep_until(start).await;
+    let requested_at = Instant::now();
+    let result = source.fetch().await.and_then(|fetched| Ok((source.parse(&fetched)?, fetched)));
+    state.send_modify(|state| {
+        state.is_fetching = false;
+        match result {
+            Ok(((keys, metadata), fetched)) => {
+                state.snapshot = Some(Arc::new(Snapshot { keys, metadata, requested_at }));
+                (state.failure, state.unreported) = (None, Some(fetched));
+            }
+            Err(error) => {
+                if state.failure.is_none() {
+                    let (namespace, provider) = (&source.tenant, source.origin());
+                    tracing::warn!(namespace, provider, %error, "cannot fetch the identity provider's keys");
+                }
+                state.failure = Some((Instant::now(), error));
+            }
+        }
+    });
 }

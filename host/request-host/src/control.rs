@@ -15,6 +15,7 @@ use haptic_request::{
     control::{Command, Reply},
 };
 use haptic_request_checks::{
+    Providers,
     jwt::Jwt,
     oidc::Oidc,
     rate_limit::{RateLimit, Store},
@@ -36,6 +37,7 @@ pub(crate) struct Control {
     engine: Arc<RequestEngine>,
     compilation: Option<JoinHandle<Result<RequestModule, String>>>,
     plugins: PluginRuntime,
+    providers: Providers,
     store: Store,
     modules: HashMap<String, RequestModule>,
     tenants: HashMap<String, Arc<Tenant>>,
@@ -74,6 +76,7 @@ impl Control {
             engine: Arc::new(engine),
             compilation: None,
             plugins,
+            providers: Providers::default(),
             store: open_store(&mut registry),
             modules: HashMap::new(),
             tenants: HashMap::new(),
@@ -122,6 +125,11 @@ impl Control {
                 self.checks.replace(id, None);
                 Ok(())
             }
+            Command::OfferKeys(keys) => {
+                self.providers.offer(keys);
+                Ok(())
+            }
+            Command::PollKeys => return Ok(Reply::Keys(self.providers.poll())),
             Command::Listen => {
                 self.checks.set_ready();
                 Ok(())
@@ -152,10 +160,10 @@ impl Control {
         result
     }
 
-    fn runner(&self, spec: &CheckSpec, tenant: &Arc<Tenant>) -> Result<Runner, Failure> {
+    fn runner(&mut self, spec: &CheckSpec, tenant: &Arc<Tenant>) -> Result<Runner, Failure> {
         match &spec.kind {
-            CheckKind::Jwt { .. } => native(Jwt::new(spec)),
-            CheckKind::Oidc { .. } => native(Oidc::new(spec)),
+            CheckKind::Jwt { .. } => native(Jwt::new(spec, &mut self.providers)),
+            CheckKind::Oidc { .. } => native(Oidc::new(spec, &mut self.providers)),
             CheckKind::RateLimit => native(RateLimit::new(spec, self.store.clone())),
             CheckKind::Plugin(plugin) => {
                 let missing = || Failure::Error(format!("the module of the plugin {} is not loaded", plugin.name));

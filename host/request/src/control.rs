@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::CheckSpec;
+use crate::{CheckSpec, FetchedKeys, KeyReport};
 
 #[derive(Serialize, Deserialize)]
 pub enum Command {
@@ -29,6 +29,10 @@ pub enum Command {
     RemoveCheck {
         id: String,
     },
+    /// Gives stored keys to the checks of their source that have none, also to those that are set before `PollKeys`.
+    OfferKeys(FetchedKeys),
+    /// Starts the fetches of keys that are due, and returns `Keys`. Without it, only requests start fetches.
+    PollKeys,
     /// Starts to accept HAProxy's connections.
     Listen,
     /// Returns the metrics as OpenMetrics text without `# EOF`. It also shows that the host is alive.
@@ -40,5 +44,6 @@ pub enum Reply {
     Done,
     Compiling,
     Rejected(String),
+    Keys(KeyReport),
     Metrics(String),
 }

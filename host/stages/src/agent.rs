@@ -1,6 +1,7 @@
 //! The deployer's interface to an agent. It is a trait so that tests can inject faults.
 
 pub mod client;
+mod keys;
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
@@ -29,6 +30,16 @@ pub trait Agent: Send + Sync {
 
     /// Stores a Wasm module on the agent.
     fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>>;
+
+    /// Reads the pod's keys of identity providers, and gives it those that it lacks and that were read from other pods.
+    fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Reads the keys of all pods, waiting up to 3 s for them, and then does [`Self::exchange_keys`].
+    fn hand_over_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        self.exchange_keys()
+    }
 
     /// Returns the decisions of the pod's checks.
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>>;

@@ -1,5 +1,7 @@
 //! Deploys file sets that have checks, which the request host of each pod runs.
 
+pub(crate) mod key_relay;
+
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -35,14 +37,19 @@ pub fn used_modules(files: &FileSet, modules: &RequestModules) -> RequestModules
     RequestModules::new(check_files(files).filter_map(module).collect())
 }
 
-/// Applies a set that has checks. Uploads the modules that the agent lacks, and repeats the request while its request
-/// host is loading. The agent paces and limits these repetitions.
+/// Applies a set that has checks. Gives a new pod the other pods' keys, uploads the modules that the agent lacks, and
+/// repeats the request while its request host is loading. The agent paces and limits these repetitions.
 pub async fn apply(
     agent: &dyn Agent,
     mut manifest: ApplyManifest,
     parts: Vec<Bytes>,
     modules: &RequestModules,
 ) -> Result<ApplyResponse, AgentError> {
+    if manifest.expected_plan.is_none()
+        && let Err(error) = agent.hand_over_keys().await
+    {
+        tracing::warn!(%error, "a new pod starts without the other pods' keys of identity providers");
+    }
     manifest.modules = modules.keys().copied().collect();
     let mut rounds = 0;
     loop {
@@ -62,6 +69,11 @@ pub async fn apply(
 /// Describes a failed check to the owner of its object.
 pub(crate) fn finding(check: &FailedCheck) -> Finding {
     let object = check.owner.split_once('/').map(|(kind, name)| ObjectRef::new(kind, &check.tenant, name));
+    if check.lacks_keys {
+        let message = format!("a check has no keys of its identity provider, so requests get 503: {}", check.error);
+        let hint = "check the provider and its URL; the fetch is retried";
+        return Finding::error(FindingCode::FetchFailed, message).about(object).hint(hint);
+    }
     Finding::error(FindingCode::PluginFailed, format!("check {} is not deployed: {}", check.id, check.error))
         .about(object)
         .hint("read the log of the HAProxy pods; the check is tried again automatically")

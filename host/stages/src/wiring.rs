@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     agent::Connect,
     bus::EventBus,
+    checks::key_relay::KeyRelay,
     coordinator::Coordinator,
     deployer::Deployer,
     drift::DriftPreventionMonitor,
@@ -56,6 +57,8 @@ pub fn spawn_leader_stages(bus: &Arc<EventBus>, supervisor: &mut Supervisor, sta
     supervisor.spawn("DeploymentScheduler", DeploymentScheduler::new(bus).run());
     // Runs `haproxy -c` on the latest render, in parallel with its deployment.
     supervisor.spawn("RenderGate", RenderGate::new(bus, compiled, check, quarantine, haproxy, stop).run());
+    // Passes the keys of identity providers between the pods.
+    supervisor.spawn("KeyRelay", KeyRelay::new(bus, connect.clone()).run());
     // Sends each pod the difference from its own baseline.
     supervisor.spawn_fallible("Deployer", Deployer::new(bus, connect).run());
 }

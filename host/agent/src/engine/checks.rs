@@ -1,7 +1,7 @@
 //! Keeps the request host's checks in step with the file set: a check is loaded before a worker can refer to it, and
 //! removed after the last worker has stopped doing so.
 
-use std::{collections::BTreeSet, ops::Bound, time::Duration};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 
 use haptic_agent_api::{ApplyManifest, Conflict, ConflictReason};
 use haptic_model::FilePath;
@@ -12,7 +12,7 @@ use tracing::warn;
 use crate::{
     ApplyRejection,
     engine::AgentTask,
-    request_host::{CheckFile, check_id},
+    request_host::{CheckFile, KeyStore, check_id},
     tree::Changes,
 };
 
@@ -46,6 +46,10 @@ struct DelayedApply {
 // === impl AgentTask ===
 
 impl AgentTask {
+    pub(crate) fn keys(&self) -> Arc<KeyStore> {
+        self.request_host.keys.clone()
+    }
+
     /// Loads the checks that an apply writes, and retires those that it removes. Call [`Self::settle_checks`] after the
     /// apply, unless it is to be repeated.
     pub(super) async fn stage_checks(

@@ -13,6 +13,8 @@ pub(crate) struct CheckFile {
     /// `None` if the file is not valid for this version.
     pub(super) spec: Option<Arc<CheckSpec>>,
     pub(crate) module: Option<Digest>,
+    /// The identity of the provider's keys, if the check fetches any.
+    pub(super) key_source: Option<Digest>,
     pub(super) owner: Owner,
 }
 
@@ -39,6 +41,9 @@ impl CheckFile {
             CheckKind::Plugin(plugin) => plugin.module.parse().ok(),
             CheckKind::Jwt { .. } | CheckKind::Oidc { .. } | CheckKind::RateLimit => None,
         });
-        Self { path: path.clone(), digest, spec, module, owner: serde_json::from_slice(content).unwrap_or_default() }
+        let identity = spec.as_ref().and_then(|spec| Some(spec.key_source()?.identity(&spec.tenant)));
+        let key_source = identity.map(|identity| Digest::of(identity.as_bytes()));
+        let owner = serde_json::from_slice(content).unwrap_or_default();
+        Self { path: path.clone(), digest, spec, module, key_source, owner }
     }
 }

@@ -12,7 +12,7 @@ use std::{
 
 use haptic_model::Digest;
 use haptic_request::{
-    CheckSpec,
+    CheckSpec, FetchedKeys, KeyReport,
     control::{Command, Reply},
 };
 use haptic_util::truncate;
@@ -149,6 +149,17 @@ impl HostProcess {
         self.run(&Command::RemoveCheck { id: id.to_owned() }, &[], COMMAND_TIMEOUT).await.map(drop)
     }
 
+    pub(super) async fn offer_keys(&mut self, keys: FetchedKeys, limit: Duration) -> Result<(), HostFailure> {
+        self.run(&Command::OfferKeys(keys), &[], limit).await.map(drop)
+    }
+
+    pub(super) async fn poll_keys(&mut self, limit: Duration) -> Result<KeyReport, HostFailure> {
+        match self.exchange(&Command::PollKeys, &[], limit).await? {
+            Reply::Keys(report) => Ok(report),
+            _ => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
+        }
+    }
+
     pub(super) async fn metrics(&mut self, limit: Duration) -> Result<String, HostFailure> {
         match self.exchange(&Command::Metrics, &[], limit).await? {
             Reply::Metrics(text) => Ok(text),
@@ -197,7 +208,9 @@ fn verdict(reply: Reply) -> Result<Verdict, HostFailure> {
     match reply {
         Reply::Done => Ok(Ok(())),
         Reply::Rejected(reason) => Ok(Err(truncate(&reason, MAX_ERROR_BYTES))),
-        Reply::Compiling | Reply::Metrics(_) => Err(HostFailure::Control(io::ErrorKind::InvalidData.into())),
+        Reply::Compiling | Reply::Keys(_) | Reply::Metrics(_) => {
+            Err(HostFailure::Control(io::ErrorKind::InvalidData.into()))
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use tracing::{info, warn};
 use crate::{
     AgentConfig, AgentMetrics, LineQueue,
     request_host::{
-        CheckFile, HostCommand, ModuleStore, Table, check_id,
+        CheckFile, HostCommand, KeyStore, ModuleStore, Table, check_id,
         process::{COMPILE_TIMEOUT, HostFailure, HostProcess, Verdict},
     },
 };
@@ -29,6 +29,8 @@ const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Durati
 /// A failure after this time resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// It applies while the first fetch of a provider's keys is running.
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const COMPILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of hosts that may fail while they load one module or check. It is then held back, so that the others run.
 const MAX_CRASHES: u32 = 2;
@@ -41,6 +43,7 @@ pub(super) struct Supervisor {
     command: HostCommand,
     socket: PathBuf,
     modules: Arc<ModuleStore>,
+    keys: Arc<KeyStore>,
     table: watch::Sender<Table>,
     changes: watch::Receiver<Table>,
     log: Option<LineQueue>,
@@ -71,12 +74,14 @@ impl Supervisor {
         command: &HostCommand,
         socket: &Path,
         modules: &Arc<ModuleStore>,
+        keys: &Arc<KeyStore>,
         table: &watch::Sender<Table>,
     ) -> Self {
         Self {
             command: command.clone(),
             socket: socket.to_owned(),
             modules: modules.clone(),
+            keys: keys.clone(),
             table: table.clone(),
             changes: table.subscribe(),
             log: config.console.as_ref().map(|console| console.stderr.clone()),
@@ -133,9 +138,14 @@ impl Supervisor {
 
     async fn supervise(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {
         self.listen(host).await?;
-        let (started, mut probe_at) = (Instant::now(), Instant::now());
+        let (started, mut probe_at, mut key_poll_at) = (Instant::now(), Instant::now(), Instant::now());
         while !self.changes.borrow_and_update().is_empty() {
-            if probe_at <= Instant::now() {
+            let is_probe_due = probe_at <= Instant::now();
+            if is_probe_due || (self.keys.wait.is_fetching() && key_poll_at <= Instant::now()) {
+                self.poll_keys(host).await?;
+                key_poll_at = Instant::now() + KEY_POLL_INTERVAL;
+            }
+            if is_probe_due {
                 self.probe(host).await?;
                 probe_at = Instant::now() + PROBE_INTERVAL;
                 if started.elapsed() >= STABLE_AFTER {
@@ -157,6 +167,7 @@ impl Supervisor {
                     failure = host.exited() => return Err(failure),
                     _ = self.changes.changed() => {}
                     () = sleep_until(probe_at) => {}
+                    () = sleep_until(key_poll_at), if self.keys.wait.is_fetching() => {}
                     () = sleep(COMPILE_POLL_INTERVAL), if self.compilation.is_some() => {}
                 }
             }
@@ -185,6 +196,29 @@ impl Supervisor {
             return Ok(());
         }
         Err(HostFailure::Control(io::Error::other("its socket was deleted")))
+    }
+
+    /// Stores the keys that the host has fetched, and passes it those that it lacks and another pod has fetched.
+    async fn poll_keys(&self, host: &mut HostProcess) -> Result<(), HostFailure> {
+        let report = host.poll_keys(self.hang_timeout).await?;
+        self.keys.add(report.fetched, |source| self.table.borrow().tenant_of(source));
+        for missing in &report.missing {
+            self.offer_keys(host, Digest::from_bytes(missing.source)).await?;
+        }
+        if report.missing.iter().all(|missing| missing.error.is_some()) {
+            self.keys.wait.finish();
+        }
+        // Nothing waits for these errors.
+        self.table.send_if_modified(|table| {
+            table.key_errors.update(report.missing);
+            false
+        });
+        Ok(())
+    }
+
+    async fn offer_keys(&self, host: &mut HostProcess, source: Digest) -> Result<(), HostFailure> {
+        let Some(keys) = self.keys.get(source) else { return Ok(()) };
+        host.offer_keys(keys, self.hang_timeout).await
     }
 
     /// Passes the current state of one check to the host.
@@ -256,6 +290,10 @@ impl Supervisor {
         };
         if self.is_held_back(file.digest) {
             return Ok(Err(CRASHED.to_owned()));
+        }
+        if let Some(source) = file.key_source {
+            self.offer_keys(host, source).await?;
+            self.keys.wait.begin();
         }
         let verdict = host.set_check(id, spec).await.inspect_err(|_| self.record_crash(file.digest))?;
         if verdict.is_ok() {

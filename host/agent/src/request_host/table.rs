@@ -11,7 +11,7 @@ use haptic_model::{Digest, FilePath};
 use haptic_util::Backoff;
 use tokio::time::Instant;
 
-use crate::request_host::{CheckFile, check_id};
+use crate::request_host::{CheckFile, check_id, keys::KeyErrors};
 
 /// Time for which a removed check is kept at least. HAProxy waits up to 10 s for a body after it has chosen a route.
 const GRACE: Duration = Duration::from_secs(15);
@@ -28,6 +28,9 @@ pub(crate) struct Table {
     files: BTreeMap<FilePath, CheckFile>,
     /// The number of checks that use each module.
     module_users: BTreeMap<Digest, usize>,
+    /// The checks that use each source of keys.
+    key_users: BTreeMap<Digest, BTreeSet<FilePath>>,
+    pub(super) key_errors: KeyErrors,
     /// The modules that the controller offers. They are kept while unused, so that no tenant can repeat a compilation.
     pub(super) installed_modules: Vec<Digest>,
     /// The checks whose file, or whose removal, the current host has not processed.
@@ -88,18 +91,27 @@ impl Table {
         modules.filter(|(_, module)| !self.host_modules.contains_key(module))
     }
 
-    /// Lists the checks of the file set that the host does not run as their files describe them.
+    /// Lists the checks of the file set that the host does not run as their files describe them, and then those
+    /// without keys.
     pub(crate) fn failed_checks(&self) -> Vec<FailedCheck> {
         let waiting = self.outage.as_deref().unwrap_or("the request host is still loading it");
         let pending = self.pending.iter().filter(|path| !self.rejected.contains_key(*path)).map(|path| (path, waiting));
         let rejected = self.rejected.iter().map(|(path, rejection)| (path, rejection.error.as_str()));
-        let failed = rejected.chain(pending).filter(|(path, _)| !self.retired.contains_key(*path));
-        let described = failed.filter_map(|(path, error)| {
-            let owner = self.files.get(path)?.owner.clone();
-            let id = check_id(path)?.to_owned();
-            Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error: error.to_owned() })
-        });
-        described.take(MAX_REPORTED).collect()
+        let users = |source| self.key_users.get(&source).into_iter().flatten();
+        let keyless = self.key_errors.all().flat_map(|(source, error)| users(source).map(move |path| (path, error)));
+        let keyless = keyless.filter(|(path, _)| !self.pending.contains(*path) && !self.rejected.contains_key(*path));
+        let describe = |(path, error): (&FilePath, &str)| {
+            let owner = self.files.get(path).filter(|_| !self.retired.contains_key(path))?.owner.clone();
+            let (id, error) = (check_id(path)?.to_owned(), error.to_owned());
+            Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error, lacks_keys: false })
+        };
+        let keyless = keyless.filter_map(describe).map(|check| FailedCheck { lacks_keys: true, ..check });
+        rejected.chain(pending).filter_map(describe).chain(keyless).take(MAX_REPORTED).collect()
+    }
+
+    /// Returns the namespace of the checks that use a source of keys.
+    pub(super) fn tenant_of(&self, source: Digest) -> Option<String> {
+        Some(self.files.get(self.key_users.get(&source)?.first()?)?.owner.tenant.clone())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -122,6 +134,9 @@ impl Table {
         self.remove(&file.path);
         if let Some(module) = file.module {
             *self.module_users.entry(module).or_default() += 1;
+        }
+        if let Some(source) = file.key_source {
+            self.key_users.entry(source).or_default().insert(file.path.clone());
         }
         self.files.insert(file.path.clone(), file);
         true
@@ -227,7 +242,15 @@ impl Table {
         self.pending.insert(path.clone());
         self.postponed.remove(path);
         self.rejected.remove(path);
-        if let Some(module) = self.files.remove(path).and_then(|file| file.module)
+        let Some(file) = self.files.remove(path) else { return };
+        if let Some(source) = file.key_source
+            && let Some(users) = self.key_users.get_mut(&source)
+            && users.remove(path)
+            && users.is_empty()
+        {
+            self.key_users.remove(&source);
+        }
+        if let Some(module) = file.module
             && let Some(users) = self.module_users.remove(&module).filter(|users| *users > 1)
         {
             self.module_users.insert(module, users - 1);

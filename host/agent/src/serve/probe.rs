@@ -33,6 +33,8 @@ pub enum Readiness {
     NoWorker,
     /// A worker is running, but its configuration is unknown or was never acknowledged.
     Unacknowledged,
+    /// The pod has not been ready yet, and the first fetch of an identity provider's keys is running.
+    FetchingKeys,
     /// The worker is stopped or hung.
     Unresponsive,
     /// The pod is shutting down.
@@ -81,6 +83,7 @@ impl IntoResponse for Readiness {
             Self::Ready => return "ready\n".into_response(),
             Self::Draining => "draining: the pod is shutting down\n",
             Self::NoWorker => "not ready: no HAProxy worker is running\n",
+            Self::FetchingKeys => "not ready: waiting for the keys of an identity provider\n",
             Self::Unresponsive => "not ready: the HAProxy worker does not respond\n",
             Self::Unacknowledged => "not ready: no acknowledged configuration is active yet\n",
         };

@@ -1,6 +1,6 @@
 //! Talks to the provider: the code flow, refresh and revocation.
 
-use std::{pin::Pin, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use haptic_request::{CheckError, CheckSpec};
@@ -23,7 +23,7 @@ use super::{
 use crate::{
     claims::Claims,
     http::HttpClient,
-    provider::{Metadata, Provider, Source},
+    provider::{Metadata, Provider},
     response::header,
     token::{TokenRules, expiry},
 };
@@ -42,7 +42,7 @@ pub(super) struct Client {
     id: String,
     secret: String,
     scopes: Vec<String>,
-    provider: Provider,
+    provider: Arc<Provider>,
     token_rules: TokenRules,
     http: HttpClient,
 }
@@ -81,22 +81,21 @@ type OauthClient<HasUrls = EndpointSet> = oauth2::Client<
 // === impl Client ===
 
 impl Client {
-    pub(super) fn new(spec: &CheckSpec, settings: &super::Settings, secret: &str) -> Result<Self, CheckError> {
-        let source = Source::discovery(spec, &settings.issuer)?;
+    pub(super) fn new(spec: &CheckSpec, settings: &super::Settings, secret: &str, provider: Arc<Provider>) -> Self {
         let algorithms = [AlgorithmFamily::Rsa.algorithms(), AlgorithmFamily::Ec.algorithms(), &[Algorithm::EdDSA]];
         let audiences = std::slice::from_ref(&settings.client_id);
         let others = settings.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
-        Ok(Self {
-            policy: source.policy.clone(),
+        Self {
+            policy: format!("{}/{}", spec.tenant, spec.owner),
             forwards_token: settings.forward_token,
             issuer: settings.issuer.clone(),
             id: settings.client_id.clone(),
             secret: secret.to_owned(),
             scopes: ["openid"].into_iter().chain(others).map(str::to_owned).collect(),
-            http: source.http.clone(),
-            provider: Provider::new(source),
+            http: provider.source.http.clone(),
+            provider,
             token_rules: TokenRules::new(&settings.issuer, audiences, &algorithms.concat()),
-        })
+        }
     }
 
     /// Returns the provider's login page, the state, and what the browser must bring back.

@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_request::{Check as _, CheckError, CheckKind, Decision};
-use haptic_request_checks::jwt::Jwt;
+use haptic_request_checks::{Providers, jwt::Jwt};
 use jsonwebtoken::get_current_timestamp;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING};
 use serde_json::{Value, json};
@@ -17,24 +17,28 @@ use crate::{
 
 const ISSUER: &str = "https://id.example";
 
-fn settings(issuer: &str, changes: &Value) -> Value {
+pub(crate) fn settings(issuer: &str, changes: &Value) -> Value {
     merged(json!({ "issuer": issuer, "audiences": ["api", "shop"], "algorithms": ["EdDSA"] }), changes)
 }
 
 fn with_keys(keys: &[Value], changes: &Value) -> Result<Jwt, CheckError> {
     let keys = json!({ "keys": keys }).to_string();
-    Jwt::new(&spec(CheckKind::Jwt { urls: Vec::new() }, settings(ISSUER, changes), &[("jwks.json", &keys)]))
+    let spec = spec(CheckKind::Jwt { urls: Vec::new() }, settings(ISSUER, changes), &[("jwks.json", &keys)]);
+    Jwt::new(&spec, &mut Providers::default())
 }
 
 fn with_provider(url: &str, changes: &Value) -> Result<Jwt, CheckError> {
-    Jwt::new(&spec(CheckKind::Jwt { urls: vec![url.to_owned()] }, settings(url, changes), &[]))
+    Jwt::new(
+        &spec(CheckKind::Jwt { urls: vec![url.to_owned()] }, settings(url, changes), &[]),
+        &mut Providers::default(),
+    )
 }
 
 async fn send(jwt: &Jwt, token: &str) -> Result<Decision, CheckError> {
     jwt.check(&request("/", &[("authorization", &format!("Bearer {token}"))])).await
 }
 
-async fn status_of(jwt: &Jwt, token: &str) -> u16 {
+pub(crate) async fn status_of(jwt: &Jwt, token: &str) -> u16 {
     send(jwt, token).await.map_or(503, |decision| status(&decision))
 }
 

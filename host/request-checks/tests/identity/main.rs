@@ -6,6 +6,7 @@ mod http;
 mod jwt;
 mod oidc;
 mod provider;
+mod providers;
 mod signer;
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use haptic_request::{Check as _, CheckError, CheckKind, CheckSpec, Decision, Request};
-use haptic_request_checks::oidc::Oidc;
+use haptic_request_checks::{Providers, oidc::Oidc};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -25,9 +25,13 @@ fn policy(issuer: &str, changes: &Value) -> CheckSpec {
     spec(CheckKind::Oidc { urls: vec![issuer.to_owned()] }, merged(settings, changes), &[("client-secret", SECRET)])
 }
 
+fn load(spec: &CheckSpec) -> Result<Oidc, CheckError> {
+    Oidc::new(spec, &mut Providers::default())
+}
+
 async fn start() -> (Provider, Oidc, Browser) {
     let provider = Provider::start().await;
-    let oidc = Oidc::new(&policy(&provider.url, &json!({}))).unwrap();
+    let oidc = load(&policy(&provider.url, &json!({}))).unwrap();
     (provider, oidc, Browser::default())
 }
 
@@ -79,7 +83,7 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
     assert_eq!(backend_header(&browser.open(&oidc, "/").await.unwrap(), "cookie"), None);
     browser.0.push(("cart".to_owned(), "7".to_owned()));
     let same = || policy(&provider.url, &json!({}));
-    let decision = browser.open(&Oidc::new(&same()).unwrap(), "/").await.unwrap();
+    let decision = browser.open(&load(&same()).unwrap(), "/").await.unwrap();
     let headers = ["cookie", "x-user", "authorization"].map(|name| backend_header(&decision, name).unwrap());
     assert_eq!(headers, ["cart=7", "ada", "Bearer access-1"]);
 
@@ -92,7 +96,7 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
         other_secret,
     ] {
         // The cookie gets the name that the other check reads.
-        let (other, mut renamed) = (Oidc::new(&other).unwrap(), Browser::default());
+        let (other, mut renamed) = (load(&other).unwrap(), Browser::default());
         renamed.open(&other, "/").await.unwrap();
         renamed.0 = vec![(format!("{}0", renamed.0[0].0.split("login-").next().unwrap()), browser.0[0].1.clone())];
         assert_eq!(renamed.status(&other, "/").await, 303);
@@ -107,12 +111,12 @@ async fn a_session_is_hidden_from_the_backend_and_bound_to_its_policy_and_host()
 
     for (claim, reason) in [("team", "`team` is missing"), ("sub", "`sub` does not have")] {
         let stricter = policy(&provider.url, &json!({ "required_claims": [[claim, "admins"]] }));
-        let decision = browser.open(&Oidc::new(&stricter).unwrap(), "/").await.unwrap();
+        let decision = browser.open(&load(&stricter).unwrap(), "/").await.unwrap();
         let Decision::Respond(response) = decision else { panic!("the request passed without `{claim}`") };
         let body = String::from_utf8_lossy(&response.body);
         assert!(response.status == 403 && body.contains(reason) && !body.contains("admins"), "{body}");
     }
-    let shorter = Oidc::new(&policy(&provider.url, &json!({ "session_seconds": 1 }))).unwrap();
+    let shorter = load(&policy(&provider.url, &json!({ "session_seconds": 1 }))).unwrap();
     eventually(async || (browser.status(&shorter, "/").await == 303).then_some(())).await;
 }
 
@@ -265,7 +269,7 @@ async fn a_logout_revokes_the_refresh_token_and_works_without_the_provider() {
     assert!(browser.0.is_empty() && provider.behaviour().refresh_token.is_none());
 
     provider.behaviour().is_down = true;
-    let restarted = Oidc::new(&policy(&provider.url, &json!({}))).unwrap();
+    let restarted = load(&policy(&provider.url, &json!({}))).unwrap();
     assert_eq!(copy.status(&restarted, "/").await, 0);
     assert_eq!((copy.status(&restarted, "/logout").await, copy.0.len()), (200, 0));
 }
@@ -275,9 +279,9 @@ fn invalid_settings_are_rejected_without_a_runtime() {
     let issuer = "https://id.example";
     let mut weak = policy(issuer, &json!({}));
     weak.secrets.insert("client-secret".to_owned(), "short".to_owned());
-    assert!(Oidc::new(&weak).is_err());
+    assert!(load(&weak).is_err());
     weak.secrets.insert("session-secret".to_owned(), SECRET.to_owned());
-    assert!(Oidc::new(&weak).is_ok());
+    assert!(load(&weak).is_ok());
     for changes in [
         json!({ "issuer": "https://other.example" }),
         json!({ "issuer": "https://id.example/?a" }),
@@ -289,6 +293,6 @@ fn invalid_settings_are_rejected_without_a_runtime() {
         json!({ "logout_path": "/a?b" }),
         json!({ "session_seconds": 0 }),
     ] {
-        assert!(Oidc::new(&policy(issuer, &changes)).is_err(), "{changes}");
+        assert!(load(&policy(issuer, &changes)).is_err(), "{changes}");
     }
 }

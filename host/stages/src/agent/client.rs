@@ -12,7 +12,9 @@ use thiserror::Error;
 use tokio::sync::OnceCell;
 
 use crate::{
-    agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, PlanUploaded, StateQuery},
+    agent::{
+        Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanStored, PlanUploaded, StateQuery, keys::FleetKeys,
+    },
     pod::Endpoint,
 };
 
@@ -20,6 +22,7 @@ struct WireAgent {
     name: Arc<str>,
     clients: Result<Clients, NoIdentity>,
     latest: Arc<Mutex<LatestDocument>>,
+    keys: Arc<FleetKeys>,
 }
 
 /// The document of the plan that was uploaded last. All agents share it, so that it is serialized once.
@@ -32,8 +35,8 @@ struct LatestDocument {
 struct Clients {
     /// The connection for state and apply requests.
     calls: AgentClient,
-    /// A separate connection for plan documents, which are large and must not delay an apply.
-    documents: AgentClient,
+    /// A separate connection for plan documents and keys, which are large and must not delay an apply.
+    documents: Arc<AgentClient>,
 }
 
 #[derive(Clone, Copy, Debug, Error)]
@@ -43,21 +46,30 @@ struct NoIdentity;
 /// Returns the factory for agent clients. Agents in pods are unreachable without an `identity`.
 pub fn connect(identity: Option<Arc<ClientIdentity>>) -> Connect {
     let latest = Arc::new(Mutex::new(LatestDocument::default()));
+    let keys = Arc::new(FleetKeys::default());
     Arc::new(move |endpoint: &Endpoint| {
-        Arc::new(WireAgent::new(endpoint, identity.as_ref(), latest.clone())) as Arc<dyn Agent>
+        Arc::new(WireAgent::new(endpoint, identity.as_ref(), latest.clone(), keys.clone())) as Arc<dyn Agent>
     })
 }
 
 // === impl WireAgent ===
 
 impl WireAgent {
-    fn new(endpoint: &Endpoint, identity: Option<&Arc<ClientIdentity>>, latest: Arc<Mutex<LatestDocument>>) -> Self {
+    fn new(
+        endpoint: &Endpoint,
+        identity: Option<&Arc<ClientIdentity>>,
+        latest: Arc<Mutex<LatestDocument>>,
+        keys: Arc<FleetKeys>,
+    ) -> Self {
         let client = || match endpoint {
             Endpoint::Unix(socket) => Ok(AgentClient::unix(socket)),
             Endpoint::Tls(address) => Ok(AgentClient::tls(*address, identity.ok_or(NoIdentity)?.clone())),
         };
-        let clients = client().and_then(|calls| Ok(Clients { calls, documents: client()? }));
-        Self { name: endpoint.to_string().into(), clients, latest }
+        let clients = client().and_then(|calls| Ok(Clients { calls, documents: Arc::new(client()?) }));
+        if let Ok(clients) = &clients {
+            keys.register(endpoint, &clients.documents);
+        }
+        Self { name: endpoint.to_string().into(), clients, latest, keys }
     }
 
     async fn document(&self, plan: Arc<Plan>) -> Result<Bytes, AgentError> {
@@ -136,6 +148,20 @@ impl Agent for WireAgent {
                 .put_module(digest, module)
                 .await
                 .map_err(|error| self.error(OPERATION, error))
+        })
+    }
+
+    fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        const OPERATION: &str = "exchanging the keys of identity providers";
+        Box::pin(async move {
+            self.keys.exchange(&self.clients(OPERATION)?.documents).await.map_err(|error| self.error(OPERATION, error))
+        })
+    }
+
+    fn hand_over_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        Box::pin(async move {
+            self.keys.collect().await;
+            self.exchange_keys().await
         })
     }
 

@@ -179,6 +179,15 @@ impl Condition {
         Self::new(status, reason, message, previous, now)
     }
 
+    /// Withdraws a pass that was about an earlier render.
+    pub(super) fn unchecked(&self, now: Timestamp) -> Self {
+        if self.status != ConditionStatus::True {
+            return self.clone();
+        }
+        let message = "the newest render has not had a full check yet".to_owned();
+        Self::new(ConditionStatus::Unknown, ConditionReason::Pending, message, self, now)
+    }
+
     /// Compares the newest render with the last report of every pod.
     pub(super) fn deployed(
         newest: Option<PlanId>,
@@ -197,7 +206,8 @@ impl Condition {
         };
         let behind = pods.values().find(|pod| pod.outcome != PodOutcome::Serving || pod.running_plan != Some(newest));
         let (status, reason, message) = match behind.map(|pod| pod.outcome) {
-            None if pods.values().any(|pod| !pod.failed_checks.is_empty()) => (
+            // An identity provider's outage is no failure of the deployment.
+            None if pods.values().any(|pod| pod.failed_checks.iter().any(|check| !check.code.is_fetch())) => (
                 ConditionStatus::False,
                 ConditionReason::DeploymentFailed,
                 "HAProxy runs the newest render, except for some checks; see objects.yaml",

@@ -1,5 +1,7 @@
 //! The agent supervises the request host, and keeps its checks in step with the file set.
 
+mod keys;
+
 use std::{collections::BTreeMap, fs, io::Write as _, net::TcpStream, process::Command, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
@@ -72,29 +74,30 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     assert!(checked.apply(ApplyMode::Reload, "    bogus\n").await?.rolled_back);
     checked.wait_for("a", 202).await;
 
+    // A revert keeps the acknowledged checks.
     let (manifest, _) = checked.pod.manifest("", 1);
     let revert = ApplyManifest { mode: ApplyMode::RevertLkg, plan_id: changed.plan_id, parts: Vec::new(), ..manifest };
     let reverted = checked.pod.client().apply(&revert, &[]).await?;
-    assert_eq!((reverted.applied_plan, reverted.failed_checks.len()), (Some(first.plan_id), 0));
-    assert_eq!(checked.status("a").await, Some(201));
+    assert_eq!((reverted.applied_plan, reverted.failed_checks.len()), (Some(changed.plan_id), 3));
+    assert_eq!(checked.status("a").await, Some(202));
 
     signal(checked.host().context("no host runs")?, Signal::KILL)?;
     checked.pod.wait_for_metric("haptic_request_host_restarts_total", &[], 1).await;
-    checked.wait_for("a", 201).await;
+    checked.wait_for("a", 202).await;
 
     // An old worker may still use a removed check, even after the agent has restarted.
     let mut unfinished = TcpStream::connect(checked.pod.traffic())?;
     unfinished.write_all(b"GET /a HTTP/1.1\r\n")?;
-    assert_eq!(checked.status("a").await, Some(201));
+    assert_eq!(checked.status("a").await, Some(202));
     checked.checks.clear();
     checked.modules = RequestModules::default();
     checked.apply(ApplyMode::Reload, "").await?;
-    assert_eq!(checked.status("a").await, Some(201));
+    assert_eq!(checked.status("a").await, Some(202));
     let host = checked.host().context("no host runs")?;
     checked.pod.kill_agent().await?;
     eventually("the host to exit with its agent", async || (!is_alive(host)).then_some(())).await;
     checked.pod.restart(&[]).await?;
-    checked.wait_for("a", 201).await;
+    checked.wait_for("a", 202).await;
     if !is_long_run() {
         return Ok(());
     }
@@ -102,7 +105,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     let hung = checked.host().context("no host runs")?;
     signal(hung, Signal::STOP)?;
     within(SLOW, "the hung host to be replaced", async || checked.host().filter(|host| *host != hung)).await;
-    checked.wait_for("a", 201).await;
+    checked.wait_for("a", 202).await;
     drop(unfinished);
     let stored = checked.pod.path("data/state/modules").join(checked.module.to_string());
     let is_removed = async || (checked.host().is_none() && !stored.exists()).then_some(());

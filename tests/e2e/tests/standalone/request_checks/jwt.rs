@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-const ISSUER: &str = "https://id.example";
+pub(super) const ISSUER: &str = "https://id.example";
 
 /// The state of the provider and its clients. Keys are numbered, and the previous one stays published.
 struct Rotation {
@@ -188,12 +188,12 @@ fn write_keys(shop: &Shop, key: u8) -> Result<()> {
     shop.apply("keys", &[secret])
 }
 
-fn key_set(keys: &[u8]) -> String {
+pub(super) fn key_set(keys: &[u8]) -> String {
     let jwk = |key: &u8| json!({ "kid": key.to_string(), "kty": "OKP", "crv": "Ed25519", "x": encode(key_pair(*key).public_key()) });
     json!({ "keys": keys.iter().map(jwk).collect::<Vec<_>>() }).to_string()
 }
 
-fn token(key: u8, changes: &Value) -> String {
+pub(super) fn token(key: u8, changes: &Value) -> String {
     let mut claims = json!({ "iss": ISSUER, "aud": ["shop"], "sub": "ada", "scope": "read", "exp": now() + 600 });
     for (name, value) in changes.as_object().into_iter().flatten() {
         claims[name] = value.clone();

@@ -1,6 +1,6 @@
 //! How options become checks. The cases in `tests/annotations` have the requests that need no plugin or provider.
 
-use std::{collections::BTreeMap, process::Command};
+use std::{collections::BTreeMap, net::TcpListener, process::Command};
 
 use anyhow::{Result, ensure};
 use haptic_e2e::{
@@ -9,7 +9,6 @@ use haptic_e2e::{
 use serde_json::{Value, json};
 
 const GATEWAY_PORT: u16 = 9200;
-const PROVIDER: &str = "https://id.example";
 /// A route of another resource, and one whose check is invalid. The libraries' own tests have no defaults.
 const OWN_ROUTES: &str = r#"{% from "route-declarations" import declare_route %}
 {% for host, plugin in [["own.test", "guest"], ["absent.test", "absent"]] if default_annotations %}
@@ -82,10 +81,13 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
     let shop = open().await?;
-    shop.configure(&json!({ "request_checks": { "allowed_urls": [PROVIDER] } }))?;
-    let keys = format!("{PROVIDER}/keys");
+    // The request host fetches keys at once, and this provider never responds.
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let provider = &*format!("https://{}", listener.local_addr()?);
+    shop.configure(&json!({ "request_checks": { "allowed_urls": [provider] } }))?;
+    let keys = format!("{provider}/keys");
     let oidc = [
-        ("haptic.rs/oidc-issuer", PROVIDER),
+        ("haptic.rs/oidc-issuer", provider),
         ("haptic.rs/oidc-client-id", "shop"),
         ("haptic.rs/oidc-secret", "login"),
         ("haptic.rs/oidc-scopes", "openid email"),
@@ -97,7 +99,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         ("haptic.rs/oidc-session-lifetime", "2h"),
     ];
     let oidc_fields = json!({
-        "oidcIssuer": PROVIDER, "oidcClientId": "shop", "oidcSecret": "login", "oidcScopes": ["openid", "email"],
+        "oidcIssuer": provider, "oidcClientId": "shop", "oidcSecret": "login", "oidcScopes": ["openid", "email"],
         "oidcRedirectPath": "/app/callback", "oidcLogoutPath": "/app/logout",
         "oidcRequiredClaims": ["email", "group=Shop Staff"], "oidcClaimHeaders": [{ "name": "X-User", "claim": "sub" }],
         "oidcForwardToken": true, "oidcSessionLifetime": "2h",
@@ -127,7 +129,7 @@ async fn annotations_and_fields_declare_the_same_checks() -> Result<()> {
         settings.insert(check["owner"].as_str().unwrap_or_default().to_owned(), check["settings"].clone());
     }
     let expected = json!({
-        "issuer": PROVIDER, "client_id": "shop", "scopes": ["openid", "email"], "redirect_path": "/app/callback",
+        "issuer": provider, "client_id": "shop", "scopes": ["openid", "email"], "redirect_path": "/app/callback",
         "logout_path": "/app/logout", "required_claims": [["email", null], ["group", "Shop Staff"]],
         "claim_headers": [["X-User", "sub"]], "forward_token": true, "session_seconds": 7200,
     });
