@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Records the fixtures of a release in the directory RELEASE. See README.md.
-# usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|state|plugin]...
+# usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]...
 set -euo pipefail
-usage="usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|state|plugin]..."
+usage="usage: tests/compatibility/record.sh RELEASE CHECKOUT BINARY [names|libraries|plugin|request-plugin|state|session]..."
 release=${1:?$usage}
 checkout=$(realpath "${2:?$usage}")
 binary=$(realpath "${3:?$usage}")
@@ -11,7 +11,8 @@ cd "$(dirname "$0")/$release"
 haproxy=${HAPTIC_HAPROXY_DIR:-$HOME/.cache/haptic/haproxy/bin}/haproxy-3.4
 # The path is short because the state directory holds Unix sockets.
 scratch=$(mktemp -d /tmp/hXXXXXX)
-trap 'rm -rf "$scratch"' EXIT
+trap 'jobs -p | xargs -r kill; wait; rm -rf "$scratch"' EXIT
+run=("$binary" run --standalone "$scratch/manifests" --state "$scratch/state" --haproxy "$haproxy")
 
 # Prints "LABEL METHOD PATH" for each route in the given source files.
 routes() {
@@ -62,10 +63,15 @@ record_libraries() {
   cp -r "$checkout/charts/libraries" libraries
 }
 
-record_state() {
+copy_manifests() {
+  rm -rf "$scratch"/{manifests,state}
   cp -r manifests "$scratch/manifests"
   cp "$checkout"/charts/libraries/{base,ingress}.yaml "$scratch/manifests"
-  local run=("$binary" run --standalone "$scratch/manifests" --state "$scratch/state" --haproxy "$haproxy")
+  [ ! -e request-plugin.wasm ] || cp request-plugin.wasm "$scratch"
+}
+
+record_state() {
+  copy_manifests
   # The first run deploys another endpoint, so that the record of the second one includes a runtime change.
   sed -i 's/127.63.0.21/127.63.0.20/' "$scratch/manifests/shop.yaml"
   "${run[@]}" --once
@@ -88,6 +94,7 @@ record_state() {
   rm -rf state
   mkdir state
   cp -r "$scratch"/state/{agent,haproxy,status} state
+  find state -path '*/modules/*' -type f -exec ln -sfr request-plugin.wasm {} \;
   # A record has the manifest's absolute path, and is named after its digest. The tests put their own path there.
   local record
   record=$scratch/state/last-good-manifests/$(printf %s "$scratch/manifests/shop.yaml" | sha256sum | cut -d' ' -f1)
@@ -97,22 +104,47 @@ record_state() {
   fi
 }
 
-record_plugin() {
+record_session() {
+  copy_manifests
+  node ../provider.mjs http://127.63.0.31:9000 &
+  local provider=$!
+  "$binary" echo 127.63.0.11:9000=web &
+  local backend=$!
+  "${run[@]}" &
+  curl --fail --silent --show-error --location --noproxy '*' --retry 120 --retry-delay 1 --retry-all-errors \
+    --connect-to account.localhost:80:127.63.0.1:8080 --header 'Accept: text/html' --cookie-jar "$scratch/cookies" \
+    --output /dev/null http://account.localhost/
+  kill "$provider" "$backend" $!
+  wait
+  awk '$6 ~ /^haptic-.*-0$/ { print $6 "=" $7 }' "$scratch/cookies" >session-cookie.txt
+}
+
+# build_guest PACKAGE FILE
+build_guest() {
   local flags
   flags="--remap-path-prefix=$(rustc --print sysroot)=/rust --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=/cargo"
-  (cd "$checkout/tests/guests" && RUSTFLAGS=$flags cargo build --locked --release --package frozen \
+  flags+=" --remap-path-prefix=$checkout=/haptic --remap-path-prefix=$scratch=/build"
+  (cd "$checkout/tests/guests" && RUSTFLAGS=$flags cargo build --locked --release --package "$1" \
     --target wasm32-wasip2 --target-dir "$scratch/target")
-  install -m 644 "$scratch/target/wasm32-wasip2/release/frozen.wasm" plugin.wasm
+  install -m 644 "$scratch/target/wasm32-wasip2/release/$1.wasm" "$2"
+}
+
+record_request_plugin() {
+  CARGO_PROFILE_RELEASE_LTO=true CARGO_PROFILE_RELEASE_OPT_LEVEL=z CARGO_PROFILE_RELEASE_STRIP=true \
+    build_guest request request-plugin.wasm
+  sed -i "s/^  sha256: .*/  sha256: $(sha256sum <request-plugin.wasm | cut -d' ' -f1)/" manifests/policies.yaml
 }
 
 export LC_ALL=C
-(($#)) || set -- names libraries state plugin
+(($#)) || set -- names libraries request-plugin state session
 for part in "$@"; do
   case $part in
     names) record_names ;;
     libraries) record_libraries ;;
     state) record_state ;;
-    plugin) record_plugin ;;
+    session) record_session ;;
+    plugin) build_guest frozen plugin.wasm ;;
+    request-plugin) record_request_plugin ;;
     *) echo "$usage" >&2 && exit 2 ;;
   esac
 done

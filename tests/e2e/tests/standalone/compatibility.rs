@@ -1,5 +1,6 @@
 //! Compatibility with each release, from the fixtures in `tests/compatibility`.
 
+mod checks;
 mod names;
 mod overrides;
 mod plugin;
@@ -12,7 +13,8 @@ use crate::product::root;
 
 const FIRST_RELEASE: &str = "64ddbf7";
 const SECOND_RELEASE: &str = "735fefbb";
-const RELEASES: [&str; 2] = [FIRST_RELEASE, SECOND_RELEASE];
+const THIRD_RELEASE: &str = "b5dcb922";
+const RELEASES: [&str; 3] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
 
 /// The chart's default image tag is the version. With an equal one, an upgrade would keep the old images.
 #[test]

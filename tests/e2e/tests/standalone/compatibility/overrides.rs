@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, get, ingress, within};
 use serde_json::{Value, json};
 
-use super::{FIRST_RELEASE, SECOND_RELEASE, fixture};
+use super::{FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture};
 use crate::{
     example::ADMIN,
     product::{libraries::libraries_in, read, root, templates::manifest},
@@ -17,6 +17,8 @@ use crate::{
 
 /// The libraries that the chart does not install by default, by the start of their names.
 const OPTIONAL: [&str; 4] = ["tcp", "ingress-nginx", "haproxy", "gateway"];
+/// Text that marks the current interface of a snippet. An override without it selects the frozen libraries.
+const INTERFACES: [&str; 2] = ["_ingress-routes", "run_stage"];
 const HOST: &str = "shop.localhost";
 /// The client address that the address list allows.
 const ALLOWED: &str = "127.0.0.9";
@@ -73,6 +75,16 @@ async fn second_release_works_with_all_libraries() -> Result<()> {
     check_release(SECOND_RELEASE, LibrarySet::Full).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn third_release_works_with_the_default_libraries() -> Result<()> {
+    check_release(THIRD_RELEASE, LibrarySet::Default).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn third_release_works_with_all_libraries() -> Result<()> {
+    check_release(THIRD_RELEASE, LibrarySet::Full).await
+}
+
 async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let is_loaded =
         |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
@@ -115,8 +127,9 @@ fn batches(released: &[Value], current: &[Value], frozen: &[Value]) -> Vec<Vec<R
     for library in released {
         let mut counts = [0, 0];
         for (path, value) in templates(library) {
-            let has_new_interface = path.last().is_some_and(|name| name == "ingress")
-                || effective.get(&path).is_some_and(|current| code(current).contains("run_stage"));
+            let has_new_interface = effective.get(&path).is_some_and(|current| {
+                INTERFACES.iter().any(|marker| code(current).contains(marker) && !code(value).contains(marker))
+            });
             let needs_frozen = has_new_interface
                 || !effective.contains_key(&path)
                 || retired.iter().any(|name| code(value).contains(name));

@@ -1,18 +1,19 @@
 //! Starts today's binary on a state directory that a release wrote.
 
 use std::{
-    fs,
+    fs::{self, DirBuilder},
     net::{Ipv4Addr, SocketAddr, TcpListener},
+    os::unix::fs::{DirBuilderExt as _, symlink},
     path::Path,
     time::Duration,
 };
 
 use anyhow::{Context as _, Result};
-use haptic_e2e::{Curl, Echo, Load, Network, Target, eventually, get, within};
+use haptic_e2e::{Curl, Echo, Load, Network, Target, binary, eventually, get, within};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{FIRST_RELEASE, SECOND_RELEASE, fixture};
+use super::{FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, checks, fixture};
 use crate::{
     example::ADMIN,
     product::{
@@ -46,29 +47,55 @@ async fn state_of_the_second_release_is_served_until_a_change_replaces_it() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_session_cookie_and_request_plugin_of_the_third_release_work_before_and_after_a_change() -> Result<()> {
+    serve_until_replaced(THIRD_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_good_manifests_of_the_second_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(SECOND_RELEASE).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_good_manifests_of_the_third_release_replace_a_broken_file() -> Result<()> {
+    replace_a_broken_file(THIRD_RELEASE).await
+}
+
+async fn replace_a_broken_file(release: &str) -> Result<()> {
     let network = Network::claim()?;
     let mut workspace = Workspace::new()?;
     let (manifests, records) = (workspace.path(MANIFESTS), workspace.path("state/last-good-manifests"));
-    let recorded = read(&fixture(SECOND_RELEASE, "last-good-manifests/shop.yaml.txt"))?;
+    let recorded = read(&fixture(release, "last-good-manifests/shop.yaml.txt"))?;
     let name = hex::encode(Sha256::digest(format!("{manifests}/shop.yaml")));
     fs::create_dir_all(&records)?;
     fs::write(Path::new(&records).join(name), recorded.replacen(RECORDED_MANIFESTS, &format!("{manifests}/"), 1))?;
     workspace.write_manifest("shop.yaml", "broken: [")?;
     let config = read(&fixture(SECOND_RELEASE, "manifests/config.yaml"))?;
     workspace.write_manifest("config.yaml", &config.replace("127.63.0.1", &network.address(1).to_string()))?;
+    link_plugin_cache(&workspace)?;
     workspace.spawn(&["run", "--standalone", &manifests, "--state", &workspace.path("state")])?;
     let address = (network.address(1), 8080).into();
     assert_eq!(eventually("a response", async || get(address, HOST, "/admin").await.ok()).await.status, 401);
     Ok(())
 }
 
-/// Checks the password of `/admin`, which only the second release has.
-async fn check_password(release: &str) -> Result<()> {
+/// Links the compiled plugins that the standalone tests share into the state directory, which must exist.
+fn link_plugin_cache(workspace: &Workspace) -> Result<()> {
+    let shared = binary().with_file_name("e2e-plugin-cache");
+    DirBuilder::new().recursive(true).mode(0o700).create(&shared)?;
+    symlink(fs::canonicalize(shared)?, workspace.path("state/plugin-cache")).context("link the plugin cache")
+}
+
+/// Checks the kinds of protection that the release's manifests have.
+async fn check_protection(release: &str) -> Result<()> {
     if release != FIRST_RELEASE {
         let admin = Curl::new(address(1, 8080), &format!("http://{HOST}/admin"));
         assert_eq!(admin.send().await?.status, 401);
         assert_eq!(admin.arguments(&["--user", ADMIN]).send().await?.served_by(), Some("web"));
+    }
+    if release == THIRD_RELEASE {
+        checks::assert_session_continues(release, address(1, 8080)).await?;
+        checks::assert_plugin_handles_requests(address(1, 8080)).await?;
     }
     Ok(())
 }
@@ -78,7 +105,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     let claim = async || TcpListener::bind(address(254, 7007)).ok();
     let _claim = within(Duration::from_mins(3), "another run of this test to finish", claim).await;
     let mut backends = Vec::new();
-    for (name, last) in [("web", 11), ("api", 21), ("new-api", 22)] {
+    for (name, last) in [("web", 11), ("api", 21), ("new-api", 22), ("broken-provider", 31)] {
         backends.push(Echo::start(name, address(last, 9000)).await?);
     }
     let mut workspace = Workspace::new()?;
@@ -88,6 +115,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
         fs::create_dir_all(target.parent().context("the file has no directory")?)?;
         fs::copy(stored.join(&file), target).with_context(|| format!("copy {}", file.display()))?;
     }
+    link_plugin_cache(&workspace)?;
     let record = read(&stored.join("agent/agent.json"))?;
     let record: Value = serde_json::from_str(record.lines().last().context("the record is empty")?)?;
     let socket = workspace.path("state/run/agent.sock");
@@ -100,7 +128,7 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     let closed = get(address(1, 8080), HOST, "/closed").await?;
     assert_eq!((closed.status, closed.body.as_str()), (503, "the shop is closed\n"));
     assert_eq!(get(address(1, 8080), "other.localhost", "/").await?.status, 404);
-    check_password(release).await?;
+    check_protection(release).await?;
     let resumed =
         eventually("the running plan", async || agent_state().filter(|it| it["running_plan"].is_string())).await;
     assert_eq!(resumed["running_plan"], record["applied"]["plan"]);
@@ -117,11 +145,15 @@ async fn serve_until_replaced(release: &str) -> Result<()> {
     }
     workspace
         .write_manifest("shop.yaml", &read(&fixture("manifests/shop.yaml"))?.replace("127.63.0.21", "127.63.0.22"))?;
+    if release == THIRD_RELEASE {
+        fs::copy(fixture("request-plugin.wasm"), workspace.path("request-plugin.wasm"))?;
+        workspace.write_manifest("policies.yaml", &read(&fixture("manifests/policies.yaml"))?)?;
+    }
     workspace.write_manifest("config.yaml", &read(&fixture("manifests/config.yaml"))?)?;
-    // The state has no compiled plugins, so the first render waits for the compiler.
+    // The first render may wait for the compiler of the plugins.
     let is_new = async || served_by("/api").await.filter(|name| name == "new-api");
     within(Duration::from_mins(2), "traffic on the new endpoint", is_new).await;
-    check_password(release).await?;
+    check_protection(release).await?;
     load.wait_for_requests(100).await;
     load.finish().await.assert_clean();
     let changed = agent_state().context("the agent does not respond")?;
