@@ -221,7 +221,11 @@ spec:
       {% if dns_servers or not sections | regex_match("(?m)^\\s*resolvers\\s+haptic\\s") %}
       resolvers haptic
         {% if not dns_servers %}
+        .if defined(HAPTIC_NO_RESOLV_CONF)
+        nameserver local 127.0.0.1:53
+        .else
         parse-resolv-conf
+        .endif
         {% endif %}
         {% for server in dns_servers or [] %}
         nameserver dns{{ loop.index }} {{ server }}
@@ -280,7 +284,11 @@ spec:
         {% if not dns_servers and "haproxy.cfg" in find_templates("if dns_servers %.\\s+resolvers haptic\\s")
             and not find_templates("(?m)^\\s*resolvers\\s+haptic\\s") | reject("in", own) | list %}
         resolvers haptic
+          .if defined(HAPTIC_NO_RESOLV_CONF)
+          nameserver local 127.0.0.1:53
+          .else
           parse-resolv-conf
+          .endif
           accepted_payload_size 8192
         {% endif %}
     # HAProxy marks `normalize-uri` as experimental.

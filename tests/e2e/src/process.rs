@@ -27,6 +27,8 @@ pub struct RunOptions {
     pub arguments: Vec<String>,
     /// Additional environment variables.
     pub environment: Vec<(&'static str, String)>,
+    /// A command that ends by executing its further arguments, which are haptic and its own.
+    pub launcher: Vec<&'static str>,
 }
 
 /// A running `haptic run --standalone` and its captured output.
@@ -50,6 +52,10 @@ impl Haptic {
     pub fn start(shop: &Shop, haproxy: &HaproxyBuild, run: RunOptions) -> Result<Self> {
         shop.link_plugin_cache()?;
         let mut command = Command::new(binary());
+        if let [program, arguments @ ..] = run.launcher.as_slice() {
+            command = Command::new(program);
+            command.args(arguments).arg(binary());
+        }
         command.arg("run");
         for directory in ["common", "standalone"] {
             command.arg("--standalone").arg(shop.manifests().join(directory));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::Result;
-use haptic_e2e::{Echo, HaproxyBuild, Haptic, Load, Shop, Target, ingress, on_haproxy};
+use haptic_e2e::{Echo, HaproxyBuild, Haptic, Load, RunOptions, Shop, Target, ingress, on_haproxy};
 use serde_json::{Value, json};
 use tokio::{net::UdpSocket, task::JoinSet, time::interval};
 
@@ -117,3 +117,16 @@ async fn default_settings(haproxy: HaproxyBuild) -> Result<()> {
 }
 
 on_haproxy!(default_settings: needs_no_setting_on_3_0 = "3.0", needs_no_setting_on_3_4 = "3.4");
+
+async fn without_resolv_conf(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    let mut launcher = vec!["unshare"];
+    launcher.extend((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
+    launcher.extend(["--mount", "sh", "-c", r#"mount -t tmpfs tmpfs /etc && exec "$@""#, "sh"]);
+    let mut haptic = Haptic::start(&shop, &haproxy, RunOptions { launcher, ..RunOptions::default() })?;
+    haptic.wait_until_served(&shop).await;
+    assert!(!std::fs::exists(format!("/proc/{}/root/etc/resolv.conf", haptic.pid()))?);
+    Ok(())
+}
+
+on_haproxy!(without_resolv_conf: starts_without_resolv_conf_on_3_0 = "3.0", starts_without_resolv_conf_on_3_4 = "3.4");
