@@ -758,7 +758,7 @@ spec:
       template: |
         {% from "_annotations" import read_options, translate %}
         {% set read = {"annotations": item.metadata.annotations or {}, "closed": false} %}
-        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) %}
+        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) or "haptic.rs/route-policy" in read.annotations %}
           {% from "_ingress-policies" import with_policies %}
           {% set read = result_of(with_policies, read.annotations, false) %}
         {% endif %}

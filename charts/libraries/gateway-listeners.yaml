@@ -41,7 +41,7 @@ spec:
           {% if guarded and summary and default_annotations and not summary.closed %}
             {# Routes get the access control of the defaults too, so only what the Ingress adds to it counts. #}
             {% set own = namespace(restricts=(summary | dig("services") or {}) | items | map("last") | selectattr("restricts") | list
-                or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name)) %}
+                or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name) or "haptic.rs/route-policy" in annotations) %}
             {% for name in annotations | map("basename") if name is endingwith("snippet") or name is startingwith("config-")
                 or annotation_vocabularies | items | map("last") | map("dig", "keys", name, "access") | select | list %}
               {% set own.restricts = true %}

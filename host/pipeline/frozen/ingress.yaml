@@ -150,6 +150,7 @@ spec:
           {% set defaults = default_annotations if default_annotations is mapping else {} %}
           {% for key, value in dict(defaults, **annotations) | items if value | string | trim %}
             {% if key | regex_match(prefix ~ "(?:(?:allow|deny|white|black)-?list(?:-source-range)?|(?:basic-)?auth-(?:url|type|secret|tls-secret)|client-ca(?:-secret)?|oauth)$")
+                or key | regex_match("^haptic\\.rs/(?i:(?:route[-_.]?)?polic)")
                 or key | regex_match(prefix ~ "(?:[a-z-]*snippet|config-[a-z-]*)$")
                   and value | string | regex_match("\\b(?:deny|internal|reject|tarpit|silent-drop|auth\\w*|(?:return|status)\\s+4\\d\\d)\\b") %}
               {{ key }}
@@ -341,7 +342,8 @@ spec:
         {% set handled = hook("handled-annotations") | split | list + (state.handled | default([])) %}
         {% set known = ["load-balance", "timeout-server", "timeout-connect", "request-header", "backend-snippet", "check", "https-redirect",
             "hsts", "backend-protocol", "backend-ca-secret", "backend-client-secret", "backend-server-name", "tls-passthrough"] %}
-        {% set access = ["allow-list", "deny-list", "auth-url", "basic-auth-secret", "client-ca-secret", "client-certificate", "client-subject-pattern"] %}
+        {% set access = ["allow-list", "deny-list", "auth-url", "basic-auth-secret", "client-ca-secret", "client-certificate", "client-subject-pattern",
+            "route-policy"] %}
         {% set foreign_access = ["whitelist-source-range", "allowlist-source-range", "denylist-source-range", "whitelist", "allowlist", "allow-list",
             "blacklist", "denylist", "deny-list", "auth-url", "auth-type", "auth-secret", "auth-tls-secret", "auth-tls-match-cn", "client-ca"] %}
         {% set native = known + access + ((annotation_vocabularies | default({})) | dig("haptic", "keys") or {}) | list %}
@@ -374,9 +376,10 @@ spec:
           {% elif key is startingwith("haptic.rs/") and key[10:] not in known %}
             {% set name = key[10:] %}
             {% set meant = name | closest_name(native) or ("allow-list" if name | regex_match("^(?:allow|white)-?list") else "deny-list"
-                if name | regex_match("^(?:deny|black|block)-?list") else "basic-auth-secret" if name in ["auth-secret", "basic-auth"] else none) %}
+                if name | regex_match("^(?:deny|black|block)-?list") else "basic-auth-secret" if name in ["auth-secret", "basic-auth"]
+                else "route-policy" if name | regex_match("(?i)^(?:route[-_.]?)?polic") else none) %}
             {% set label = key ~ (" (did you mean haptic.rs/" ~ meant ~ "?)" if meant and meant != name else "") %}
-            {% if value | string | trim and meant in access %}
+            {% if meant == "route-policy" or value | string | trim and meant in access %}
               {% set found.access = found.access + [label] %}
             {% else %}
               {% set found.unknown = found.unknown + [label] %}

@@ -8,6 +8,8 @@ use crate::{Finding, Query, Reason, Result, Translation};
 
 /// The limit for the policies that have the same target and section. Each is compared with all others.
 pub const MAX_POLICIES: usize = 16;
+/// The name of the native annotation with which an Ingress names its policies.
+pub const POLICY_ANNOTATION: &str = "route-policy";
 
 /// A policy that targets an object. `section` is empty for the whole object.
 #[derive(Clone, Deserialize)]
@@ -77,6 +79,17 @@ pub fn names_a_check(name: &str) -> bool {
     ["jwt", "jwks", "oidc", "api-key", "apikey", "shared-rate", "plugin", "firewall"]
         .iter()
         .any(|start| name.starts_with(start))
+}
+
+/// Returns whether the name of a native annotation is [`POLICY_ANNOTATION`] or a variant of it.
+pub fn names_a_policy(name: &str) -> bool {
+    let letters = name.replace(['-', '_', '.'], "").to_ascii_lowercase();
+    letters.starts_with("routepolic") || letters.starts_with("polic")
+}
+
+/// Returns whether a policy exists.
+pub fn exists(translation: &mut Translation, namespace: &str, name: &str) -> bool {
+    !translation.value(Query::object("haptic_routepolicies", &[namespace, name]).field(&["metadata", "name"])).is_null()
 }
 
 /// Returns the finding for an OIDC login whose redirect path is not among the paths that have the login.

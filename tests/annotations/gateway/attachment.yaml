@@ -102,6 +102,41 @@ cases:
       - {source: 8, expect: 403}
       - {path: /beside}
 
+  - name: named-by-an-ingress
+    annotations: {haptic.rs/route-policy: "office, label", haptic.rs/allow-list: <net>.8}
+    ingresses: [{paths: [/beside]}, {paths: [/both], annotations: {haptic.rs/route-policy: targeted}}]
+    policies:
+      - {name: targeted, targets: [Ingress/ingress-1, Ingress/ingress-3], allowList: [<net>.9], denyList: [<net>.6]}
+      - {name: label, allowList: [<net>.10], responseHeaders: *a}
+      - {name: office, allowList: [<net>.6, <net>.7]}
+    findings: [Conflicted ingress-1 ... spec.allowList of RoutePolicy label, IgnoredAnnotation haptic.rs/allow-list]
+    forbidden_findings: [UnusedPolicy, RouteClosed, InvalidValue]
+    statuses:
+      haptic_routepolicies/office: {Ingress/ingress-1: *accepted}
+      haptic_routepolicies/label: {Ingress/ingress-1: *accepted}
+      haptic_routepolicies/targeted: {Ingress/ingress-1: *accepted, Ingress/ingress-3: *accepted}
+    requests:
+      - {source: 7, expect: {headers: {x-from: a}}}
+      - {source: 6, expect: 403}
+      - {source: 8, expect: 403}
+      - {source: 9, expect: 403}
+      - {source: 10, expect: 403}
+      - {path: /beside}
+      - {path: /both, source: 9}
+      - {path: /both, expect: 403}
+
+  - name: named-check-wins-over-a-targeting-one
+    annotations: {haptic.rs/route-policy: blog}
+    reload: true
+    secrets: {keys: {jwks.json: <jwks>}}
+    policies:
+      - {targets: [Ingress/ingress-1], jwtIssuer: issuer, jwtAudiences: [shop], jwtJwksSecret: keys, jwtAlgorithms: [HS256]}
+      - {name: blog, jwtIssuer: issuer, jwtAudiences: [blog], jwtJwksSecret: keys, jwtAlgorithms: [HS256]}
+    requests:
+      - {expect: 401}
+      - {headers: {Authorization: Bearer <alice_token>}, expect: 401}
+      - {headers: {Authorization: Bearer <bob_token>}, expect: {backend: app}}
+
   - name: extension-ref
     routes:
       - name: rules

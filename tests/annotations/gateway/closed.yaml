@@ -237,6 +237,50 @@ cases:
     statuses: {httproutes/route-1: {Gateway/edge: Accepted=False}}
     requests: [{path: /admin, expect: 403}]
 
+  - name: named-policy-is-missing
+    ingresses:
+      - {paths: [/missing], annotations: {haptic.rs/route-policy: absent}}
+      - {paths: [/one-of-two], annotations: {haptic.rs/route-policy: "present,absent"}}
+      - {paths: [/foreign], annotations: {haptic.rs/route-policy: foreign}}
+      - {service: other}
+      - {service: canary, annotations: {haptic.rs/canary: true, haptic.rs/canary-weight: 100, haptic.rs/route-policy: absent}}
+    policies: [{name: present, cors: true}, {name: foreign, namespace: <other_namespace>, cors: true}]
+    findings: [RouteClosed warning ... RoutePolicy <namespace>/absent does not exist]
+    statuses: {haptic_routepolicies/present: {Ingress/ingress-2: Accepted=True}}
+    requests:
+      - {path: [/missing, /x/..%2Fmissing, /one-of-two, /foreign], expect: 403}
+      - {expect: {backend: other}}
+
+  - name: named-policy-is-unusable
+    ingresses:
+      - {paths: [/invalid], annotations: {haptic.rs/route-policy: invalid}}
+      - {paths: [/unresolved], annotations: {haptic.rs/route-policy: unresolved}}
+      - {paths: [/empty], annotations: {haptic.rs/route-policy: ""}}
+      - {paths: [/qualified], annotations: {haptic.rs/route-policy: <namespace>/present}}
+      - {paths: [/typo], annotations: {haptic.rs/rote-policy: present}}
+      - {paths: [/plural], annotations: {haptic.rs/routePolicies: present}}
+      - {paths: [/short], annotations: {haptic.rs/policy: present}}
+      - {service: other}
+    policies: [{name: present, cors: true}, {name: invalid, allowList: [nowhere]}, {name: unresolved, basicAuthSecret: absent}]
+    findings:
+      - RouteClosed
+      - UnresolvedReference absent
+      - InvalidValue allowList
+      - InvalidValue haptic.rs/route-policy must have
+      - InvalidValue did you mean haptic.rs/route-policy
+    statuses:
+      haptic_routepolicies/invalid: {Ingress/ingress-1: *invalid}
+      haptic_routepolicies/unresolved: {Ingress/ingress-2: *unresolved}
+    requests:
+      - {path: [/invalid, /unresolved, /empty, /qualified, /typo, /plural, /short], expect: 403}
+      - {expect: {backend: other}}
+
+  - name: route-with-the-annotation-of-ingresses
+    routes: [{annotations: {haptic.rs/route-policy: policy-1}, rules: [{path: /admin}]}, *open]
+    policies: [{allowList: [<net>.7]}]
+    findings: [RouteClosed]
+    requests: [{path: /admin, expect: 403}, {expect: {backend: other}}]
+
   - name: routes-without-the-library
     without: &without [ingress-nginx, haproxytech, haproxy-ingress, nginx, annotations, annotation-routes, route-access, route-rules, route-policies]
     gateway: {}
@@ -256,10 +300,28 @@ cases:
 
   - name: ingress-without-the-library
     without: *without
-    ingresses: [{paths: [/admin]}, {service: other}]
+    ingresses:
+      - {paths: [/admin]}
+      - {paths: [/named], annotations: {haptic.rs/route-policy: policy-1}}
+      - {paths: [/missing], annotations: {haptic.rs/route-policy: absent}}
+      - {service: other}
     policies: [{targets: [Ingress/ingress-1], allowList: [<net>.7]}]
     findings: [RouteClosed, InvalidValue]
     reload: true
     requests:
-      - {path: /admin, expect: 403}
+      - {path: [/admin, /named, /missing], expect: 403}
       - {path: /, expect: {backend: other}}
+
+  - name: named-policy-with-the-frozen-libraries
+    # Only the frozen libraries have this snippet.
+    config: {templateSnippets: {annotation-form/unused: {template: "{# none #}"}}}
+    ingresses:
+      - {paths: [/named], annotations: {haptic.rs/route-policy: office}}
+      - {paths: [/empty], annotations: {haptic.rs/route-policy: ""}}
+      - {paths: [/typo], annotations: {haptic.rs/routePolicies: office}}
+      - {service: other}
+    findings: [InvalidValue no loaded library enforces ... haptic.rs/route-policy]
+    reload: true
+    requests:
+      - {path: [/named, /empty, /typo], expect: 403}
+      - {expect: {backend: other}}

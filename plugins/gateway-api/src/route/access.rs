@@ -3,7 +3,11 @@
 use route_model::{Access as Verdict, Policy, regex};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use translation::{Finding, Query, Reason, Result, Translation, controller_key_name, policies::names_a_check, text_of};
+use translation::{
+    Finding, Query, Reason, Result, Translation, controller_key_name,
+    policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
+    text_of,
+};
 
 use super::{Route, parents::Attachment, problems::Problems};
 use crate::rule::RouteKind;
@@ -120,11 +124,11 @@ impl Route<'_> {
             let directives = regex!(r"\b(?:deny|reject|auth\w*|(?:return|status)\s+4\d\d)\b");
             let misspelt = Query::filter(
                 "closest_name",
-                json!([name, ["allow-list", "deny-list", "auth-url", "basic-auth-secret"]]),
+                json!([name, ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]]),
             );
             let is_snippet = name.ends_with("snippet") || name.starts_with("config-");
             if names.is_match(name)
-                || (key.starts_with("haptic.rs/") && names_a_check(name))
+                || (key.starts_with("haptic.rs/") && (names_a_check(name) || names_a_policy(name)))
                 || (is_snippet && directives.is_match(&text))
                 || !translation.value(misspelt).is_null()
             {

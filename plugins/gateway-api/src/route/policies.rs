@@ -4,7 +4,7 @@ use route_model::{Match, Target};
 use serde_json::{Value, json};
 use translation::{
     Query, Reason, Result, Translation,
-    policies::{Effect, Level, Request, Service},
+    policies::{Effect, Level, Request, Service, exists},
     text_of,
 };
 
@@ -28,8 +28,7 @@ impl Scope<'_> {
             return Ok(Err(Problem::new(Reason::InvalidKind, message)));
         }
         let namespace = &self.route.metadata.namespace;
-        let query = Query::object("haptic_routepolicies", &[namespace, &name]).field(&["metadata", "name"]);
-        if translation.value(query).is_null() {
+        if !exists(translation, namespace, &name) {
             let message = format!("RoutePolicy {namespace}/{name} does not exist; create it or fix the reference");
             return Ok(Err(Problem(Reason::BackendNotFound, message)));
         }

@@ -4,13 +4,16 @@ use route_model::regex;
 use serde::Deserialize;
 use serde_json::json;
 use translation::{
-    Finding, Query, Reason, Result, Translation, controller_key_name, non_empty, policies::names_a_check, text_of,
+    Finding, Query, Reason, Result, Translation, controller_key_name, non_empty,
+    policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
+    text_of,
 };
 
 use super::basic;
 use crate::options::OptionMap;
 
-const NATIVE_ACCESS: [&str; 7] = [
+const NATIVE_ACCESS: [&str; 8] = [
+    POLICY_ANNOTATION,
     "allow-list",
     "deny-list",
     "auth-url",
@@ -151,6 +154,7 @@ impl Unhandled {
             _ if regex!("^(?:allow|white)-?list").is_match(name) => Some("allow-list"),
             _ if regex!("^(?:deny|black|block)-?list").is_match(name) => Some("deny-list"),
             "auth-secret" | "basic-auth" => Some("basic-auth-secret"),
+            _ if names_a_policy(name) => Some(POLICY_ANNOTATION),
             _ => None,
         };
         let meant = closest(translation, name, &known)?.or(by_start.map(str::to_owned));

@@ -20,6 +20,7 @@ impl IngressChecks {
     pub(crate) fn declare(
         translation: &mut Translation,
         Metadata { namespace, name, .. }: &Metadata,
+        named_policies: &[String],
         options: &OptionMap,
     ) -> Result<Option<Self>> {
         let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
@@ -27,7 +28,7 @@ impl IngressChecks {
             defaults = super::of_defaults(translation)?;
         }
         if !Family::all_of(options).is_empty() {
-            of_policies = policies::ingress::checks(translation, namespace, name)?;
+            of_policies = policies::ingress::checks(translation, namespace, name, named_policies)?;
             translation.wait()?;
         }
         let (defaults, mut own) = match (defaults, of_policies) {

@@ -2,7 +2,11 @@
 
 use route_model::{CLOSED_BACKEND, Match, PathType, pattern, regex, text};
 use serde::Deserialize;
-use translation::{Finding, Reason, Result, Translation, controller_key_name, policies::names_a_check, text_of};
+use translation::{
+    Finding, Reason, Result, Translation, controller_key_name,
+    policies::{names_a_check, names_a_policy},
+    text_of,
+};
 
 use super::{
     Path, Spec,
@@ -120,7 +124,7 @@ pub(super) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> 
         matches!(list.map(|it| it.strip_suffix('-').unwrap_or(it)), Some("allow" | "deny" | "white" | "black"))
             || matches!(auth, Some("url" | "type" | "secret" | "tls-secret"))
             || matches!(name, "client-ca" | "client-ca-secret" | "oauth")
-            || key.strip_prefix("haptic.rs/").is_some_and(names_a_check)
+            || key.strip_prefix("haptic.rs/").is_some_and(|name| names_a_check(name) || names_a_policy(name))
     })
 }
 

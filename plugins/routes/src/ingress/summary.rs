@@ -49,6 +49,9 @@ pub(crate) struct Summary {
     pub(super) closed: bool,
     /// Whether the paths must be closed if the unit fails.
     guarded: bool,
+    /// The policies that the Ingress names. The snippet `ingress` adds them.
+    #[serde(skip_serializing)]
+    pub(super) policies: Vec<String>,
     /// The keys that the library `ingress` must not report as unknown.
     #[serde(skip_deserializing)]
     handled: Vec<String>,

@@ -1,12 +1,15 @@
 //! Applies policies to an Ingress, as annotations.
 
+use route_model::text;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use translation::{
-    Finding, Query, Reason, Result, Translation,
-    policies::{self, Level},
+    FIX_ANNOTATION, Finding, Query, Reason, Result, Translation, distinct,
+    policies::{self, Level, MAX_POLICIES, POLICY_ANNOTATION},
+    text_of,
 };
 
-use super::merge::{CUMULATIVE, Merged};
+use super::merge::{CUMULATIVE, Merged, lost_fields};
 use crate::{
     annotations::fields::{PREFIX, path_of},
     checks::{Declared, Family},
@@ -25,15 +28,33 @@ pub(crate) struct Input {
 
 #[derive(Serialize)]
 pub(crate) struct Applied {
+    /// The annotations without the one that names policies. Wherever that one remains, it counts as access control that
+    /// nothing enforces, and closes the routes.
     annotations: OptionMap,
     closed: bool,
+    named: Vec<String>,
 }
 
 pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Applied> {
     let Input { namespace, name, mut annotations, reports } = input;
-    let level = level_of(translation, namespace, &name)?;
-    let Merged { reading, mut invalid, .. } = Merged::of(translation, &level)?;
     let (claimed, mut findings) = (translation.get::<Vec<String>>(Query::hook("handled-annotations"))?, Vec::new());
+    let key = [PREFIX, POLICY_ANNOTATION].concat();
+    let given = if claimed.contains(&key) { None } else { annotations.remove(&key) };
+    let mut problem = None;
+    let named = given.map_or(Some(Vec::new()), |value| parse_names(&text_of(&value))).unwrap_or_else(|| {
+        let expected = format!("the names of 1 to {MAX_POLICIES} RoutePolicies in its namespace, separated by commas");
+        findings.push(Finding::invalid(format!("annotation {key} must have {expected}"), FIX_ANNOTATION));
+        problem = Some(format!("annotation {key} is not valid"));
+        Vec::new()
+    });
+    // A missing policy is no error, because Helm creates an Ingress first, and the webhook would deny it.
+    for policy in named.iter().filter(|policy| !policies::exists(translation, &namespace, policy)) {
+        problem = Some(format!("RoutePolicy {namespace}/{policy} does not exist; create it or fix annotation {key}"));
+    }
+    findings.extend(conflicts(translation, &namespace, &named)?);
+    let level = level_of(translation, namespace, &name, &named)?;
+    let Merged { reading, invalid, .. } = Merged::of(translation, &level)?;
+    let mut invalid = problem.or(invalid);
     let replaced = Family::all_of(&reading.annotations);
     annotations.retain(|key, _| {
         let is_lost =
@@ -50,7 +71,7 @@ pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Appli
         }
         match annotations.get(&key).filter(|own| **own != text) {
             Some(own) if key.ends_with(CUMULATIVE) => {
-                text = [own, &text].map(translation::text_of).join(",").into();
+                text = [own, &text].map(text_of).join(",").into();
             }
             Some(_) => {
                 let message = format!("annotation {key} has no effect, because a RoutePolicy sets {}", path_of(&key));
@@ -63,11 +84,33 @@ pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Appli
     let closed = |problem| Finding::warning(Reason::RouteClosed, format!("routes are closed with 403: {problem}"), "");
     if reports {
         findings.into_iter().chain(invalid.as_ref().map(closed)).for_each(|finding| translation.warn(&finding));
-        for policy in &level.scopes[0] {
+        for policy in level.scopes.iter().flatten() {
             policies::report_use(translation, policy, [&level.namespace, "Ingress", &name], &[]);
         }
     }
-    Ok(Applied { annotations, closed: invalid.is_some() })
+    Ok(Applied { annotations, closed: invalid.is_some(), named })
+}
+
+fn parse_names(list: &str) -> Option<Vec<String>> {
+    let names: Vec<_> = list.split(',').map(|name| name.trim().to_owned()).collect();
+    let is_valid = names.len() <= MAX_POLICIES && names.iter().all(|name| text::is_lower_word(name, 1..=253, ".-"));
+    is_valid.then(|| distinct(names))
+}
+
+/// Returns a warning for each named policy that loses fields to an earlier one.
+fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -> Result<Vec<Finding>> {
+    let (mut earlier, mut findings) = (OptionMap::new(), Vec::new());
+    for name in named.iter().filter(|_| named.len() > 1) {
+        let query = Query::first("_route-policies", json!([namespace, name])).field(&["options"]);
+        let options: OptionMap = translation.get(query)?;
+        let lost = lost_fields(&options, &earlier).join(", ");
+        if !lost.is_empty() {
+            let message = format!("{lost} of RoutePolicy {name} has no effect, because a policy named before it wins");
+            findings.push(Finding::warning(Reason::Conflicted, message, "set each field in one policy"));
+        }
+        earlier = options.into_iter().chain(earlier).collect();
+    }
+    Ok(findings)
 }
 
 /// Returns the checks that the policies of an Ingress have declared, or why they close its routes.
@@ -75,13 +118,15 @@ pub(crate) fn checks(
     translation: &mut Translation,
     namespace: &str,
     name: &str,
+    named: &[String],
 ) -> Result<std::result::Result<Vec<Declared>, String>> {
-    let level = level_of(translation, namespace.to_owned(), name)?;
+    let level = level_of(translation, namespace.to_owned(), name, named)?;
     let Merged { reading, invalid, unresolved } = Merged::of(translation, &level)?;
     Ok(invalid.or(unresolved).map_or(Ok(reading.resolved.checks), Err))
 }
 
-fn level_of(translation: &mut Translation, namespace: String, name: &str) -> Result<Level> {
+/// Returns the policies that target an Ingress, and as the narrower scope those that it names.
+fn level_of(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
     let names = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
-    Ok(Level { namespace, scopes: vec![names.collect()] })
+    Ok(Level { namespace, scopes: vec![names.filter(|policy| !named.contains(policy)).collect(), named.to_vec()] })
 }

@@ -7,7 +7,11 @@ use translation::{
 };
 
 use super::Reading;
-use crate::{annotations::fields::PREFIX, checks::Family};
+use crate::{
+    annotations::fields::{PREFIX, path_of},
+    checks::Family,
+    options::OptionMap,
+};
 
 /// The option that every policy of an object adds to.
 pub(super) const CUMULATIVE: &str = "deny-list";
@@ -83,6 +87,16 @@ impl Merged {
         own.options.extend(later.options);
         Ok(())
     }
+}
+
+/// Returns the fields of a policy that have no effect beside a policy that wins over it.
+pub(super) fn lost_fields(options: &OptionMap, winner: &OptionMap) -> Vec<String> {
+    let families = Family::all_of(winner);
+    let lost = options.iter().filter(|(option, value)| match winner.get(*option) {
+        Some(other) => *option != CUMULATIVE && other != *value,
+        None => Family::includes(&families, option),
+    });
+    lost.map(|(option, _)| path_of(option)).collect()
 }
 
 /// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.

@@ -7,12 +7,8 @@ use translation::{
     policies::{Attached, MAX_POLICIES},
 };
 
-use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::CUMULATIVE, ownership};
-use crate::{
-    annotations::fields::path_of,
-    checks::Family,
-    options::{OptionMap, Options, View},
-};
+use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
+use crate::options::{OptionMap, Options, View};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -60,7 +56,7 @@ pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> 
     }
     if targets.is_empty() && ancestors.is_empty() {
         let message = "the policy has no effect, because it has no target and no served route refers to it";
-        let hint = "set spec.targetRefs, or add an ExtensionRef filter to a rule";
+        let hint = "name it in an ExtensionRef filter or the annotation haptic.rs/route-policy, or set spec.targetRefs";
         translation.warn(&Finding::warning(Reason::UnusedPolicy, message, hint));
     }
     if reporter.reading.lacks_library && ancestors.iter().any(|(_, problem)| problem.is_none()) {
@@ -140,12 +136,8 @@ impl Reporter<'_> {
         for older in rivals.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
             let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
             let options: OptionMap = translation.get(query)?;
-            let families = Family::all_of(&options);
-            let lost = self.reading.options.iter().filter(|(option, value)| match options.get(*option) {
-                Some(other) => *option != CUMULATIVE && other != *value,
-                None => Family::includes(&families, option),
-            });
-            conflicts.extend(lost.map(|(option, _)| format!("{} of the older policy {}", path_of(option), older.name)));
+            let lost = lost_fields(&self.reading.options, &options).into_iter();
+            conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }
         conflicts.truncate(MAX_TARGETS);
         let message = format!("{kind} {name} uses {}; set each field in one policy", conflicts.join(", "));

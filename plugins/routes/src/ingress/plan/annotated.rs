@@ -68,7 +68,8 @@ pub(super) fn translate(
         if own_hosts.iter().any(|host| !host.is_empty()) { hosts.free(translation, wanted)? } else { Vec::new() };
     let (references, names) = (References { namespace: &metadata.namespace }, [&*own_hosts, &aliases].concat());
     let is_closed = summary.closed || context.is_closed;
-    let checks = if is_closed { None } else { IngressChecks::declare(translation, metadata, &main.given)? };
+    let checks =
+        if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.given)? };
     let mut resolve = |scope: &mut Scope, is_closed: bool| -> Result<()> {
         let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
         if checks.protect_headers(translation, &mut scope.given) {
