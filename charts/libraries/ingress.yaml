@@ -45,6 +45,7 @@ spec:
       resources: routepolicies
       kind: RoutePolicy
       optional: true
+      retainOnCrdDeletion: true
       enableValidationWebhook: true
       lenientAdmission:
         warnReasons:
@@ -399,10 +400,11 @@ spec:
         {% endmacro %}
     _ingress-policies:
       template: |
-        {# Returns the `annotations` of the Ingress `item` with those of its RoutePolicies, and whether its routes are `closed`. #}
+        {# Returns the `annotations` of the Ingress `item` with those of its RoutePolicies, whether its routes are `closed`,
+           and the policies that it has `named`. #}
         {% from "_filters" import translate %}
         {% macro with_policies(annotations, reports) %}
-          {{ returns({"annotations": annotations, "closed": true}) }}
+          {{ returns({"annotations": annotations, "closed": true, "named": []}) }}
           {% call try_part(field="the list of its RoutePolicies") %}
             {{ translate("haptic_policy_annotations",
                 {"namespace": item.metadata.namespace, "name": item.metadata.name, "annotations": annotations, "reports": reports}) }}
@@ -1043,7 +1045,7 @@ spec:
         {# Renders one Ingress, `item`. It prints nothing; it declares backends, map entries and certificates.
            Each `ingress-*` snippet can be overridden on its own. It sees the variables and macros that are defined above its import. #}
         {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
-        {% set policies = collected("_route-policy-targets", namespace_name, "ingress", item.metadata.name) %}
+        {% set policies = collected("_route-policy-targets", namespace_name, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
         {% if policies %}
           {% from "_ingress-policies" import with_policies %}
           {% set policies = result_of(with_policies, annotations, true) %}
@@ -1056,6 +1058,7 @@ spec:
         {# First, so that a protected Ingress is closed whichever later step fails. #}
         {% if annotation_vocabularies is defined %}
           {% include "_annotated-options" %}
+          {% if policies and state.summary %}{% set state.summary = dict(state.summary, policies=policies.named) %}{% endif %}
         {% elif annotations or default_annotations %}
           {% do result_of(close_paths, spec, "failed-and-restricted") %}
         {% endif %}

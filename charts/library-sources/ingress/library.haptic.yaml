@@ -31,6 +31,7 @@ spec:
       resources: routepolicies
       kind: RoutePolicy
       optional: true
+      retainOnCrdDeletion: true
       enableValidationWebhook: true
       lenientAdmission: {warnReasons: [Conflicted, TargetNotFound, UnresolvedReference, ReferenceNotPermitted, RefNotPermitted]}
       ignoreFields: [status]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Duration, StatusOwnership, rules};
+use crate::{Bytes, Duration, StatusOwnership, rules};
 
 /// A Jinja template.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -87,6 +87,10 @@ pub struct WatchedResource {
     /// object when a template reads it. Ignored in standalone mode. Default: full.
     #[serde(default)]
     pub store: StorePolicy,
+    /// With `store: full`, objects whose JSON is larger than this are cached as with `on-demand`. `indexBy` and
+    /// `fieldSelector` can then refer only to metadata and top-level fields. Ignored in standalone mode. Default: no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_demand_above: Option<Bytes>,
     /// The window in which changes to this resource are batched. The first change is processed immediately. `0`
     /// disables batching. Default: 100ms.
     #[serde(default = "default_debounce")]
@@ -100,6 +104,11 @@ pub struct WatchedResource {
     /// false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub optional: bool,
+    /// For custom resources whose absence is unsafe, such as policies. Objects that are deleted together with their CRD
+    /// stay in use until they are created again, and the configuration is `Degraded` meanwhile. Needs `store: full`.
+    /// Ignored in standalone mode. Default: false.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub retain_on_crd_deletion: bool,
     /// Validate changes to these objects in the admission webhook. Ignored in standalone mode. Default: false.
     #[serde(default, skip_serializing_if = "is_false")]
     pub enable_validation_webhook: bool,

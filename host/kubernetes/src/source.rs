@@ -181,6 +181,11 @@ impl Source {
         }
     }
 
+    /// Sets [`ResourceState::retained`].
+    pub fn set_retained(&self, name: &str, report: Option<String>) {
+        self.state.set_retained(name, report);
+    }
+
     /// Subscribes to a counter that increments when CRDs change. It never changes if RBAC forbids watching CRDs.
     pub fn definitions(&self) -> watch::Receiver<u64> {
         self.revision.subscribe()

@@ -45,5 +45,10 @@ fn findings(states: &States, config_state: &ConfigState) -> Arc<[Finding]> {
             finding
         })
     });
-    findings.collect()
+    let retained = states.iter().filter_map(|(name, state)| {
+        let message = format!("watchedResources.{name}: {}", state.retained()?);
+        let hint = "install the CRD and create the objects again, or delete that Secret to stop using them";
+        Some(Finding::warning(FindingCode::ReadFailed, message).about(config.clone()).hint(hint))
+    });
+    findings.chain(retained).collect()
 }

@@ -29,10 +29,14 @@ pub struct WatchedResource {
     pub namespaces: Vec<String>,
     pub debounce: std::time::Duration,
     pub optional: bool,
+    /// Whether objects stay in use after they were deleted together with their CRD.
+    pub retain_on_crd_deletion: bool,
     /// Whether the admission webhook validates writes to these objects.
     pub admission: bool,
     pub lenient_admission: Option<api::LenientAdmission>,
     pub store: api::StorePolicy,
+    /// The size in bytes above which an object is fetched on demand, even with `store: full`.
+    pub on_demand_above: Option<u64>,
 }
 
 // === impl WatchedResource ===
@@ -63,11 +67,30 @@ impl WatchedResource {
             namespaces: spec.namespaces.clone(),
             debounce: spec.debounce_interval.get(),
             optional: spec.optional,
+            retain_on_crd_deletion: spec.retain_on_crd_deletion,
             admission: spec.enable_validation_webhook,
             lenient_admission: spec.lenient_admission.clone(),
             store: spec.store,
+            on_demand_above: spec.on_demand_above.map(api::Bytes::get),
         };
+        if resource.on_demand_above.is_some() {
+            if resource.retain_on_crd_deletion {
+                errors.report("retainOnCrdDeletion", "`onDemandAbove` does not keep large objects; remove it");
+            }
+            let paths = resource.index_by.iter().chain(resource.field_selector.paths());
+            for path in paths.filter(|path| !path.is_metadata() && !path.is_top_level()) {
+                errors.report(
+                    "onDemandAbove",
+                    format_args!(
+                        "large objects keep only metadata and top-level fields, so `{path}` cannot select or index them"
+                    ),
+                );
+            }
+        }
         if resource.store == api::StorePolicy::OnDemand {
+            if resource.retain_on_crd_deletion {
+                errors.report("retainOnCrdDeletion", "`store: on-demand` keeps only metadata; use `store: full`");
+            }
             for path in resource.index_by.iter().filter(|path| !path.is_metadata()) {
                 errors.report(
                     "indexBy",
@@ -85,6 +108,11 @@ impl WatchedResource {
             errors.report("apiVersion", "the field is required");
         }
         if errors.findings.is_empty() { Ok(resource) } else { Err(errors.findings) }
+    }
+
+    /// Returns true if some objects are fetched when a template reads them.
+    pub fn has_on_demand_objects(&self) -> bool {
+        self.store == api::StorePolicy::OnDemand || self.on_demand_above.is_some()
     }
 
     /// Returns true if the index key is the namespace and the name.

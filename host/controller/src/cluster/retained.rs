@@ -11,11 +11,13 @@
 
 mod archive;
 mod head;
+mod objects;
 mod recovery;
 mod report;
 mod writer;
 
 use haptic_store::RawKey;
+pub(super) use objects::RetainedObjects;
 pub(super) use recovery::Recovery;
 pub(super) use writer::Writer;
 
@@ -24,9 +26,10 @@ use crate::cluster::config::watch::ConfigName;
 /// The number of Secrets that may hold parts of the archive. The chart grants the same names.
 const MAX_PARTS: usize = 16;
 
-/// Returns the names of all Secrets that may hold the retained configuration of `config`.
+/// Returns the names of all Secrets that may hold the retained configuration or the retained objects of `config`.
 pub(super) fn secret_names(config: &str) -> impl Iterator<Item = String> {
-    std::iter::once(head_name(config)).chain((0..MAX_PARTS).map(|index| part_name(config, index)))
+    let parts = (0..MAX_PARTS).map(|index| part_name(config, index));
+    std::iter::once(head_name(config)).chain(parts).chain([objects_name(config)])
 }
 
 /// Returns the keys of the same Secrets.
@@ -45,6 +48,10 @@ fn head_name(config: &str) -> String {
 
 fn part_name(config: &str, index: usize) -> String {
     format!("{}-{index}", head_name(config))
+}
+
+fn objects_name(config: &str) -> String {
+    format!("{}-objects", head_name(config))
 }
 
 #[cfg(test)]

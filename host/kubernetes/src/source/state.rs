@@ -26,6 +26,7 @@ pub struct ResourceState {
     errors: BTreeMap<Scope, Arc<ApiError>>,
     /// The discovery error, if the resource could not be resolved.
     discovery_error: Option<Arc<ApiError>>,
+    retained: Option<String>,
 }
 
 #[derive(Default)]
@@ -81,6 +82,11 @@ impl ResourceState {
         self.discovery_error.as_ref().or_else(|| self.errors.values().next())
     }
 
+    /// Returns the receiver's description of the deleted objects that it still uses, if there are any.
+    pub fn retained(&self) -> Option<&str> {
+        self.retained.as_deref()
+    }
+
     fn mark_synced_if_complete(&mut self) -> bool {
         let first = self.pending.is_empty() && !self.synced;
         self.synced |= first;
@@ -99,6 +105,16 @@ impl WatchStates {
     pub(crate) fn add(&self, name: &Arc<str>, task: u64) {
         self.0.send_modify(|states| {
             Arc::make_mut(states).insert(Arc::clone(name), ResourceState { task, ..ResourceState::default() });
+        });
+    }
+
+    pub(crate) fn set_retained(&self, name: &str, report: Option<String>) {
+        self.0.send_if_modified(|states| {
+            let differs = states.get(name).is_some_and(|state| state.retained != report);
+            if differs && let Some(state) = Arc::make_mut(states).get_mut(name) {
+                state.retained = report;
+            }
+            differs
         });
     }
 
@@ -222,7 +238,8 @@ impl Delivery<'_> {
         let resource = &self.sink.resource;
         tracing::info!(%resource, objects = changes.len(), "the resource is not served");
         let synced = self.sink.change(|state| {
-            *state = ResourceState { task: state.task, absent: true, synced: state.synced, ..ResourceState::default() };
+            let ResourceState { task, synced, retained, .. } = std::mem::take(state);
+            *state = ResourceState { task, absent: true, synced, retained, ..ResourceState::default() };
             state.mark_synced_if_complete()
         });
         self.send(changes, false, synced);

@@ -131,6 +131,7 @@ rules:
   - shop-retained-7
   - shop-retained-8
   - shop-retained-9
+  - shop-retained-objects
   resources:
   - secrets
   verbs:

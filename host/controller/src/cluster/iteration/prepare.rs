@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use haptic_admin::Stage;
 use haptic_kubernetes::{ElectionSettings, Jitter, SourceSettings};
+use haptic_model::ObjectRef;
 use haptic_pipeline::{
     check::CancelOnDrop,
     compiled::ActiveConfig,
@@ -46,7 +47,7 @@ use crate::cluster::{
         on_demand::OnDemandReader,
         versions::Resolution,
     },
-    retained,
+    retained::{self, RetainedObjects},
     term::TermSettings,
     webhook,
 };
@@ -118,6 +119,7 @@ impl Iteration {
             &resources,
             &resolution,
             retained::secret_keys(&self.shared.config).collect(),
+            RetainedObjects::new(&self.shared.api, &self.shared.config, &resources),
             SourceSettings::new(Jitter::random()),
         );
         let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());
@@ -218,8 +220,15 @@ impl Iteration {
         self.bus.publish(Event::IndexSynchronized { correlation: self.bus.correlate() });
         self.bus.start();
 
+        // Findings about watched objects would outlast those objects. Every render reports them in Events.
+        let is_watched = |object: &ObjectRef| resources.iter().any(|resource| resource.is_kind(&object.kind));
+        accepted.warnings.retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
         self.prepared = Some(Prepared {
-            served: ActiveGeneration { generation: observed.generation, warnings: accepted.warnings.into() },
+            served: ActiveGeneration {
+                generation: observed.generation,
+                warnings: accepted.warnings.into(),
+                template_warnings: accepted.template_warnings.into(),
+            },
             leader_election: self.election_settings(&candidate),
             term_settings: Arc::new(TermSettings {
                 lease: candidate.cluster.leader_election.lease_name.clone(),

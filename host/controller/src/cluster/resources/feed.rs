@@ -18,7 +18,7 @@ use haptic_store::{Changed, RawChange, RawKey, Store, WatchedResource};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::resources::versions::Resolution;
+use crate::cluster::{resources::versions::Resolution, retained::RetainedObjects};
 
 pub(crate) struct ResourceFeed {
     source: Source,
@@ -28,6 +28,7 @@ pub(crate) struct ResourceFeed {
     /// The Secrets of the retained configuration. They are output: templates must not read them, and writing them must
     /// not trigger a render.
     hidden: BTreeSet<RawKey>,
+    retained: RetainedObjects,
 }
 
 // === impl ResourceFeed ===
@@ -39,13 +40,14 @@ impl ResourceFeed {
         resources: &[WatchedResource],
         resolution: &Resolution,
         hidden: BTreeSet<RawKey>,
+        retained: RetainedObjects,
         settings: SourceSettings,
     ) -> Self {
         let mut watcher = ResourceWatcher::default();
         watcher.configure(resources.iter().map(|resource| (resource.name.clone(), resource.debounce)));
         let unsynced = resources.iter().map(|resource| resource.name.clone()).collect();
         let source = Source::start(api, resources.iter().map(|resource| resolution.pinned(resource)), settings);
-        Self { source, watcher, unsynced, hidden }
+        Self { source, watcher, unsynced, hidden, retained }
     }
 
     /// Returns the state of each watch.
@@ -62,12 +64,17 @@ impl ResourceFeed {
     pub(crate) async fn wait_for_all_sync(&mut self, store: &mut Store) -> Result<(), WatchTaskFailed> {
         while !self.unsynced.is_empty() {
             let update = without_hidden(self.source.next().await?, &self.hidden);
+            let update = self.retained.hold_deletions(update);
             apply(store, &update);
             if update.synced {
                 tracing::debug!(resource = %update.resource, "synced");
                 self.unsynced.remove(&update.resource);
             }
         }
+        for update in self.retained.restore().await {
+            apply(store, &update);
+        }
+        self.report_retained();
         Ok(())
     }
 
@@ -87,13 +94,26 @@ impl ResourceFeed {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return Ok(()),
+                updates = self.retained.next() => {
+                    for update in updates {
+                        let changed = apply(&mut compiled.get().store.lock(), &update);
+                        self.announce(&bus, &update, &changed, &own_writes);
+                    }
+                    self.report_retained();
+                }
                 update = self.source.next() => {
-                    let update = without_hidden(update?, &self.hidden);
+                    let update = self.retained.hold_deletions(without_hidden(update?, &self.hidden));
                     let changed = apply(&mut compiled.get().store.lock(), &update);
                     self.announce(&bus, &update, &changed, &own_writes);
                 }
                 () = sleep_until_due(due) => self.watcher.publish_due(&bus),
             }
+        }
+    }
+
+    fn report_retained(&self) {
+        for (resource, report) in self.retained.reports() {
+            self.source.set_retained(resource, report);
         }
     }
 

@@ -1,4 +1,6 @@
-//! The API server enforces the schema of RoutePolicy, and `haptic migrate` finds the policies of a cluster.
+//! RoutePolicies in a cluster: their schema, their absence, and how `haptic migrate` finds policies.
+
+mod absence;
 
 use std::process::Command;
 

@@ -64,6 +64,7 @@ rules:
   - main-retained-7
   - main-retained-8
   - main-retained-9
+  - main-retained-objects
   resources:
   - secrets
   verbs:

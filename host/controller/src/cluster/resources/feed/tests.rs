@@ -8,6 +8,7 @@ use haptic_stages::events::EventKind;
 use serde_json::json;
 
 use super::*;
+use crate::cluster::config::watch::ConfigName;
 
 #[tokio::test]
 async fn own_write_does_not_hide_a_change_in_a_list() {
@@ -19,12 +20,14 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
     };
     let access = Access::Plain { url: "http://127.0.0.1:1".to_owned() };
     let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
+    let retained = RetainedObjects::new(&api, &ConfigName { namespace: "edge".into(), name: "main".into() }, &[]);
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));
     let mut feed = ResourceFeed {
         source,
         watcher: ResourceWatcher::default(),
         unsynced: BTreeSet::new(),
         hidden: BTreeSet::new(),
+        retained,
     };
     let compiled = compile("global");
     let mut store = compiled.store.lock();
