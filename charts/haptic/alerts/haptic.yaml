@@ -46,6 +46,12 @@ groups:
         annotations:
           summary: HAProxy rejected a rendered configuration. The cause is quarantined, or the render is not deployed.
           runbook: docs/operations/runbooks.md#hapticrenderrefusedbyhaproxy
+      - alert: HapticRenderChecksUnfinished
+        expr: sum by (namespace) (increase(haptic_haproxy_checks_total{verdict="unfinished"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The render gate could not finish a check of a rendered configuration.
+          runbook: docs/operations/runbooks.md#hapticrenderchecksunfinished
       - alert: HapticObjectsLeftOut
         expr: max by (namespace) (haptic_rejected_watched_inputs) > 0
         for: 15m
@@ -144,3 +150,56 @@ groups:
         annotations:
           summary: "The agent detected a violation of an internal invariant: {{ $labels.name }}."
           runbook: docs/operations/runbooks.md#hapticagentinvariant
+      # The gauge alone is also 0 while no route has a check.
+      - alert: HapticRequestHostDown
+        expr: haptic_request_host_up == 0 and increase(haptic_request_host_restarts_total[5m]) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The request host of pod {{ $labels.pod }} is not running, so routes with a check respond with 503.
+          runbook: docs/operations/runbooks.md#hapticrequesthostdown
+      - alert: HapticRequestHostRestarts
+        expr: sum by (namespace, pod, instance) (increase(haptic_request_host_restarts_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The request host of pod {{ $labels.pod }} exited or hung, and the agent restarted it.
+          runbook: docs/operations/runbooks.md#hapticrequesthostrestarts
+      - alert: HapticRateLimitsNotShared
+        expr: sum by (namespace) (rate(haptic_rate_limit_fallbacks_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: HAProxy pods apply shared rate limits on their own, because the store is missing or does not respond.
+          runbook: docs/operations/runbooks.md#hapticratelimitsnotshared
+  # In this group, `namespace` is that of a route.
+  - name: haptic-traffic
+    rules:
+      # The ratio is that of the worst pod, because one pod can fail while the others work.
+      - alert: HapticRequestChecksFail
+        expr: >-
+          max by (namespace, check) (
+            sum by (namespace, check, instance) (rate(haptic_request_checks_total{outcome!~"continue|respond"}[5m]))
+            / sum by (namespace, check, instance) (rate(haptic_request_checks_total[5m]))
+          ) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The check {{ $labels.check }} in namespace {{ $labels.namespace }} fails for more than 5 % of a pod's requests.
+          runbook: docs/operations/runbooks.md#hapticrequestchecksfail
+      # Cached keys keep the ratio low during an outage, although every new login fails.
+      - alert: HapticIdentityProviderUnavailable
+        expr: sum by (namespace, check) (rate(haptic_request_checks_total{check=~"jwt|oidc",outcome=~"failed|timeout"}[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The check {{ $labels.check }} in namespace {{ $labels.namespace }} gets no usable response from its identity provider.
+          runbook: docs/operations/runbooks.md#hapticidentityproviderunavailable
+      - alert: HapticServerErrors
+        expr: >-
+          (sum by (namespace, ingress, service) (rate(haptic_http_requests_total{code="5xx"}[5m])) > 0.1)
+          / sum by (namespace, ingress, service) (rate(haptic_http_requests_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 5 % of the requests for {{ $labels.namespace }} {{ $labels.ingress }} (Service {{ $labels.service }}) get a 5xx response.
+          runbook: docs/operations/runbooks.md#hapticservererrors

@@ -61,6 +61,17 @@ pub fn alerts() -> Result<BTreeSet<String>> {
 pub fn documented(heading: &str) -> Result<BTreeMap<String, DocumentedMetric>> {
     let page = read("docs/reference/metrics.md")?;
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).with_context(|| format!("no heading {heading}"))?;
+    metrics_table(rest)
+}
+
+/// Parses the table of the request host's metrics, which the agent serves only while a route has a check.
+pub fn documented_for_request_host() -> Result<BTreeMap<String, DocumentedMetric>> {
+    let page = read("docs/operations/request-host.md")?;
+    metrics_table(page.split_once("\n## Metrics\n").context("no heading Metrics")?.1)
+}
+
+/// Parses the table at the start of `rest`, up to the next heading.
+fn metrics_table(rest: &str) -> Result<BTreeMap<String, DocumentedMetric>> {
     let section = rest.split("\n## ").next().unwrap_or_default();
     let mut rows = BTreeMap::new();
     for line in section.lines().filter(|line| line.starts_with("| `")) {

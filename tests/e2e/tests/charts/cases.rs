@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{artifacts::expect, binary, builds};
+use haptic_e2e::{artifacts::expect, binary, builds, cluster::tool};
 use serde_json::Value;
 
 use crate::helm::{Helm, chart, documents, identity, root};
@@ -133,6 +133,36 @@ fn output_of_helm_template_can_be_piped_into_validate() -> Result<()> {
     child.stdin.take().context("no standard input")?.write_all(text.as_bytes())?;
     let output = child.wait_with_output()?;
     assert!(output.status.success() && output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+#[test]
+fn alerts_fire_for_the_cases_in_tests_promql() -> Result<()> {
+    let flags = ["--set=metrics.prometheusRule.enabled=true"];
+    let rendered = Helm::four()?.render_with(&Case::named("defaults").values(), &flags)?;
+    let rule = rendered.iter().find(|object| object["kind"] == "PrometheusRule").context("no rule was rendered")?;
+    let directory = tempfile::tempdir().context("create a temporary directory")?;
+    fs::write(directory.path().join("rules.yaml"), rule["spec"].to_string()).context("write the rules")?;
+    let cases = directory.path().join("alerts.yaml");
+    fs::copy(root().join("tests/promql/alerts.yaml"), &cases).context("copy the cases")?;
+    let promtool = tool("promtool").context("run `make promtool`")?;
+    let output = Command::new(promtool).args(["test", "rules"]).arg(cases).output().context("run promtool")?;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    Ok(())
+}
+
+#[test]
+fn chart_sets_the_lease_timings_that_the_crd_has_as_defaults() -> Result<()> {
+    let definition = documents(&fs::read_to_string(root().join("crds/haptic.rs_haproxytemplateconfigs.yaml"))?)?;
+    let spec = &definition[0]["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let fields = &spec["properties"]["controller"]["properties"]["leaderElection"]["properties"];
+    let rendered = Helm::four()?.render(&Case::named("defaults").values())?;
+    let config = rendered.iter().find(|object| object["kind"] == "HAProxyTemplateConfig");
+    let election = &config.context("no HAProxyTemplateConfig was rendered")?["spec"]["controller"]["leaderElection"];
+    for field in ["leaseDuration", "renewDeadline", "retryPeriod"] {
+        assert!(fields[field]["default"].is_string(), "the CRD has no default for {field}");
+        assert_eq!(election[field], fields[field]["default"], "{field}");
+    }
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Scrape,
-    artifacts::{DocumentedMetric, documented, queries},
+    artifacts::{DocumentedMetric, documented, documented_for_request_host, queries},
     cluster::{
         INGRESS, TEMPLATE_CONFIG,
         stack::{HAPROXY, HAPTIC, LEASE_NAME, Stack},
@@ -121,8 +121,11 @@ async fn documented_metrics_are_exported_and_updated() -> Result<()> {
     let mut all = controllers;
     all.add(agents);
     all.add(exporters);
+    // No route has a check. The test of shared rate limits in standalone mode covers these.
+    let of_request_host = documented_for_request_host()?;
+    let is_exported = |metric: &str| !of_request_host.contains_key(metric.trim_end_matches("_bucket"));
     for query in queries()? {
-        for selector in query.selectors {
+        for selector in query.selectors.iter().filter(|selector| is_exported(&selector.metric)) {
             let samples: Vec<_> = all.samples(&selector.metric).collect();
             let may_be_absent = MAY_BE_ZERO.contains(&selector.metric.as_str());
             assert!(

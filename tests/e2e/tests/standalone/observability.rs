@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     CONFIG, HaproxyBuild, Haptic, OtlpSink, ReceivedSpan, RunOptions, SLICES, Scrape, Shop,
-    artifacts::{alerts, documented, page, queries},
+    artifacts::{alerts, documented, documented_for_request_host, page, queries},
     eventually, get, on_haproxy,
 };
 
@@ -29,6 +29,7 @@ fn queries_use_only_documented_metrics_and_labels() -> Result<()> {
     let mut metrics = documented("Metrics of the controller")?;
     metrics.extend(documented("Metrics of the agent")?);
     metrics.extend(documented("Metrics of certificates")?);
+    metrics.extend(documented_for_request_host()?);
     assert!(metrics.len() > 70, "too few documented metrics found: {}", metrics.len());
     let mut seen = 0;
     for query in queries()? {

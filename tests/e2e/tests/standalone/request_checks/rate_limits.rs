@@ -4,7 +4,10 @@ use std::{fs, net::SocketAddr, process::Stdio};
 
 use anyhow::{Context as _, Result};
 use futures_util::future::try_join_all;
-use haptic_e2e::{Authority, Connection, Haptic, RunOptions, Scrape, Shop, Subject, builds, eventually, ingress};
+use haptic_e2e::{
+    Authority, Connection, Haptic, RunOptions, Scrape, Shop, Subject, artifacts::documented_for_request_host, builds,
+    eventually, ingress,
+};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -56,7 +59,12 @@ async fn three_pods_share_a_limit_and_keep_their_own_while_the_store_is_down() -
     wait_for_store(&pods, false).await;
     assert_one_limit(admitted(&pods[..1], "c", LIMIT + 50).await?);
     let counted = async || pods[0].metrics().await.ok().filter(|metrics| metrics.sum(FALLBACKS, &[]) >= 200.0);
-    eventually("the fallbacks to be counted", counted).await;
+    let exported = eventually("the fallbacks to be counted", counted).await.families;
+    // The alerts and dashboards are checked against this table.
+    for (name, row) in documented_for_request_host()? {
+        let metric = exported.get(&name).with_context(|| format!("{name} is not exported"))?;
+        assert_eq!((&metric.kind, metric.labels()), (&row.kind, row.labels), "{name}");
+    }
     assert!(admitted(&pods, "a", 10).await? < 10, "a client that was over the limit stays so");
 
     server.kill().await?;

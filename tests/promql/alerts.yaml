@@ -1,0 +1,84 @@
+# Cases for `promtool test rules`. A test of the chart runs them on its PrometheusRule, which it writes to rules.yaml.
+# Each case lists all alerts of these names that fire, so its other series must raise none.
+rule_files: [rules.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a check of the render gate does not finish
+    interval: 1m
+    input_series:
+      - {series: 'haptic_haproxy_checks_total{namespace="slow",verdict="unfinished"}', values: 0x5 1x30}
+      - {series: 'haptic_haproxy_checks_total{namespace="fast",verdict="unfinished"}', values: 0x35}
+      - {series: 'haptic_haproxy_checks_total{namespace="fast",verdict="passed"}', values: 0+5x35}
+    promql_expr_test:
+      - expr: &gate count by (namespace) (ALERTS{alertname="HapticRenderChecksUnfinished",alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{namespace="slow"}', value: 1}]
+      - {expr: *gate, eval_time: 30m, exp_samples: []}
+
+  - name: a request host is down, has restarted, or is not needed
+    interval: 1m
+    input_series:
+      - {series: 'haptic_request_host_up{pod="down"}', values: 0x10}
+      - {series: 'haptic_request_host_restarts_total{pod="down"}', values: 0+6x10}
+      - {series: 'haptic_request_host_up{pod="restarted"}', values: 1x7 0 1 1}
+      - {series: 'haptic_request_host_restarts_total{pod="restarted"}', values: 0x7 1 1 1}
+      - {series: 'haptic_request_host_up{pod="without-checks"}', values: 0x10}
+      - {series: 'haptic_request_host_restarts_total{pod="without-checks"}', values: 3x10}
+    promql_expr_test:
+      - expr: count by (alertname, pod) (ALERTS{alertname=~"HapticRequestHost.*",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HapticRequestHostDown",pod="down"}', value: 1}
+          - {labels: '{alertname="HapticRequestHostRestarts",pod="down"}', value: 1}
+          - {labels: '{alertname="HapticRequestHostRestarts",pod="restarted"}', value: 1}
+
+  - name: the store of rate limits is down, or has failed over
+    interval: 1m
+    input_series:
+      - {series: 'haptic_rate_limit_fallbacks_total{namespace="down"}', values: 0+60x15}
+      - {series: 'haptic_rate_limit_fallbacks_total{namespace="failover"}', values: 0x11 500x3}
+      - {series: 'haptic_rate_limit_fallbacks_total{namespace="unused"}', values: 0x15}
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="HapticRateLimitsNotShared",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{namespace="down"}', value: 1}]
+
+  - name: checks fail, and denials do not count
+    interval: 1m
+    input_series:
+      # One pod with little of the traffic fails.
+      - {series: 'haptic_request_checks_total{namespace="shop",check="gate",instance="a",outcome="continue"}', values: 0+6000x10}
+      - {series: 'haptic_request_checks_total{namespace="shop",check="gate",instance="b",outcome="overloaded"}', values: 0+60x10}
+      - {series: 'haptic_request_checks_total{check="unknown",instance="a",outcome="missing"}', values: 0+60x10}
+      - {series: 'haptic_request_checks_total{namespace="denied",check="jwt",instance="a",outcome="respond"}', values: 0+600x10}
+      - {series: 'haptic_request_checks_total{namespace="denied",check="jwt",instance="a",outcome="failed"}', values: 0x10}
+      - {series: 'haptic_request_checks_total{namespace="idle",check="jwt",instance="a",outcome="failed"}', values: 7x10}
+      - {series: 'haptic_request_checks_total{namespace="once",check="jwt",instance="a",outcome="failed"}', values: 0x7 1 1 1}
+      # Sessions keep working, and only logins fail.
+      - {series: 'haptic_request_checks_total{namespace="logins",check="oidc",instance="a",outcome="continue"}', values: 0+6000x10}
+      - {series: 'haptic_request_checks_total{namespace="logins",check="oidc",instance="a",outcome="timeout"}', values: 0+2x10}
+      - {series: 'haptic_request_checks_total{namespace="no-keys",check="jwt",instance="a",outcome="failed"}', values: 0+60x10}
+    promql_expr_test:
+      - expr: count by (namespace, check) (ALERTS{alertname="HapticRequestChecksFail",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{namespace="shop",check="gate"}', value: 1}
+          - {labels: '{check="unknown"}', value: 1}
+          - {labels: '{namespace="no-keys",check="jwt"}', value: 1}
+      - expr: count by (namespace) (ALERTS{alertname="HapticIdentityProviderUnavailable",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{namespace="logins"}', value: 1}, {labels: '{namespace="no-keys"}', value: 1}]
+
+  - name: a route has many 5xx responses, a low share of them, or little traffic
+    interval: 1m
+    input_series:
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="broken",service="web",code="2xx"}', values: 0+540x10}
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="broken",service="web",code="5xx"}', values: 0+60x10}
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="busy",service="web",code="2xx"}', values: 0+6000x10}
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="busy",service="web",code="4xx"}', values: 0+6000x10}
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="busy",service="web",code="5xx"}', values: 0+60x10}
+      - {series: 'haptic_http_requests_total{namespace="shop",ingress="quiet",service="web",code="5xx"}', values: 0+1x10}
+    promql_expr_test:
+      - expr: count by (ingress) (ALERTS{alertname="HapticServerErrors",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{ingress="broken"}', value: 1}]
