@@ -39,6 +39,8 @@ pub(crate) struct Decoder {
     served: Arc<ServedResource>,
     group: Arc<str>,
     extent: Extent,
+    /// Bodies are dropped here rather than in the store, because a list is buffered until it is complete.
+    body_limit: Option<u64>,
     /// The namespace of the previous object. Lists are sorted by namespace, so it can usually be reused.
     namespace: Arc<str>,
 }
@@ -48,7 +50,11 @@ pub(crate) struct Decoder {
 impl Decoder {
     pub(crate) fn new(served: Arc<ServedResource>, extent: Extent) -> Self {
         let group = served.group().into();
-        Self { served, group, extent, namespace: "".into() }
+        Self { served, group, extent, body_limit: None, namespace: "".into() }
+    }
+
+    pub(crate) fn with_body_limit(self, body_limit: Option<u64>) -> Self {
+        Self { body_limit, ..self }
     }
 
     pub(crate) fn served(&self) -> &ServedResource {
@@ -58,7 +64,7 @@ impl Decoder {
     pub(crate) fn object(&mut self, transcribed: Transcribed) -> Result<RawObject, MalformedResponse> {
         let namespace = self.namespace(&transcribed);
         let name = transcribed.name.filter(|name| !name.is_empty()).ok_or(MalformedResponse::MissingName)?;
-        Ok(RawObject::transcribed(Transcript {
+        let object = RawObject::transcribed(Transcript {
             api_version: Arc::clone(&self.served.api_version),
             kind: Arc::clone(&self.served.kind),
             namespace,
@@ -66,7 +72,8 @@ impl Decoder {
             resource_version: transcribed.resource_version.into(),
             extent: self.extent,
             json: transcribed.json.into_boxed_str(),
-        }))
+        });
+        Ok(object.without_body_above(self.body_limit.unwrap_or(u64::MAX)))
     }
 
     pub(crate) fn key(&mut self, transcribed: &Transcribed) -> Result<RawKey, MalformedResponse> {

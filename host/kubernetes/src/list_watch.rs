@@ -79,7 +79,7 @@ enum Stop {
 impl ListWatch {
     /// Creates the loop. `cache` holds the objects delivered so far, possibly from another API version of the resource.
     pub(crate) fn new(api: Api, scope: Scope, cache: WatchCache, backoff: BackoffState, sink: UpdateSink) -> Self {
-        let decoder = Decoder::new(scope.served.clone(), scope.extent);
+        let decoder = Decoder::new(scope.served.clone(), scope.extent).with_body_limit(scope.body_limit());
         Self {
             api,
             scope,

@@ -23,6 +23,8 @@ pub enum Content {
     Whole,
     /// Metadata, with the `apiVersion` and `kind` of the whole object.
     Metadata,
+    /// Whole objects, of which only the metadata is delivered above this size in bytes.
+    WholeUpTo(u64),
 }
 
 /// The set of objects that one list and watch covers.
@@ -49,7 +51,10 @@ impl WatchRequest {
 
     /// Requests what the store keeps: metadata for on-demand resources, and whole objects otherwise.
     pub fn stored(spec: WatchedResource) -> Self {
-        let content = if spec.store == StorePolicy::OnDemand { Content::Metadata } else { Content::Whole };
+        let content = match spec.store {
+            StorePolicy::OnDemand => Content::Metadata,
+            StorePolicy::Full => spec.on_demand_above.map_or(Content::Whole, Content::WholeUpTo),
+        };
         Self { spec, content }
     }
 
@@ -116,16 +121,24 @@ impl Scope {
         query.0
     }
 
+    /// Returns the size in bytes above which an object is delivered without its body.
+    pub(crate) fn body_limit(&self) -> Option<u64> {
+        match self.content {
+            Content::WholeUpTo(limit) => Some(limit),
+            Content::Whole | Content::Metadata => None,
+        }
+    }
+
     pub(crate) fn accept_page(&self) -> &'static str {
         match self.content {
-            Content::Whole => JSON,
+            Content::Whole | Content::WholeUpTo(_) => JSON,
             Content::Metadata => "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
         }
     }
 
     pub(crate) fn accept_watch(&self) -> &'static str {
         match self.content {
-            Content::Whole => JSON,
+            Content::Whole | Content::WholeUpTo(_) => JSON,
             Content::Metadata => "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1",
         }
     }

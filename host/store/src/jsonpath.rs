@@ -58,6 +58,11 @@ impl JsonPath {
         matches!(self.steps.first(), Some(Step::Field(first)) if matches!(&**first, "metadata" | "apiVersion" | "kind"))
     }
 
+    /// Returns true if the path names a field of the object itself, such as `type`.
+    pub(crate) fn is_top_level(&self) -> bool {
+        matches!(&self.steps[..], [Step::Field(_)])
+    }
+
     /// Returns the path in dotted notation, if it consists only of field names without dots.
     pub fn dotted(&self) -> Option<String> {
         let names = self.steps.iter().map(|step| match step {

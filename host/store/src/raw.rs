@@ -117,6 +117,19 @@ impl RawObject {
         }
     }
 
+    /// Drops the body of an object whose JSON is longer than `limit` bytes. Its top-level scalars stay for selectors.
+    #[must_use]
+    pub fn without_body_above(mut self, limit: u64) -> Self {
+        if self.extent == Extent::Whole && self.json.len() as u64 > limit {
+            let mut value = self.value();
+            if let Some(fields) = value.as_object_mut() {
+                fields.retain(|name, field| name == "metadata" || !(field.is_object() || field.is_array()));
+            }
+            (self.json, self.extent) = (value.to_string().into(), Extent::Metadata);
+        }
+        self
+    }
+
     /// Attaches the source text of the object's manifest.
     #[must_use]
     pub fn with_manifest(mut self, manifest: Arc<ManifestSource>) -> Self {

@@ -11,7 +11,6 @@ use std::{
     },
 };
 
-use haptic_api::StorePolicy;
 use haptic_model::{Finding, FindingCode, ObjectRef, SourceLocation};
 use serde_json::{Value, json};
 use thiserror::Error;
@@ -328,7 +327,7 @@ impl Store {
 
 impl Resource {
     fn new(spec: WatchedResource) -> Self {
-        let state = ResourceState::new(spec.arity(), spec.store == StorePolicy::OnDemand, next());
+        let state = ResourceState::new(spec.arity(), spec.has_on_demand_objects(), next());
         Self { spec, entries: HashMap::new(), findings: BTreeMap::new(), state }
     }
 

@@ -234,7 +234,7 @@ fn grant_watched(grants: &mut Grants, resource: &WatchedResource, features: Feat
         let cluster_scoped = CLUSTER_SCOPED.contains(&(group, resource.resources.as_str()));
         // The webhook fetches objects that templates look up by namespace and name.
         let fetched_by_webhook = features.admission && resource.is_indexed_by_names() && !cluster_scoped;
-        let needs_get = fetched_by_webhook || resource.store == api::StorePolicy::OnDemand;
+        let needs_get = fetched_by_webhook || resource.has_on_demand_objects();
         for scope in scopes(resource, group) {
             for verbs in [Some(Verbs::WATCH), needs_get.then_some(Verbs::GET)].into_iter().flatten() {
                 match only_name(&resource.field_selector) {

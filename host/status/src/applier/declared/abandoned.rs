@@ -2,7 +2,6 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use haptic_api::StorePolicy;
 use haptic_model::{Finding, FindingCode};
 use haptic_pipeline::declared::WriteAccess;
 use haptic_store::{Snapshot, WatchedResource};
@@ -32,8 +31,7 @@ pub(in crate::applier) async fn report_abandoned(
         if let Some((snapshot, owner)) = snapshot.zip(owner)
             && searched.replace(resync_count) != Some(resync_count)
         {
-            // Listing an on-demand store would read every object from the API server.
-            let stored = watches.iter().filter(|watch| watch.store != StorePolicy::OnDemand && !is_owned(watch));
+            let stored = watches.iter().filter(|watch| !is_owned(watch));
             let findings: Vec<_> = stored.filter_map(|watch| search(&snapshot, watch, &owner)).collect();
             if findings != reported {
                 for finding in &findings {
@@ -51,8 +49,7 @@ pub(in crate::applier) async fn report_abandoned(
 
 fn search(snapshot: &Snapshot, watch: &WatchedResource, owner: &ConfigOwner) -> Option<Finding> {
     let (resources, label) = (&watch.resources, label(&watch.resources, owner));
-    let objects = snapshot.list(&watch.name).ok()?;
-    let mut abandoned = objects.iter().filter(|object| {
+    let mut abandoned = snapshot.of_resource(&watch.name).filter(|object| {
         object.at(&["metadata", "labels", OWNER_LABEL]).is_some_and(|value| value.as_str() == Some(&label))
     });
     let first = abandoned.next()?.reference();
