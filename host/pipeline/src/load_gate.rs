@@ -50,6 +50,8 @@ pub struct ConfigValidationRequest {
 pub struct AcceptedConfig {
     pub compiled: CompiledConfig,
     pub warnings: Vec<Finding>,
+    /// The warnings without an object that templates gave. Each later render repeats them while their cause remains.
+    pub template_warnings: Vec<Finding>,
     /// Units that HAProxy currently rejects.
     pub rejected: Vec<RejectedUnit>,
 }
@@ -129,12 +131,14 @@ impl ValidatedConfig {
             reporting: candidate.reporting.clone(),
             sources: candidate.sources.clone(),
         };
+        let general = strict_output.rendered.findings.iter().filter(|finding| finding.object.is_none());
+        let template_warnings = located(general.cloned().collect());
         let mut warnings = compiled.store.lock().locate(located(strict_output.findings));
         warnings.extend(candidate.warnings.iter().cloned());
         // Later renders log only their errors.
         warnings
             .extend(compiled.store.lock().unmatched_resources().filter(|it| it.severity == Severity::Warning).cloned());
-        Ok(AcceptedConfig { compiled, warnings, rejected: strict_output.rejected })
+        Ok(AcceptedConfig { compiled, warnings, template_warnings, rejected: strict_output.rejected })
     }
 }
 

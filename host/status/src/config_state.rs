@@ -31,11 +31,13 @@ pub struct ConfigState {
 }
 
 /// The active configuration, which passed the load gate.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ActiveGeneration {
     /// `metadata.generation` of the configuration object.
     pub generation: i64,
     pub warnings: Arc<[Finding]>,
+    /// Those of `warnings` that templates gave. The findings of later renders replace them.
+    pub template_warnings: Arc<[Finding]>,
 }
 
 /// A rejected configuration.

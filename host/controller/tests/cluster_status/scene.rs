@@ -111,7 +111,7 @@ impl Fixture {
         let owner = ConfigOwner { namespace: env.namespace.as_str().into(), name: "shop".into(), uid };
         let config_state = ConfigState {
             owner: Some(owner.clone()),
-            active: Some(ActiveGeneration { generation: 1, warnings: Arc::new([]) }),
+            active: Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() }),
             rejected: None,
             ..ConfigState::default()
         };
@@ -135,6 +135,13 @@ impl Fixture {
     pub(crate) fn reconfigured(self, controller: Value) -> Result<Self> {
         let compiled = compiled(&configuration(CONFIG, INGRESS, &controller))?;
         Ok(Self { compiled: ActiveConfig::new(Arc::new(compiled)), ..self })
+    }
+
+    /// Deletes the configuration, and returns a fixture with a new one of the same name.
+    pub(crate) async fn reinstalled(self, controller: Value) -> Result<Self> {
+        let configs = self.room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs");
+        self.room.delete(&format!("{configs}/shop")).await?;
+        Self::make(self.room, controller, CONFIG, INGRESS).await
     }
 
     /// Starts a term with both stages and discovers pods with these names.

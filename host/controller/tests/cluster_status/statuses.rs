@@ -24,7 +24,7 @@ fn rejected_state(fixture: &Fixture, generation: i64) -> Arc<ConfigState> {
         .hint("correct the line");
     Arc::new(ConfigState {
         owner: Some(fixture.owner.clone()),
-        active: Some(ActiveGeneration { generation: 1, warnings: Arc::new([]) }),
+        active: Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() }),
         rejected: Some(RejectedGeneration { generation, findings: Arc::new([finding]) }),
         ..ConfigState::default()
     })
@@ -81,7 +81,7 @@ async fn reports_a_rejected_candidate_and_a_lagging_pod_until_they_are_resolved(
     // The next leader overwrites the previous leader's status with its own state.
     fixture.config_state.send_replace(accepting);
     fixture.config_state.send_modify(|config_state| {
-        let active = Some(ActiveGeneration { generation: 2, warnings: Arc::new([]) });
+        let active = Some(ActiveGeneration { generation: 2, ..ActiveGeneration::default() });
         *config_state = Arc::new(ConfigState { active, ..(**config_state).clone() });
     });
     let term = fixture.lead(&["a", "b"]);

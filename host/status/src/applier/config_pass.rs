@@ -16,7 +16,7 @@ use crate::{
         pass::Pass,
     },
     condition::{ConditionDraft, merged},
-    config_state::ConfigOwner,
+    config_state::{ConfigOwner, ConfigState},
     own_writes::OwnWrites,
     update::update_status,
 };
@@ -61,8 +61,8 @@ impl ConfigPass {
     /// Returns the desired conditions, and the time after which they may change by themselves.
     fn drafts(&self, inputs: &StatusInputs) -> (Vec<ConditionDraft>, Option<Duration>) {
         let config_state = &inputs.config_state;
-        let mut drafts = vec![accepted(config_state)];
-        let Some(compiled) = &self.compiled else { return (drafts, None) };
+        let Some(compiled) = &self.compiled else { return (vec![accepted(config_state)], None) };
+        let mut drafts = vec![accepted(&with_current_warnings(inputs, compiled))];
         let generation = config_state.active.as_ref().map(|serving| serving.generation);
         let gate = if compiled.get().settings.gate_enabled { Gate::On } else { Gate::Off };
         drafts.push(validated(inputs, gate, generation));
@@ -118,6 +118,19 @@ impl Pass for ConfigPass {
         self.last_written = Some(last_written);
         Ok(recheck_after)
     }
+}
+
+/// Returns the state of the configuration with the template warnings of the newest render.
+fn with_current_warnings(inputs: &StatusInputs, compiled: &ActiveConfig) -> ConfigState {
+    let mut state = ConfigState::clone(&inputs.config_state);
+    if let Some((active, newest)) = state.active.as_mut().zip(inputs.newest.as_ref()) {
+        let lasting = active.warnings.iter().filter(|warning| !active.template_warnings.contains(warning));
+        let general = newest.output.rendered.findings.iter().filter(|finding| finding.object.is_none());
+        let mut warnings = compiled.get().sources.all_in_manifests(general.cloned().collect());
+        warnings.extend(lasting.cloned());
+        active.warnings = warnings.into();
+    }
+    state
 }
 
 /// Reads the addresses that this or a previous leader may have written to the status of Ingresses.

@@ -64,7 +64,7 @@ async fn counts_terms_and_accumulates_time_as_leader() {
 fn config_metric_mirrors_the_accepted_condition() {
     let fixture = Fixture::new();
     fixture.assert_line("haptic_config_validated{status=\"Unknown\",reason=\"Pending\"} 1");
-    let serving = Some(ActiveGeneration { generation: 1, warnings: [].into() });
+    let serving = Some(ActiveGeneration { generation: 1, ..ActiveGeneration::default() });
     fixture.config_state.send_replace(Arc::new(ConfigState { active: serving, ..ConfigState::default() }));
     fixture.assert_line("haptic_config_validated{status=\"True\",reason=\"Accepted\"} 1");
     let findings = [Finding::error(FindingCode::RefusedByHAProxy, "unknown keyword")].into();
