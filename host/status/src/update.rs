@@ -33,6 +33,18 @@ pub(crate) async fn update_status<S: Default + Serialize + DeserializeOwned>(
     own_writes: &OwnWrites,
     mut desired_status: impl FnMut(&StatusObject<S>) -> Option<S>,
 ) -> Result<(), ApiError> {
+    let desired = |object: &StatusObject<S>| Some((desired_status(object)?, objects.clone()));
+    update_status_with(objects, name, uid, own_writes, desired).await
+}
+
+/// Like [`update_status`], but the closure also returns the client that writes, and with it the field manager.
+pub(crate) async fn update_status_with<S: Default + Serialize + DeserializeOwned>(
+    objects: &Objects,
+    name: &str,
+    uid: Option<&str>,
+    own_writes: &OwnWrites,
+    mut desired_status: impl FnMut(&StatusObject<S>) -> Option<(S, Objects)>,
+) -> Result<(), ApiError> {
     let mut attempt = 1;
     loop {
         let Some(object) = objects.get(name).await? else { return Ok(()) };
@@ -40,12 +52,10 @@ pub(crate) async fn update_status<S: Default + Serialize + DeserializeOwned>(
         if uid.is_some() && object.metadata.uid.as_deref() != uid {
             return Ok(());
         }
-        let Some(patch) = desired_status(&object).and_then(|status| StatusPatch::between(&object.status, &status))
-        else {
-            return Ok(());
-        };
+        let Some((status, writer)) = desired_status(&object) else { return Ok(()) };
+        let Some(patch) = StatusPatch::between(&object.status, &status) else { return Ok(()) };
         let precondition = ObjectMeta { resource_version: object.metadata.resource_version, ..ObjectMeta::default() };
-        match objects.merge_status(name, &to_json(&StatusPatch { metadata: Some(precondition), ..patch })).await {
+        match writer.merge_status(name, &to_json(&StatusPatch { metadata: Some(precondition), ..patch })).await {
             Ok(written) => return decode(&written).map(|written| record(own_writes, &written)),
             Err(error) if error.is_not_found() => return Ok(()),
             Err(error) if error.is_conflict() && attempt < MAX_ATTEMPTS => attempt += 1,

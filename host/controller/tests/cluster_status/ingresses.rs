@@ -133,3 +133,39 @@ async fn next_leader_removes_addresses_that_are_no_longer_configured() -> Result
     wait_for_no_entries(&fixture, "web").await?;
     term.end().await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reinstallation_removes_the_released_address_and_keeps_foreign_ones() -> Result<()> {
+    let (released, new) = (json!({ "ip": "192.0.2.1" }), json!({ "ip": "192.0.2.2" }));
+    let theirs = json!({ "ip": "198.51.100.7" });
+    let fixture = Fixture::new(json!({ "ingressStatus": { "addresses": [released["ip"]] } })).await?;
+    let write_as_other = async |fixture: &Fixture, name: &str, entries: Value| {
+        let status = format!("{}/{name}/status?fieldManager=other", fixture.room.path(GROUP, "ingresses"));
+        fixture
+            .room
+            .send(Method::PATCH, &status, &json!({ "status": { "loadBalancer": { "ingress": entries } } }))
+            .await
+    };
+    // No Ingress has only haptic's address, and the other controller is the last to write to `after`.
+    fixture.ingress("after", "after.example").await?;
+    fixture.ingress("before", "before.example").await?;
+    write_as_other(&fixture, "before", json!([theirs])).await?;
+    let term = fixture.lead(&["a"]);
+    term.deploy(&fixture.render(1, &ingresses(&fixture).await?), &["a"]);
+    wait_for_entries(&fixture, "before", json!([theirs, released])).await?;
+    wait_for_entries(&fixture, "after", json!([released])).await?;
+    term.end().await?;
+    write_as_other(&fixture, "after", json!([released, theirs])).await?;
+
+    let fixture = fixture.reinstalled(json!({ "ingressStatus": { "addresses": [new["ip"]] } })).await?;
+    let term = fixture.lead(&["a"]);
+    term.deploy(&fixture.render(1, &ingresses(&fixture).await?), &["a"]);
+    for name in ["after", "before"] {
+        wait_for_entries(&fixture, name, json!([theirs, new])).await?;
+    }
+    term.end().await
+}
+
+async fn ingresses(fixture: &Fixture) -> Result<[Value; 2]> {
+    Ok([fixture.object(GROUP, "ingresses", "after").await?, fixture.object(GROUP, "ingresses", "before").await?])
+}

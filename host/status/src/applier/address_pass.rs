@@ -3,6 +3,8 @@
 //! An object lists the addresses as long as every pod runs a render that includes it. Other controllers' entries are
 //! never changed, even if they use the same address.
 
+mod authorship;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
@@ -12,17 +14,17 @@ use std::{
 use futures_util::{StreamExt as _, stream};
 use haptic_kubernetes::{
     Api, ApiError, FIELD_MANAGER, Objects,
-    kinds::{CONFIG, StatusObject},
+    kinds::{CONFIG, StatusObject, decode},
 };
 use haptic_model::ObjectRef;
 use haptic_pipeline::{compiled::ActiveConfig, config::AddressList};
 use haptic_stages::events::Render;
 use haptic_store::{Object, Snapshot};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 use crate::{
     applier::{
+        address_pass::authorship::{is_written_by, list_manager, written_addresses},
         config_pass::{read_own_addresses, store_own_addresses},
         inputs::StatusInputs,
         load_balancer::{ListLocation, LoadBalancerEntry},
@@ -32,7 +34,7 @@ use crate::{
     },
     config_state::ConfigOwner,
     own_writes::OwnWrites,
-    update::update_status,
+    update::update_status_with,
 };
 
 /// Maximum number of concurrent writes.
@@ -40,6 +42,8 @@ const MAX_CONCURRENT_WRITES: usize = 8;
 /// Number of consecutive rejections after which an object is skipped, until its desired status changes or the next
 /// resync.
 const MAX_ATTEMPTS: u32 = 3;
+/// Maximum number of objects with the same addresses that are read to find those of an earlier installation.
+const MAX_SAMPLES: usize = 8;
 
 pub(super) struct AddressPass {
     api: Api,
@@ -210,14 +214,48 @@ impl AddressPass {
         own_addresses: &BTreeSet<Arc<str>>,
         manager: &str,
     ) -> Result<(), ApiError> {
-        let ListLocation { api_version, resources, .. } = &*task.location;
-        let objects = match &*task.object.namespace {
-            "" => Objects::in_cluster(&self.api, api_version, resources),
-            namespace => Objects::in_namespace(&self.api, api_version, resources, namespace),
+        let objects = self.objects(&task.location, &task.object);
+        let desired = |object: &StatusObject<Value>| {
+            let entries = task.entries(object, own_addresses, manager)?;
+            let writer = objects.clone().managed_by(list_manager(manager, &entries, &task.addresses));
+            Some((task.location.replace(&object.status, &entries), writer))
         };
-        let objects = objects.managed_by(manager.to_owned());
-        let desired = |object: &StatusObject<Value>| task.status(object, own_addresses, manager);
-        update_status(&objects, &task.object.name, None, &self.own_writes, desired).await
+        update_status_with(&objects, &task.object.name, None, &self.own_writes, desired).await
+    }
+
+    fn objects(&self, location: &ListLocation, object: &ObjectRef) -> Objects {
+        Objects::in_scope(&self.api, &location.api_version, &location.resources, &object.namespace)
+    }
+
+    /// Returns the addresses that an earlier installation wrote. Its record was deleted with its configuration.
+    async fn earlier_addresses(&self, snapshot: &Snapshot, manager: &str) -> Result<BTreeSet<Arc<str>>, ApiError> {
+        let (mut found, reporting) = (BTreeSet::new(), self.compiled.get().reporting.clone());
+        if reporting.ingress_status.is_none() {
+            return Ok(found);
+        }
+        let all = |watch: &str| snapshot.of_resource(watch).cloned().collect();
+        let mut samples: BTreeMap<Vec<Arc<str>>, usize> = BTreeMap::new();
+        for (object, location) in Candidates::new(snapshot, &reporting.address_lists, all, []).stored {
+            let entries = location.stored_entries(&object).unwrap_or_default();
+            let addresses: Vec<_> = entries.iter().filter_map(LoadBalancerEntry::address).collect();
+            let is_known = !object.is_partial() && addresses.iter().all(|address| found.contains(address));
+            let sampled = samples.entry(addresses).or_default();
+            if is_known || *sampled == MAX_SAMPLES {
+                continue;
+            }
+            *sampled += 1;
+            let reference = object.reference();
+            let live = match self.objects(&location, reference).get(&reference.name).await {
+                Err(error) if error.is_permanent_rejection() => None,
+                result => result?,
+            };
+            if let Some(live) = live {
+                let StatusObject::<Value> { metadata, status, .. } = decode(&live)?;
+                let entries = location.entries(&status).unwrap_or_default();
+                found.extend(written_addresses(&metadata, manager, &location.fields, &entries));
+            }
+        }
+        Ok(found)
     }
 
     fn written(&mut self, task: StatusUpdate) {
@@ -269,8 +307,12 @@ impl Pass for AddressPass {
         let Some(Addresses { all: wanted, recheck_after }) = self.wanted(owner).await? else {
             return Ok(Some(MISSING_SERVICE_RETRY));
         };
-        if !wanted.is_subset(&own_addresses) {
-            own_addresses.extend(wanted.iter().cloned());
+        let (manager, recorded) = (&field_manager(owner), own_addresses.len());
+        if self.own_addresses.is_none() && own_addresses.is_empty() {
+            own_addresses = self.earlier_addresses(&render.snapshot, manager).await?;
+        }
+        own_addresses.extend(wanted.iter().cloned());
+        if own_addresses.len() > recorded {
             // Record new addresses before writing them, so that the next leader recognises them as its own.
             store_own_addresses(&configs, owner, &to_strings(&own_addresses), &self.own_writes).await?;
         }
@@ -282,7 +324,7 @@ impl Pass for AddressPass {
         let wanted = Arc::new(wanted);
         let tasks = self.tasks(render, &own_addresses, &wanted);
         let this = &*self;
-        let (own_addresses, manager) = (&own_addresses, &field_manager(owner));
+        let own_addresses = &own_addresses;
         let written = stream::iter(tasks).map(|task| async move {
             let result = this.write_one(&task, own_addresses, manager).await;
             (task, result)
@@ -339,8 +381,13 @@ impl Candidates {
 // === impl StatusUpdate ===
 
 impl StatusUpdate {
-    /// Returns the desired status, or `None` if nothing needs to be written.
-    fn status(&self, object: &StatusObject<Value>, own_addresses: &BTreeSet<Arc<str>>, manager: &str) -> Option<Value> {
+    /// Returns the desired entries, or `None` if nothing needs to be written.
+    fn entries(
+        &self,
+        object: &StatusObject<Value>,
+        own_addresses: &BTreeSet<Arc<str>>,
+        manager: &str,
+    ) -> Option<Vec<LoadBalancerEntry>> {
         let entries = self.location.entries(&object.status).inspect_err(|error| {
             tracing::warn!(object = %self.object, %error, "the addressList of the watch is not a list of addresses");
         });
@@ -348,7 +395,7 @@ impl StatusUpdate {
         let is_own = self.has_own_entries
             || !self.addresses.is_empty()
             || is_written_by(&object.metadata, manager, &self.location.fields);
-        is_own.then(|| self.location.replace(&object.status, &entries))
+        is_own.then_some(entries)
     }
 }
 
@@ -362,18 +409,6 @@ pub(super) fn field_manager(owner: &ConfigOwner) -> String {
 
 /// The API's size limit for a field manager, in bytes.
 const MAX_MANAGER_BYTES: usize = 128;
-
-/// Returns whether the addresses were last written by this field manager, or by the generic one that older releases
-/// use.
-fn is_written_by(metadata: &ObjectMeta, manager: &str, path: &[String]) -> bool {
-    let pointer = format!("/f:status/f:{}", path.join("/f:"));
-    metadata.managed_fields.iter().flatten().any(|entry| {
-        let is_ours = entry.manager.as_deref().is_some_and(|name| name == manager || name == FIELD_MANAGER);
-        // `fieldsV1` is a free-form tree of field names.
-        let fields = entry.fields_v1.as_ref();
-        is_ours && fields.is_some_and(|fields| fields.0.pointer(&pointer).is_some())
-    })
-}
 
 /// Retry interval while the publish Service does not exist.
 const MISSING_SERVICE_RETRY: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use axum::http::StatusCode;
-use haptic_kubernetes::{kinds::decode, testing::FakeApi};
+use haptic_kubernetes::testing::FakeApi;
 use haptic_model::{MinorVersion, ports::Now};
 use haptic_pipeline::{
     compiled::CompiledConfig,
@@ -74,17 +74,20 @@ fn keeps_a_shared_address_that_another_controller_wrote() {
         current: set(&["192.0.2.1"]),
         has_own_entries: marked,
     };
-    let removed = Some(json!({ "loadBalancer": { "ingress": [] } }));
+    let removed = Some(Vec::new());
     let unserved = task(set(&[]), false);
-    for theirs in ["traefik", &field_manager(&owner("next"))] {
-        assert_eq!(unserved.status(&written_by(theirs), &own, &ours), None, "{theirs}");
+    for theirs in ["traefik", &field_manager(&owner("next")), &field_manager(&owner("main-2"))] {
+        assert_eq!(unserved.entries(&written_by(theirs), &own, &ours), None, "{theirs}");
     }
-    for known in [&ours, FIELD_MANAGER] {
-        assert_eq!(unserved.status(&written_by(known), &own, &ours), removed, "{known}");
+    let beside_another = list_manager(&ours, &[entry(json!({ "ip": "198.51.100.1" }))], &own);
+    for known in [&ours, &beside_another, FIELD_MANAGER] {
+        assert_eq!(unserved.entries(&written_by(known), &own, &ours), removed, "{known}");
     }
     // Another controller has added its own entry since.
-    assert_eq!(task(set(&[]), true).status(&written_by("traefik"), &own, &ours), removed);
-    assert!(field_manager(&owner(&"a".repeat(253))).len() <= 128);
+    assert_eq!(task(set(&[]), true).entries(&written_by("traefik"), &own, &ours), removed);
+    let long = field_manager(&owner(&"a".repeat(253)));
+    let foreign = vec![entry(json!({ "ip": "198.51.100.1" })); 100];
+    assert_eq!([long.len(), list_manager(&long, &foreign, &own).len()], [128, 128]);
 }
 
 /// Returns a configuration that serves every Ingress, unless one is named `no-` and its name, and publishes
