@@ -41,7 +41,7 @@ use crate::{
     applier::{
         address_pass::AddressPass,
         config_pass::ConfigPass,
-        declared::{Driver, ObjectWriter, StatusWriter, Watches, report_abandoned},
+        declared::{Driver, Installation, ObjectWriter, StatusWriter, Watches, report_abandoned},
         event_pass::EventPass,
         inputs::StatusInputs,
         pass::run_pass,
@@ -141,6 +141,7 @@ impl ClusterStatusApplier {
             EventKind::DriftPreventionTriggered,
         ];
         let grace = settings.grace;
+        let installation = Installation::new(reporter.instance.clone(), lease);
         let access = compiled.get().pipeline.renderer.write_access().clone();
         let watches = Watches::of(&compiled.get());
         Self {
@@ -154,7 +155,7 @@ impl ClusterStatusApplier {
             config: ConfigPass::new(api.clone(), compiled.clone(), own_writes.clone(), clock.clone(), grace),
             plugin: PluginPass::new(api.clone(), Some(compiled.clone()), own_writes.clone(), clock.clone()),
             statuses: StatusWriter::new(api.clone(), access.clone(), own_writes.clone(), clock.clone()),
-            objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), lease),
+            objects: ObjectWriter::new(api.clone(), access.clone(), watches.clone(), installation),
             addresses: AddressPass::new(api.clone(), compiled, own_writes),
             event: EventPass::new(api.clone(), clock.clone(), reporter),
             access,

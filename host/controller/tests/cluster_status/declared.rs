@@ -53,6 +53,7 @@ impl Widgets {
         let rules = vec![
             json!({ "apiGroups": ["haptic.rs", "events.k8s.io"], "resources": ["*"], "verbs": ["*"] }),
             json!({ "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["get"] }),
+            json!({ "apiGroups": [""], "resources": ["pods"], "verbs": ["list"] }),
             json!({ "apiGroups": [group], "resources": ["widgets"], "verbs": ["get", "list"] }),
             json!({ "apiGroups": [group], "resources": ["widgets/status"], "verbs": ["patch"] }),
             json!({

@@ -5,6 +5,7 @@
 //! write blocks no other.
 
 mod abandoned;
+mod installation;
 mod objects;
 mod queue;
 mod recreations;
@@ -28,6 +29,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::applier::{WriteSettings, inputs::StatusInputs};
 pub(super) use abandoned::report_abandoned;
+pub(super) use installation::Installation;
 pub(super) use objects::ObjectWriter;
 use queue::Queue;
 use recreations::Recreations;

@@ -149,6 +149,42 @@ async fn object_that_only_the_configuration_owns_is_adopted_and_outlasts_it() ->
     until_services(&widgets, &[]).await.map(drop)
 }
 
+/// Argo CD does not manage Leases, so its uninstallation leaves the one that the controller created.
+#[tokio::test(flavor = "multi_thread")]
+async fn object_is_deleted_with_the_configuration_and_the_workload_although_the_lease_stays() -> Result<()> {
+    let (widgets, term, services) = serve(["a"]).await?;
+    term.end().await?;
+    let room = &widgets.fixture.room;
+    // The ReplicaSet adopts the leader's pod, which is never scheduled.
+    let labels = json!({ "app": "haptic" });
+    let spec = json!({ "nodeSelector": labels, "containers": [{ "name": "haptic", "image": "haptic" }] });
+    let pod = json!({ "metadata": { "name": "haptic-0", "labels": labels }, "spec": spec });
+    let pods = room.path("api/v1", "pods");
+    eventually("the pod is created", || async { room.send(Method::POST, &pods, &pod).await.map(Some) }).await?;
+    let template = json!({ "metadata": { "labels": labels }, "spec": spec });
+    let workload = json!({
+        "metadata": { "name": "haptic" }, "spec": { "selector": { "matchLabels": labels }, "template": template },
+    });
+    let workloads = room.path("apis/apps/v1", "replicasets");
+    room.send(Method::POST, &workloads, &workload).await?;
+    eventually("the pod is adopted", || async {
+        let pod = widgets.fixture.object("api/v1", "pods", "haptic-0").await?;
+        Ok(pod.pointer("/metadata/ownerReferences/0").cloned())
+    })
+    .await?;
+
+    let term = widgets.fixture.lead(&[]);
+    term.rendered(&widgets.render(1).await?);
+    until_service(&widgets, "/metadata/ownerReferences/1/kind", &json!("ReplicaSet")).await?;
+    term.end().await?;
+    room.delete(&format!("{}/shop", room.path("apis/haptic.rs/v1alpha1", "haproxytemplateconfigs"))).await?;
+    let service = until_service(&widgets, "/metadata/ownerReferences/0/kind", &json!("ReplicaSet")).await?;
+    assert_eq!(service["metadata"]["uid"], services[0]["metadata"]["uid"]);
+    room.delete(&format!("{workloads}/haptic")).await?;
+    until_services(&widgets, &[]).await?;
+    widgets.fixture.object("apis/coordination.k8s.io/v1", "leases", LEASE).await.map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn key_that_is_added_to_a_selector_is_removed() -> Result<()> {
     let (widgets, term, services) = serve(["a"]).await?;

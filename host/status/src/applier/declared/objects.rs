@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use haptic_kubernetes::{
-    Api, ApiError, DeletePreconditions, Discovery, Objects, ServedResource, WatchRequest, kinds::CONFIG,
+    Api, ApiError, DeletePreconditions, Discovery, Objects, ServedResource, WatchRequest,
+    kinds::{CONFIG, to_json},
 };
 use haptic_model::{Declarations, DeclaredObject, Digest, Framer, ObjectKey, ObjectRef};
 use haptic_pipeline::declared::{
@@ -15,7 +16,7 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{Changes, Listed, Listing, MAX_ATTEMPTS, Watches, WriteError, Writer};
+use super::{Changes, Installation, Listed, Listing, MAX_ATTEMPTS, Watches, WriteError, Writer};
 use crate::{
     applier::{address_pass::field_manager, inputs::StatusInputs},
     config_state::ConfigOwner,
@@ -31,7 +32,6 @@ const DIGEST_ANNOTATION: &str = "haptic.rs/manifest-digest";
 const DEPLOYMENT_WAIT: Duration = Duration::from_secs(10);
 /// A resource version that no object has. An apply with it creates the object, or fails with a conflict if it exists.
 const MUST_NOT_EXIST: &str = "1";
-const LEASE_VERSION: &str = "coordination.k8s.io/v1";
 
 #[derive(Clone)]
 pub(in crate::applier) struct ObjectWriter {
@@ -39,10 +39,7 @@ pub(in crate::applier) struct ObjectWriter {
     access: Arc<WriteAccess>,
     watches: Watches,
     owner: Option<ConfigOwner>,
-    /// The name of the controllers' Lease.
-    lease: Arc<str>,
-    /// The UID of that Lease at the last list, if it existed.
-    lease_uid: Arc<Mutex<Option<String>>>,
+    installation: Arc<Installation>,
     declarations: Declarations,
     /// The snapshot from which `declarations` were rendered.
     rendered_from: Option<Arc<Snapshot>>,
@@ -68,14 +65,18 @@ pub(in crate::applier) enum WrittenObject {
 // === impl ObjectWriter ===
 
 impl ObjectWriter {
-    pub(in crate::applier) fn new(api: Api, access: Arc<WriteAccess>, watches: Watches, lease: &str) -> Self {
+    pub(in crate::applier) fn new(
+        api: Api,
+        access: Arc<WriteAccess>,
+        watches: Watches,
+        installation: Installation,
+    ) -> Self {
         Self {
             api,
             access,
             watches,
             owner: None,
-            lease: lease.into(),
-            lease_uid: Arc::default(),
+            installation: Arc::new(installation),
             declarations: Declarations::default(),
             rendered_from: None,
             seq: None,
@@ -168,23 +169,15 @@ impl ObjectWriter {
         metadata["labels"][OWNER_LABEL] = label(&kind.resource.resources, owner).into();
         // The garbage collector deletes an object once all of its owners are gone. With two, the object outlasts a
         // recreation of either, but not an uninstallation.
-        if let Some(lease_uid) = self.lease_uid.lock().as_ref().filter(|_| declared.object.namespace == owner.namespace)
-        {
+        if let Some(installation) = self.installation.owner().filter(|_| declared.object.namespace == owner.namespace) {
             let mut references = metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
             references.extend([
                 json!({ "apiVersion": CONFIG.api_version, "kind": CONFIG.name, "name": &*owner.name, "uid": &*owner.uid }),
-                json!({ "apiVersion": LEASE_VERSION, "kind": "Lease", "name": &*self.lease, "uid": lease_uid }),
+                to_json(&installation),
             ]);
             metadata["ownerReferences"] = references.into();
         }
         manifest
-    }
-
-    async fn read_lease(&self, owner: &ConfigOwner) -> Result<(), ApiError> {
-        let lease =
-            Objects::in_namespace(&self.api, LEASE_VERSION, "leases", &owner.namespace).get(&self.lease).await?;
-        *self.lease_uid.lock() = lease.and_then(|lease| lease["metadata"]["uid"].as_str().map(str::to_owned));
-        Ok(())
     }
 
     /// Applies or deletes an object, on the condition that it is still as in `live`.
@@ -287,7 +280,7 @@ impl Writer for ObjectWriter {
             let message = format!("{} is cluster-scoped", served.kind);
             return Err(WriteError::Impossible { message, hint: "set its `scope` to Cluster" });
         }
-        self.read_lease(owner).await?;
+        self.installation.refresh(&self.api, &owner.namespace).await?;
         let visit = |object: Value| {
             let text = |name: &str| Arc::from(object["metadata"][name].as_str().unwrap_or_default());
             let key = ObjectKey { resource: resource.clone(), namespace: text("namespace"), name: text("name") };
