@@ -256,12 +256,12 @@ pub struct LeaderElection {
     pub enabled: bool,
     /// The name of the Lease used for the election. Default: `haptic-leader`.
     pub lease_name: String,
-    /// How long followers wait after the last renewal before they take over the Lease. Default: 30s.
+    /// How long followers wait after the last renewal before they take over the Lease. Default: 12s.
     pub lease_duration: Duration,
     /// How long the leader keeps trying to renew the Lease before it steps down. Capped at two thirds of
-    /// `leaseDuration`. Default: 20s.
+    /// `leaseDuration`. Default: 8s.
     pub renew_deadline: Duration,
-    /// How often the leader renews the Lease. Capped at a quarter of `renewDeadline`. Default: 5s.
+    /// How often the leader renews the Lease. Capped at a quarter of `renewDeadline`. Default: 2s.
     pub retry_period: Duration,
 }
 
@@ -344,9 +344,9 @@ impl Default for LeaderElection {
         Self {
             enabled: true,
             lease_name: "haptic-leader".to_owned(),
-            lease_duration: Duration::from_secs(30),
-            renew_deadline: Duration::from_secs(20),
-            retry_period: Duration::from_secs(5),
+            lease_duration: Duration::from_secs(12),
+            renew_deadline: Duration::from_secs(8),
+            retry_period: Duration::from_secs(2),
         }
     }
 }

@@ -40,13 +40,13 @@ pub struct ElectionSettings {
     pub name: String,
     /// An identity that is unique to this process, such as the pod name.
     pub identity: Arc<str>,
-    /// How long followers wait for a renewal before they take over. Default: 30 s.
+    /// How long followers wait for a renewal before they take over. Default: 12 s.
     pub lease_duration: Duration,
     /// How long a leader tries to renew before it steps down. Capped at two thirds of the lease duration, because
-    /// followers count from when they saw the last renewal. Default: 20 s.
+    /// followers count from when they saw the last renewal. Default: 8 s.
     pub renew_deadline: Duration,
     /// How often the leader renews, and how often a follower without a watch polls. Capped at a quarter of the renew
-    /// deadline. Default: 5 s.
+    /// deadline. Default: 2 s.
     pub retry_period: Duration,
 }
 
@@ -115,9 +115,9 @@ impl ElectionSettings {
             namespace: namespace.into(),
             name: name.into(),
             identity: identity.into(),
-            lease_duration: Duration::from_secs(30),
-            renew_deadline: Duration::from_secs(20),
-            retry_period: Duration::from_secs(5),
+            lease_duration: Duration::from_secs(12),
+            renew_deadline: Duration::from_secs(8),
+            retry_period: Duration::from_secs(2),
         }
     }
 
@@ -128,9 +128,10 @@ impl ElectionSettings {
         self
     }
 
-    /// Returns the timeout for one request, which leaves time to retry before the renew deadline.
+    /// Returns the timeout for one request, which leaves time for one retry before the renew deadline. With a shorter
+    /// one, no renewal would succeed while the API server is slow.
     fn request_timeout(&self) -> Duration {
-        self.renew_deadline / 4
+        self.renew_deadline / 2
     }
 }
 

@@ -14,7 +14,7 @@ fn clamps_timing_that_would_allow_two_leaders() {
         .clamped();
         (clamped.renew_deadline.as_millis(), clamped.retry_period.as_millis())
     };
-    assert_eq!(times(30, 20, 5), (20_000, 5_000), "the defaults are safe");
+    assert_eq!(times(12, 8, 2), (8_000, 2_000), "the defaults are safe");
     assert_eq!(times(30, 30, 5), (20_000, 5_000));
     assert_eq!(times(15, 20, 5), (10_000, 2_500));
 }

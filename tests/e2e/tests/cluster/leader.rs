@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use haptic_e2e::{
     Load,
-    cluster::{DEPLOYMENT, INGRESS, LEASE, Objects},
+    cluster::{DEPLOYMENT, INGRESS, LEASE, LeaseState, Objects},
     eventually,
 };
 use rustix::process::Signal;
@@ -18,14 +18,17 @@ use haptic_e2e::cluster::stack::{HAPROXY, HAPTIC, LEASE_DURATION, LEASE_NAME, RE
 const SLACK: Duration = Duration::from_secs(3);
 /// The time limit for a failover after a graceful shutdown.
 const GRACEFUL_FAILOVER: Duration = Duration::from_secs(2);
+/// The time limit from a freeze of the leader to its successor's deployment, with the default Lease timings.
+const FROZEN_FAILOVER: Duration = Duration::from_secs(15);
 const ADDRESS: &str = "192.0.2.10";
 
-/// Like `change`, but with the default Lease duration. A test that expects one leader throughout needs it, because the
+/// Like `change`, but with a Lease of 30 s. A test that expects one leader throughout needs it, because the
 /// stack's short Lease expires when the API server of a busy machine stalls for a few seconds.
 pub(crate) fn with_steady_leader(change: impl Fn(&mut Value)) -> impl Fn(&mut Value) {
     move |object| {
         if object["kind"] == "HAProxyTemplateConfig" {
-            object["spec"]["controller"]["leaderElection"] = json!({ "retryPeriod": format!("{RETRY_PERIOD}s") });
+            object["spec"]["controller"]["leaderElection"] =
+                json!({ "leaseDuration": "30s", "renewDeadline": "20s", "retryPeriod": format!("{RETRY_PERIOD}s") });
         }
         change(object);
     }
@@ -57,10 +60,22 @@ async fn failover_completes_in_time_without_failed_requests() -> Result<()> {
     let (keep_running, stop) = watch::channel(());
     let churn = tokio::spawn(churn(env.objects.clone(), env.shop().to_owned(), stop));
     let expired = Duration::from_secs(LEASE_DURATION + 2 * RETRY_PERIOD) + SLACK;
-    for (signal, limit) in [(Signal::KILL, expired), (Signal::TERM, GRACEFUL_FAILOVER), (Signal::STOP, expired)] {
+    for (signal, limit) in [(Signal::KILL, expired), (Signal::TERM, GRACEFUL_FAILOVER), (Signal::STOP, FROZEN_FAILOVER)]
+    {
+        if signal == Signal::STOP {
+            let defaults = json!({ "spec": { "controller": { "leaderElection": null } } });
+            stack.wait_until_deployed(stack.configure(&defaults).await?).await?;
+            let is_later =
+                |state: &LeaseState| state.holder.clone().zip((state.epoch > leader.1).then_some(state.epoch));
+            leader = lease.until("a term with the default timings", is_later).await?;
+        }
         let (holder, epoch) = leader;
         let begun = Instant::now();
         env.signal(&holder, "haptic", signal).await?;
+        if signal == Signal::STOP {
+            stack.add_route("frozen", "frozen.localhost").await?;
+            assert!(begun.elapsed() <= limit, "a change took {:?} after the leader froze", begun.elapsed());
+        }
         let what = format!("another leader after {signal:?} to {holder}");
         let next = lease.until(&what, |state| (state.epoch > epoch).then(|| state.clone())).await?;
         assert!(next.at - begun <= limit, "{signal:?}: after {:?}, and {limit:?} are allowed", next.at - begun);
