@@ -43,8 +43,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 ///
 /// The agent serves its HTTP API (/v1/state, /v1/serving, /v1/apply, /v1/plan) on a Unix socket and, with --listen,
 /// over mutual TLS 1.3. The agent and controller certificates come from the same CA but have different names and key
-/// usages. Certificate files are reloaded when they change. On SIGTERM, the agent stops accepting requests, drains
-/// traffic and exits with 0. As PID 1 of a container, it also reaps orphaned processes.
+/// usages. Certificate files are reloaded when they change. On SIGTERM, the agent drains traffic, closes its API
+/// and exits with 0. As PID 1 of a container, it also reaps orphaned processes.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(crate) struct AgentOptions {
@@ -148,25 +148,20 @@ impl AgentOptions {
             result = first_exit(&mut api, &mut probes) => result?,
             () = stop.cancelled() => {}
         }
-        let close_api = async {
-            if self.shutdown_delay > 0 {
-                tracing::info!(delay = self.shutdown_delay, "shutting down: reporting not ready before the drain");
-                sleep(Duration::from_secs(self.shutdown_delay)).await;
-            }
-            // Stop the API first, so that nothing is applied to a stopping HAProxy. Probes are served until the end.
-            tracing::info!(
-                drain = self.drain,
-                "shutting down: rejecting new requests and draining HAProxy connections"
-            );
-            stop_api.cancel();
-            if timeout(SHUTDOWN_GRACE, join_all(&mut api)).await.is_err() {
-                tracing::warn!(limit = ?SHUTDOWN_GRACE, "in-flight requests did not finish in time; aborting them");
-                api.abort_all();
-            }
-        };
-        let (marked, ()) = tokio::join!(agent.start_draining(), close_api);
+        if self.shutdown_delay > 0 {
+            tracing::info!(delay = self.shutdown_delay, "shutting down: reporting not ready before the drain");
+        }
+        let (marked, ()) = tokio::join!(agent.start_draining(), sleep(Duration::from_secs(self.shutdown_delay)));
         marked.context("marking HAProxy as draining")?;
-        agent.stop_haproxy(Duration::from_secs(self.drain)).await.context("stopping HAProxy")?;
+        tracing::info!(drain = self.drain, "shutting down: draining HAProxy connections");
+        // The API stays open, because kept connections still take requests. Probes are served until the end.
+        agent.drain_connections(Duration::from_secs(self.drain)).await.context("draining HAProxy")?;
+        stop_api.cancel();
+        if timeout(SHUTDOWN_GRACE, join_all(&mut api)).await.is_err() {
+            tracing::warn!(limit = ?SHUTDOWN_GRACE, "in-flight requests did not finish in time; aborting them");
+            api.abort_all();
+        }
+        agent.stop_haproxy(Duration::ZERO).await.context("stopping HAProxy")?;
         shutdown.cancel();
         work.await??;
         spans.stop().await;

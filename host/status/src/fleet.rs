@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_model::MinorVersion;
-use haptic_stages::pod::Pod;
+use haptic_stages::pod::{Endpoint, Pod};
 use tokio::sync::watch;
 
 /// A handle to discovery's results. Cheap to clone, and still readable after discovery has stopped.
@@ -11,6 +11,8 @@ use tokio::sync::watch;
 pub struct Fleet {
     pub pods: watch::Receiver<Arc<[Pod]>>,
     pub rejected: watch::Receiver<Arc<[RejectedPod]>>,
+    /// The agents of the pods that are being deleted.
+    pub terminating: watch::Receiver<Vec<Endpoint>>,
     pub seen_epoch: watch::Receiver<u64>,
     pub synced: watch::Receiver<bool>,
     pub wanted: watch::Sender<u64>,

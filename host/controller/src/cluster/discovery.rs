@@ -2,7 +2,8 @@
 //! seen.
 //!
 //! Pods come from an API server watch; versions and epochs come from their agents. Each pod is probed by its own task,
-//! so an unresponsive pod delays no other. No pod is removed while the API server is unavailable.
+//! so an unresponsive pod delays no other. No pod is removed while the API server is unavailable. A terminating pod
+//! stays in the fleet for as long as its agent is reachable and runs HAProxy.
 //!
 //! ```text
 //! pods (watch) ─▶ candidates ─▶ one AgentProbe each ─▶ PodRegistry ─▶ HAProxyPodsDiscovered, Fleet
@@ -12,6 +13,7 @@ mod candidate;
 mod metrics;
 mod probe;
 mod registry;
+mod terminating;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,11 +26,12 @@ use haptic_stages::{
     agent::Connect,
     bus::{EventBus, Subscription},
     events::{Event, EventKind},
-    pod::Pod,
+    pod::{Endpoint, Pod},
 };
 use haptic_status::fleet::{Fleet, RejectedPod};
 use haptic_store::WatchedResource;
 pub use metrics::DiscoveryMetrics;
+pub(super) use terminating::delay_shutdown_errors;
 use thiserror::Error;
 use tokio::{
     sync::{mpsc, watch},
@@ -85,6 +88,7 @@ trait PodUpdates: Send {
 struct FleetSenders {
     pods: watch::Sender<Arc<[Pod]>>,
     rejected: watch::Sender<Arc<[RejectedPod]>>,
+    terminating: watch::Sender<Vec<Endpoint>>,
     seen_epoch: watch::Sender<u64>,
     synced: watch::Sender<bool>,
     settled: watch::Sender<u64>,
@@ -140,6 +144,7 @@ impl Discovery {
         let senders = FleetSenders {
             pods: watch::Sender::new([].into()),
             rejected: watch::Sender::new([].into()),
+            terminating: watch::Sender::new(Vec::new()),
             seen_epoch: watch::Sender::new(0),
             synced: watch::Sender::new(false),
             settled: watch::Sender::new(0),
@@ -147,6 +152,7 @@ impl Discovery {
         let fleet = Fleet {
             pods: senders.pods.subscribe(),
             rejected: senders.rejected.subscribe(),
+            terminating: senders.terminating.subscribe(),
             seen_epoch: senders.seen_epoch.subscribe(),
             synced: senders.synced.subscribe(),
             wanted: rounds.clone(),
@@ -212,6 +218,7 @@ impl Discovery {
     fn publish(&mut self) {
         self.senders.seen_epoch.send_if_modified(|seen| update(seen, self.registry.seen_epoch()));
         self.senders.rejected.send_if_modified(|rejected| update(rejected, self.registry.rejected().into()));
+        self.senders.terminating.send_replace(self.registry.terminating());
         if let Some(pods) = self.registry.fleet()
             && self.published.as_deref() != Some(&pods[..])
             // Do not publish an empty fleet as the first event while probes are still pending.

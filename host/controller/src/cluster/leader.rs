@@ -27,7 +27,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{leader::writers::Writers, metrics::ClusterMetrics};
+use crate::cluster::{discovery::delay_shutdown_errors, leader::writers::Writers, metrics::ClusterMetrics};
 
 /// How long a term's stages may take to stop. A slower apply continues on the agent, where the fencing token orders it.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -228,7 +228,7 @@ impl LeaderElection {
             quarantine: quarantine.clone(),
             check: gate.check.clone(),
             haproxy: lowest_version(fleet).unwrap_or(gate.haproxy),
-            connect: connect.clone(),
+            connect: delay_shutdown_errors(connect.clone(), fleet),
             clock: clock.clone(),
             stop: stop.clone(),
         };

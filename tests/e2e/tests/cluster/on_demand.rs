@@ -61,7 +61,7 @@ async fn on_demand_certificates_are_served_and_renewed() -> Result<()> {
 }
 
 /// Waits until every HAProxy pod presents this certificate.
-async fn wait_for_certificate(stack: &Stack, certificate: &Certificate) -> Result<()> {
+pub(crate) async fn wait_for_certificate(stack: &Stack, certificate: &Certificate) -> Result<()> {
     let host = HOSTS[0].0;
     for (pod, tunnel) in stack.tunnels(HTTPS).await? {
         eventually(&format!("the certificate of {host} from {}", pod.name), async || {

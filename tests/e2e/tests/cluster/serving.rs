@@ -1,5 +1,9 @@
 //! The example's basic behavior: all pods become ready, the shop responds, new routes are deployed and invalid files
-//! are rejected.
+//! are rejected. The submodules continue with the same installation.
+
+mod large_secrets;
+mod terminating;
+mod warnings;
 
 use anyhow::Result;
 use haptic_e2e::{
@@ -7,13 +11,30 @@ use haptic_e2e::{
     get,
     tls::{self, Sni},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use haptic_e2e::cluster::stack::{HAPROXY, HAPTIC, HOSTS, HTTP, HTTPS, Stack};
 
+use crate::leader::with_steady_leader;
+
+/// The controllers' metrics port.
+const METRICS: u16 = 9090;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -> Result<()> {
-    let stack = Stack::start("serving", &|_| {}).await?;
+    let change = with_steady_leader(|object: &mut Value| {
+        large_secrets::fetch_on_demand(object);
+        terminating::wait_for_the_test(object);
+        if object["kind"] == "Deployment"
+            && object["metadata"]["name"] == "haptic"
+            && let Some(args) = object["spec"]["template"]["spec"]["containers"][0]["args"].as_array_mut()
+        {
+            args.push(format!("--metrics-listen=0.0.0.0:{METRICS}").into());
+        }
+    });
+    let stack = Stack::apply("serving", &change).await?;
+    stack.permit_changed(&change).await?;
+    stack.ready().await?;
     stack.env.apply(&stack.env.example("common/libraries")?).await?;
     stack.check_routes().await?;
     for (pod, tunnel) in stack.tunnels(HTTPS).await? {
@@ -48,5 +69,8 @@ async fn example_serves_traffic_deploys_new_routes_and_rejects_invalid_files() -
     for (_, tunnel) in stack.tunnels(HTTP).await? {
         assert_eq!(get(tunnel.address(), "unknown.localhost", "/").await?.status, 404);
     }
+    large_secrets::take_no_memory_until_a_route_uses_them(&stack).await?;
+    warnings::end_with_their_cause(&stack).await?;
+    terminating::pod_gets_changes_until_it_stops_and_leaves_without_errors(&stack).await?;
     stack.env.close().await
 }

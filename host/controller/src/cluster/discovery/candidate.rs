@@ -17,6 +17,14 @@ pub(super) struct Candidate {
     pub(super) identity: Identity,
     /// The pod's container instances. Changes with every container restart.
     pub(super) containers: Vec<Container>,
+    pub(super) lifecycle: Lifecycle,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lifecycle {
+    Active,
+    /// The pod is being deleted. It takes requests until its agent stops HAProxy.
+    Terminating,
 }
 
 /// Identifies a pod. A pod with the same name but another identity is a different pod.
@@ -36,7 +44,7 @@ pub(super) struct Container {
 // === impl Candidate ===
 
 impl Candidate {
-    /// Returns `None` if the pod has no IP, is terminating or has terminated, or its agent container is not running.
+    /// Returns `None` if the pod has no IP or has terminated, or its agent container is not running.
     /// Readiness is ignored, because a pod only becomes Ready after a deployment.
     pub(super) fn of(pod: &RawObject, agent_port: u16) -> Option<Self> {
         let name = pod.name.clone();
@@ -46,7 +54,9 @@ impl Candidate {
         let mut containers: Vec<_> = statuses(&pod).map(Container::of).collect();
         containers.sort();
         let identity = Identity { uid, agent };
-        Some(Self { name, identity, containers })
+        let lifecycle =
+            if pod.metadata.deletion_timestamp.is_some() { Lifecycle::Terminating } else { Lifecycle::Active };
+        Some(Self { name, identity, containers, lifecycle })
     }
 }
 
@@ -61,10 +71,7 @@ pub(in crate::cluster) fn decode_pod(object: &Value) -> Option<Pod> {
 /// Returns the address of the pod's agent, under the conditions of [`Candidate::of`].
 pub(in crate::cluster) fn agent_address(pod: &Pod, agent_port: u16) -> Option<SocketAddr> {
     let status = pod.status.as_ref()?;
-    if pod.metadata.deletion_timestamp.is_some()
-        || matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"))
-        || !agent_runs(pod, agent_port)
-    {
+    if matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")) || !agent_runs(pod, agent_port) {
         return None;
     }
     let address: IpAddr = status.pod_ip.as_ref()?.parse().ok()?;

@@ -1,7 +1,9 @@
-//! Probes one pod's agent, retrying until it responds and again for every new round.
+//! Probes one pod's agent, retrying until it responds and again for every new round. A terminating pod is also
+//! polled, because its Pod object does not show when the agent stops.
 
 use std::{sync::Arc, time::Duration};
 
+use haptic_agent_api::ClientError;
 use haptic_model::MinorVersion;
 use haptic_stages::agent::{Agent, AgentError, StateQuery};
 use haptic_util::Backoff;
@@ -11,8 +13,13 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Timeout for one probe, including the connection.
-pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::cluster::discovery::candidate::Lifecycle;
+
+/// Timeout for one probe. It exceeds the client's timeout for connecting, so that an unreachable agent is not mistaken
+/// for a busy one.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
+/// Interval between polls of a terminating pod.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Backoff between failed probes.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
 
@@ -22,6 +29,7 @@ pub(super) struct AgentProbe {
     /// Unique among the probes of this discovery.
     pub(super) number: u64,
     pub(super) agent: Arc<dyn Agent>,
+    pub(super) lifecycle: Lifecycle,
     /// The requested round. It increases when all pods should be probed again.
     pub(super) requested_round: watch::Receiver<u64>,
     pub(super) results: mpsc::Sender<ProbeResult>,
@@ -76,7 +84,10 @@ impl AgentProbe {
             }
             let requested_round = if complete {
                 backoff = BACKOFF.initial;
-                self.requested_round.changed().await
+                tokio::select! {
+                    requested_round = self.requested_round.changed() => requested_round,
+                    () = until_stopped(&*self.agent), if self.lifecycle == Lifecycle::Terminating => Ok(()),
+                }
             } else {
                 tokio::select! {
                     requested_round = self.requested_round.changed() => requested_round,
@@ -103,10 +114,29 @@ impl AgentProbe {
     }
 }
 
+/// Waits until the agent does not report a worker.
+async fn until_stopped(agent: &dyn Agent) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if !agent.serving().await.is_ok_and(|serving| serving.worker.is_some()) {
+            return;
+        }
+    }
+}
+
+// === impl ProbeError ===
+
+impl ProbeError {
+    /// Returns whether no connection could be opened. After any other error, the agent may still be running.
+    pub(super) fn is_unreachable(&self) -> bool {
+        matches!(self, Self::Failed(error) if matches!(error.source.downcast_ref(), Some(ClientError::Connect { .. })))
+    }
+}
+
 // === impl AgentInfo ===
 
 impl AgentInfo {
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.haproxy.is_some()
     }
 }

@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use crate::cluster::discovery::{
-    candidate::Candidate,
+    candidate::{Candidate, Lifecycle},
     metrics::{DiscoveryMetrics, RejectionReason},
     probe::{AgentInfo, AgentProbe, HaproxyVersion, ProbeError, ProbeResult},
 };
@@ -56,10 +56,17 @@ struct PodEntry {
 }
 
 enum PodState {
-    Pending { time_out: Instant, error: Option<ProbeError> },
+    Pending {
+        time_out: Instant,
+        error: Option<ProbeError>,
+    },
     TimedOut,
-    Admitted { haproxy: Option<MinorVersion> },
+    Admitted {
+        haproxy: Option<MinorVersion>,
+    },
     Rejected(Rejection),
+    /// The pod is terminating, and its agent is gone or runs no HAProxy. An apply must not start one.
+    Stopped,
 }
 
 /// The reason a pod receives no configuration.
@@ -116,9 +123,16 @@ impl PodRegistry {
             return;
         };
         entry.round = entry.round.max(result.round);
+        if let Ok(info) = &result.outcome {
+            self.seen_epoch = self.seen_epoch.max(info.leader_epoch);
+        }
+        let is_down = result.outcome.as_ref().map_or_else(ProbeError::is_unreachable, |info| !info.is_complete());
+        if is_down && entry.candidate.lifecycle == Lifecycle::Terminating {
+            entry.stop();
+            return self.settled(&result.pod);
+        }
         match result.outcome {
             Ok(info) => {
-                self.seen_epoch = self.seen_epoch.max(info.leader_epoch);
                 if let Some(rejection) = entry.admit_or_reject(&info) {
                     self.metrics.rejected(match rejection {
                         Rejection::OldHaproxy(_) => RejectionReason::HaproxyVersion,
@@ -172,6 +186,13 @@ impl PodRegistry {
             _ => None,
         });
         rejected.collect()
+    }
+
+    /// Returns the agents of the terminating pods.
+    pub(super) fn terminating(&self) -> Vec<Endpoint> {
+        let candidates = self.pods.values().map(|entry| &entry.candidate);
+        let terminating = candidates.filter(|candidate| candidate.lifecycle == Lifecycle::Terminating);
+        terminating.map(|candidate| Endpoint::Tls(candidate.identity.agent)).collect()
     }
 
     /// Returns whether any pod is still pending.
@@ -229,7 +250,7 @@ impl PodRegistry {
             }
             entry.task.abort();
             if entry.candidate.identity == candidate.identity {
-                // A container restarted. Keep the known state until the agent reports a new one.
+                // A container restarted, or the pod was deleted. Keep the known state until the next probe result.
                 round = entry.round;
                 state = Some(std::mem::replace(&mut entry.state, PodState::TimedOut));
             }
@@ -246,6 +267,7 @@ impl PodRegistry {
             pod: candidate.name.clone(),
             number: self.next_probe_id,
             agent: (self.connect)(&Endpoint::Tls(candidate.identity.agent)),
+            lifecycle: candidate.lifecycle,
             requested_round: self.requested_round.subscribe(),
             results: self.results.clone(),
         };
@@ -253,9 +275,9 @@ impl PodRegistry {
     }
 
     fn remove(&mut self, name: &str) {
-        if let Some(entry) = self.pods.remove(name) {
+        if let Some(mut entry) = self.pods.remove(name) {
             entry.task.abort();
-            tracing::info!(pod = name, "pod left the fleet");
+            entry.stop();
         }
         self.settled(name);
     }
@@ -273,6 +295,12 @@ impl PodRegistry {
 impl PodEntry {
     fn is_pending(&self) -> bool {
         matches!(self.state, PodState::Pending { .. })
+    }
+
+    fn stop(&mut self) {
+        if !matches!(std::mem::replace(&mut self.state, PodState::Stopped), PodState::Stopped) {
+            tracing::info!(pod = %self.candidate.name, "pod left the fleet");
+        }
     }
 
     /// Admits or rejects the pod. Returns the rejection if it is new.
@@ -324,7 +352,7 @@ impl PodEntry {
         let haproxy = match &self.state {
             PodState::Admitted { haproxy } => *haproxy,
             PodState::TimedOut => None,
-            PodState::Pending { .. } | PodState::Rejected(_) => return None,
+            PodState::Pending { .. } | PodState::Rejected(_) | PodState::Stopped => return None,
         };
         let Candidate { name, identity, .. } = &self.candidate;
         Some(Pod { name: name.clone(), uid: identity.uid.clone(), endpoint: Endpoint::Tls(identity.agent), haproxy })

@@ -7,7 +7,7 @@ use haptic_kubernetes::{Effect, Jitter};
 use haptic_model::MinorVersion;
 use haptic_pipeline::testing::raw;
 use haptic_stages::{
-    agent::Agent,
+    agent::{Agent, StateQuery},
     events::Correlation,
     pod::Endpoint,
     testing::{FakeAgent, ResponseMode, next, render},
@@ -142,6 +142,11 @@ fn with(mut pod: Value, pointer: &str, value: Value) -> Value {
     pod
 }
 
+fn deleted(mut pod: Value) -> Value {
+    pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    pod
+}
+
 fn upsert(pod: &Value) -> RawChange {
     RawChange::Upsert(raw(pod))
 }
@@ -188,9 +193,7 @@ fn pod_is_a_candidate_once_it_has_an_ip_and_a_running_agent() {
     }
     assert!(!is_candidate(&with(good.clone(), "/status/podIP", json!(""))));
     assert!(!is_candidate(&with(good.clone(), "/spec/containers", json!(7))), "a malformed pod is skipped");
-    let mut ending = good.clone();
-    ending["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
-    assert!(!is_candidate(&ending));
+    assert!(is_candidate(&deleted(good.clone())));
     let waiting = json!({ "waiting": { "reason": "CrashLoopBackOff" } });
     assert!(!is_candidate(&with(good.clone(), "/status/containerStatuses/1/state", waiting.clone())));
     assert!(is_candidate(&with(good.clone(), "/status/containerStatuses/0/state", waiting.clone())));
@@ -308,6 +311,40 @@ async fn admitted_pod_stays_while_its_agent_is_unavailable() {
     world.agent(1).set_response_mode(ResponseMode::Normal);
     world.agent(1).modify_state(|state| state.haproxy = None);
     world.assert_unchanged().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn terminating_pod_is_in_the_fleet_only_while_it_runs_haproxy() {
+    let mut world = World::start().await;
+    world.agent(2).modify_state(|state| state.haproxy = None);
+    world.list(&[pod("a", 1), deleted(pod("b", 2)), deleted(pod("c", 3))]).await;
+    assert_eq!(world.discovered().await, [known("a"), known("c")]);
+    assert!(*world.fleet.synced().borrow());
+    world.change(&deleted(pod("a", 1))).await;
+    world.assert_unchanged().await;
+
+    // An agent that is busy with a long reload still has a worker that takes requests.
+    world.agent(3).set_response_mode(ResponseMode::Hang);
+    world.assert_unchanged().await;
+    world.agent(1).modify_state(|state| state.haproxy = None);
+    let before = Instant::now();
+    assert_eq!(world.discovered().await, [known("c")]);
+    assert!(before.elapsed() < terminating::ERROR_DELAY);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_errors_of_terminating_pods_are_delayed() {
+    let mut world = World::start().await;
+    world.list(&[pod("a", 1), deleted(pod("b", 2))]).await;
+    assert_eq!(world.discovered().await, [known("a"), known("b")]);
+    let failing = FakeAgent::new();
+    failing.set_response_mode(ResponseMode::RefuseConnection);
+    let connect = delay_shutdown_errors(failing.connect(), &world.fleet);
+    for (last, delay) in [(1, Duration::ZERO), (2, terminating::ERROR_DELAY)] {
+        let (agent, before) = (connect(&Endpoint::Tls(([10, 0, 0, last], PORT).into())), Instant::now());
+        assert!(agent.state(StateQuery::Recorded).await.is_err());
+        assert_eq!(before.elapsed(), delay);
+    }
 }
 
 #[tokio::test(start_paused = true)]

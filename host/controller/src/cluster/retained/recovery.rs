@@ -186,7 +186,9 @@ impl Recovery {
         let labels: Vec<_> = checkpoint.pod_labels.iter().map(|(label, value)| format!("{label}={value}")).collect();
         let pods =
             POD.objects(&shared.api, &shared.config.namespace).list(&labels.join(","), ListContent::Whole).await?;
-        let agents = pods.iter().filter_map(decode_pod).filter_map(|pod| {
+        // HAProxy must not start in a terminating pod.
+        let pods = pods.iter().filter_map(decode_pod).filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        let agents = pods.filter_map(|pod| {
             let agent = connect(&Endpoint::Tls(agent_address(&pod, shared.agent_port)?));
             Some(PodAgent { name: pod.metadata.name?, agent })
         });

@@ -66,12 +66,14 @@ async fn completes_in_flight_request_before_exiting() -> Result<()> {
         (probe.status == 503 && probe.body.contains("draining")).then_some(())
     })
     .await;
-    eventually("the API listener to close", async || TcpStream::connect(pod.api()).await.is_err().then_some(())).await;
     eventually("HAProxy to stop accepting traffic", async || {
         get(pod.traffic(), "shop", "/").await.is_err().then_some(())
     })
     .await;
     ensure!(pod.probe("/healthz").await?.status == 200, "liveness must pass while draining");
+    pod.reload(&pod.config(pod.backend())).await?;
+    ensure!(pod.client().serving().await?.worker == Some(worker), "an apply must not replace the draining worker");
+    ensure!(get(pod.traffic(), "shop", "/").await.is_err(), "an apply must not start HAProxy again");
     ensure!(!in_flight.is_finished(), "the request must still be in flight");
 
     backend.response.send(()).ok().context("the backend stopped waiting")?;
@@ -107,5 +109,25 @@ async fn exits_cleanly_before_the_first_apply() -> Result<()> {
     signal(pod.pid(), Signal::TERM)?;
     let status = pod.wait_for_exit().await;
     ensure!(status.code() == Some(0), "{status}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn performs_the_scheduled_reload_before_it_stops_haproxy() -> Result<()> {
+    let mut pod = Pod::start(&[]).await?;
+    let config = pod.config(pod.backend());
+    pod.reload(&config).await?;
+    let serving = pod.client().serving().await?;
+    let (mut manifest, parts) = pod.manifest(&format!("{config}    http-request deny\n"), 1);
+    (manifest.expected_plan, manifest.expected_worker) = (serving.applied_plan, serving.worker);
+    manifest.reload_interval_ms = Some(60_000);
+    pod.client().apply(&manifest, &parts).await?;
+    ensure!(pod.client().serving().await?.reload_pending, "the reload must be scheduled");
+    signal(pod.pid(), Signal::TERM)?;
+    ensure!(pod.wait_for_exit().await.code() == Some(0), "the agent must exit cleanly");
+
+    pod.restart(&[]).await?;
+    let state = pod.client().state(false).await?;
+    assert_eq!((state.lkg_plan, state.reload_pending), (Some(manifest.plan_id), false));
     Ok(())
 }
