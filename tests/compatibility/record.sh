@@ -21,6 +21,24 @@ routes() {
   (cd "$checkout" && sed -nE "s|.*\.route\(\"([^\"]+)\", ([a-z]+)\(.*|$label \U\2\E \1|p" "$@")
 }
 
+record_metrics() {
+  local pages=("$1") request_host=$checkout/docs/operations/request-host.md
+  [ ! -e "$request_host" ] || pages+=("$request_host")
+  {
+    awk -F ' *[|] *' '
+      /^## / { listed = /^## Metrics( of|$)/ }
+      /^[|] [A-Z]/ { typed = $3 == "Type" }
+      listed && /^[|] `/ {
+        gsub("`", "")
+        print $2 (typed ? " " $3 : "")
+        for (i = split($(3 + typed), labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
+      }
+    ' "${pages[@]}"
+    # No table of this release has the metrics of shared rate limits.
+    [ "$release" != b5dcb922 ] || grep -oE 'haptic_rate_limit_[a-z_]+' "$checkout/docs/rate-limits.md"
+  } | sort -u >names/metrics.txt
+}
+
 record_names() {
   local metrics=docs/reference/metrics.md probes=host/admin/src
   [ "$release" != 735fefbb ] || probes=host/controller/src/admin
@@ -35,14 +53,7 @@ record_names() {
     name && /^    [A-Z][A-Za-z]*,$/ { sub(",", "", $1); print name, $1 }
   ' host/api/src/{conditions,plugin}.rs host/model/src/finding.rs) | sort >names/conditions.txt
 
-  awk -F ' *[|] *' '
-    /^## / { listed = /^## Metrics of/ }
-    listed && /^[|] `/ {
-      gsub("`", "", $2)
-      print $2, $3
-      for (i = split($4, labels, ", "); i > 0; i--) print $2 "{" labels[i] "}"
-    }
-  ' "$checkout/$metrics" | sort >names/metrics.txt
+  record_metrics "$checkout/$metrics"
 
   {
     routes agent-api host/agent/src/http.rs

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use haptic_api::{
     ConfigConditionType, ConfigReason, OutputConditionType, OutputReason, PluginConditionType, PluginReason,
 };
-use haptic_e2e::artifacts::documented;
+use haptic_e2e::artifacts::{documented, documented_for_request_host};
 use haptic_model::FindingCode;
 
 use super::{RELEASES, fixture};
@@ -57,6 +57,11 @@ async fn metrics_keep_their_types_and_labels() -> Result<()> {
         let labels = row.map_or_else(|| metric.labels(), |row| row.labels);
         current.extend(labels.iter().map(|label| format!("{name}{{{label}}}")));
         current.insert(format!("{name} {}", metric.kind));
+    }
+    // The agent serves these only while a route has a check. The tests of the checks compare them with their table.
+    for (name, row) in documented_for_request_host()? {
+        current.extend(row.labels.iter().map(|label| format!("{name}{{{label}}}")));
+        current.extend([format!("{name} {}", row.kind), name]);
     }
     assert_kept("metrics.txt", &current)
 }
