@@ -8,11 +8,11 @@
 #
 # PROFILE is `dev` (the default, after `make build-debug`) or `release`.
 #
-# The build embeds the current built-in plugins. Its dependencies keep the released versions. While those are all current,
+# The build embeds the release's own plugins. Its dependencies keep the released versions. While those are all current,
 # `dev` also enables their current features, to reuse CARGO_TARGET_DIR. An existing build of the same commit is reused.
 set -euo pipefail
 
-COMMIT=735fefbb85fee2ae0f07408a92e954a1f4c15036
+COMMIT=b5dcb92217ca6954eb3951541cc069fcfbc548eb
 ROOT=${1:?usage: install-previous-release.sh ROOT [PROFILE]}
 PROFILE=${2:-dev}
 REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -66,8 +66,11 @@ fi
 } >Cargo.toml.new
 mv Cargo.toml.new Cargo.toml
 
+# Cargo names a plugin's module without a hash, so a shared target directory would replace the current modules.
+plugins/build.sh "$work/modules" "$work/plugins-target"
+
 # A separate target directory keeps the current binary in place.
-CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
+HAPTIC_PLUGINS_DIR=$work/modules CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$CARGO_TARGET_DIR \
   "${CARGO:-cargo}" build --target-dir "$work/target" "${selection[@]}"
 
 rm -rf "$ROOT/charts" "$ROOT/haptic"

@@ -6,11 +6,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
-    Load,
+    Curl, Load,
     cluster::{DEPLOYMENT, INGRESS, POD, TEMPLATE_CONFIG, TestEnv, condition, previous_release},
     exclusive, get, ingress, within,
 };
+use ring::hmac;
 use serde_json::{Value, json};
 
 use crate::{
@@ -20,6 +22,10 @@ use crate::{
 
 /// The `imageRegistry` under which the test cluster has the previous release.
 const PREVIOUS_REGISTRY: &str = "previous";
+const ISSUER: &str = "https://id.example";
+const TOKEN_KEY: &[u8] = b"a key for tokens that has 32 bytes or more";
+/// The route whose RoutePolicy is created before the upgrade.
+const FIRST_PROTECTED: &str = "protected";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
@@ -57,6 +63,7 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         workload.wait_for(&release, Version::Previous).await?;
     }
     release.check_routes().await?;
+    check_changes_are_applied(&release, FIRST_PROTECTED).await?;
     let service = release.env.service("haptic-haproxy", 80).await?;
     let load = Load::start(service.address(), &Release::targets());
     load.wait_for_requests(300).await;
@@ -92,7 +99,7 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
 }
 
 /// Creates an Ingress through the webhook, and waits until every HAProxy pod serves it. Its unique timeout needs a
-/// reload.
+/// reload. Then protects it, and checks the route that has been protected from the start.
 async fn check_changes_are_applied(release: &Release, name: &str) -> Result<()> {
     let host = format!("{name}.localhost");
     let timeout = format!("{}s", 100 + release.env.objects.list(INGRESS, release.env.shop(), "").await?.len());
@@ -102,6 +109,42 @@ async fn check_changes_are_applied(release: &Release, name: &str) -> Result<()> 
             get(forward.address(), &host, "/").await.ok()?.pod()
         })
         .await;
+    }
+    protect(release, name).await?;
+    check_protection(release, name).await?;
+    check_protection(release, FIRST_PROTECTED).await
+}
+
+/// Requires a token for an Ingress, with a RoutePolicy. Its check is a file that the controller sends to the agents.
+async fn protect(release: &Release, name: &str) -> Result<()> {
+    let metadata = json!({ "name": name, "namespace": release.env.shop() });
+    let keys = json!({ "keys": [{ "kty": "oct", "k": URL_SAFE_NO_PAD.encode(TOKEN_KEY) }] }).to_string();
+    let secret =
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "jwks.json": keys } });
+    let policy = json!({
+        "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata,
+        "spec": {
+            "targetRefs": [{ "group": "networking.k8s.io", "kind": "Ingress", "name": name }],
+            "jwtIssuer": ISSUER, "jwtAudiences": [name], "jwtAlgorithms": ["HS256"], "jwtJwksSecret": name,
+        },
+    });
+    release.env.objects.apply(&secret).await?;
+    // The webhook may not have seen the Secret yet.
+    let apply = async || release.env.objects.apply(&policy).await.ok();
+    within(Duration::from_mins(1), &format!("the RoutePolicy {name} to be admitted"), apply).await;
+    Ok(())
+}
+
+/// Waits until every HAProxy pod requires a token for the Ingress, and accepts a valid one.
+async fn check_protection(release: &Release, name: &str) -> Result<()> {
+    let claims = json!({ "iss": ISSUER, "aud": name, "exp": u32::MAX });
+    let text = [json!({ "alg": "HS256" }), claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    let signature = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, TOKEN_KEY), text.as_bytes());
+    let authorization = format!("Authorization: Bearer {text}.{}", URL_SAFE_NO_PAD.encode(signature));
+    for (_, forward) in release.port_forwards(HTTP).await? {
+        let request = || Curl::new(forward.address(), &format!("http://{name}.localhost/"));
+        request().until(401).await;
+        request().header(&authorization).until(200).await;
     }
     Ok(())
 }
