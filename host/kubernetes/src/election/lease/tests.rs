@@ -21,7 +21,7 @@ fn first_term_creates_lease_with_epoch() {
     let Claim { lease, epoch } = Claim::new(None, &settings("a"), at(100), 0);
     let spec = lease.spec.as_ref().unwrap();
     assert_eq!((epoch, annotation(&lease)), (1, Some("1")));
-    assert_eq!((lease.holder(), spec.lease_duration_seconds, spec.lease_transitions), (Some("a"), Some(30), Some(0)));
+    assert_eq!((lease.holder(), spec.lease_duration_seconds, spec.lease_transitions), (Some("a"), Some(12), Some(0)));
     assert_eq!((lease.acquired(), &spec.renew_time), (Some(&at(100)), &Some(at(100))));
     assert_eq!(lease.metadata.resource_version, None, "a concurrent create must conflict");
 }
