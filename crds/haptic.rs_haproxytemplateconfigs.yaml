@@ -42,10 +42,10 @@ spec:
                 default:
                   leaderElection:
                     enabled: true
-                    leaseDuration: 30s
+                    leaseDuration: 12s
                     leaseName: haptic-leader
-                    renewDeadline: 20s
-                    retryPeriod: 5s
+                    renewDeadline: 8s
+                    retryPeriod: 2s
                 description: Settings for the controller's leader election, published output and Ingress status.
                 properties:
                   compressionThreshold:
@@ -95,10 +95,10 @@ spec:
                   leaderElection:
                     default:
                       enabled: true
-                      leaseDuration: 30s
+                      leaseDuration: 12s
                       leaseName: haptic-leader
-                      renewDeadline: 20s
-                      retryPeriod: 5s
+                      renewDeadline: 8s
+                      retryPeriod: 2s
                     description: Leader election among the controller replicas. Ignored in standalone mode.
                     properties:
                       enabled:
@@ -108,8 +108,8 @@ spec:
                           the Lease's epoch as a fencing token. Default: true.
                         type: boolean
                       leaseDuration:
-                        default: 30s
-                        description: 'How long followers wait after the last renewal before they take over the Lease. Default: 30s.'
+                        default: 12s
+                        description: 'How long followers wait after the last renewal before they take over the Lease. Default: 12s.'
                         maxLength: 64
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
                         type: string
@@ -118,16 +118,16 @@ spec:
                         description: 'The name of the Lease used for the election. Default: `haptic-leader`.'
                         type: string
                       renewDeadline:
-                        default: 20s
+                        default: 8s
                         description: |-
                           How long the leader keeps trying to renew the Lease before it steps down. Capped at two thirds of
-                          `leaseDuration`. Default: 20s.
+                          `leaseDuration`. Default: 8s.
                         maxLength: 64
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
                         type: string
                       retryPeriod:
-                        default: 5s
-                        description: 'How often the leader renews the Lease. Capped at a quarter of `renewDeadline`. Default: 5s.'
+                        default: 2s
+                        description: 'How often the leader renews the Lease. Capped at a quarter of `renewDeadline`. Default: 2s.'
                         maxLength: 64
                         pattern: ^(0|([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+)$
                         type: string
@@ -832,6 +832,14 @@ spec:
                         type: string
                       maxItems: 1024
                       type: array
+                    onDemandAbove:
+                      description: |-
+                        With `store: full`, objects whose JSON is larger than this are cached as with `on-demand`. `indexBy` and
+                        `fieldSelector` can then refer only to metadata and top-level fields. Ignored in standalone mode. Default: no limit.
+                      maxLength: 32
+                      nullable: true
+                      pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                      x-kubernetes-int-or-string: true
                     optional:
                       description: |-
                         Allow the resource to be absent from the cluster. The controller starts to watch it when it appears. Default:
@@ -842,6 +850,12 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                    retainOnCrdDeletion:
+                      description: |-
+                        For custom resources whose absence is unsafe, such as policies. Objects that are deleted together with their CRD
+                        stay in use until they are created again, and the configuration is `Degraded` meanwhile. Needs `store: full`.
+                        Ignored in standalone mode. Default: false.
+                      type: boolean
                     status:
                       description: |-
                         Allow templates to write the status of these objects with `status()`. An empty value is enough if no other

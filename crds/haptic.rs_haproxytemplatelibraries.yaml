@@ -552,6 +552,14 @@ spec:
                         type: string
                       maxItems: 1024
                       type: array
+                    onDemandAbove:
+                      description: |-
+                        With `store: full`, objects whose JSON is larger than this are cached as with `on-demand`. `indexBy` and
+                        `fieldSelector` can then refer only to metadata and top-level fields. Ignored in standalone mode. Default: no limit.
+                      maxLength: 32
+                      nullable: true
+                      pattern: ^[0-9]+(\.[0-9]+)?(k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]+)?$
+                      x-kubernetes-int-or-string: true
                     optional:
                       description: |-
                         Allow the resource to be absent from the cluster. The controller starts to watch it when it appears. Default:
@@ -562,6 +570,12 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                    retainOnCrdDeletion:
+                      description: |-
+                        For custom resources whose absence is unsafe, such as policies. Objects that are deleted together with their CRD
+                        stay in use until they are created again, and the configuration is `Degraded` meanwhile. Needs `store: full`.
+                        Ignored in standalone mode. Default: false.
+                      type: boolean
                     status:
                       description: |-
                         Allow templates to write the status of these objects with `status()`. An empty value is enough if no other
