@@ -5,7 +5,7 @@
 //! proposed state deny a write. An existing error whose text is byte-for-byte unchanged never does, because one bad
 //! object must not lock the cluster. If a validator or the API server does not respond, the decision is undetermined.
 //!
-//! If the output is large, `haproxy -c` checks only the part that the proposals affect.
+//! If the output is large, `haproxy -c` checks only the part that the proposals affect. No verdict outlasts a review.
 //!
 //! Queued proposals are reviewed as one batch. A batch that fails is split until each proposal has its own decision. A
 //! review blocks, so run it on a blocking thread.
@@ -15,7 +15,6 @@
 //! ```
 
 mod compare;
-mod passed;
 pub mod scope;
 mod state;
 mod verdict;
@@ -28,7 +27,6 @@ use haptic_model::{Finding, MinorVersion, ObjectRef};
 use haptic_render::Memo;
 use haptic_store::{RawChange, Read};
 use parking_lot::Mutex;
-use passed::PassedChecks;
 
 use crate::{
     check::{Cancellation, ConfigCheck},
@@ -112,9 +110,8 @@ impl Admission {
         haproxy: impl Fn() -> MinorVersion + Send + Sync + 'static,
         fresh: Arc<dyn FreshObjects>,
     ) -> Self {
-        let (check, memo) = (Arc::new(PassedChecks::new(check)), Mutex::default());
         let (haproxy, full_check_limit) = (Box::new(haproxy), scope::FULL_CHECK_LIMIT);
-        Self { compiled, quarantine, check, clock, haproxy, fresh, memo, full_check_limit }
+        Self { compiled, quarantine, check, clock, haproxy, fresh, memo: Mutex::default(), full_check_limit }
     }
 
     /// Frees the copy of the memo. Call it regularly: a copy keeps its own output of every unit that has changed since

@@ -23,7 +23,7 @@ use tokio::{
 use crate::cluster::webhook::{
     Reviewer,
     metrics::{RequestResult, ValidationResult, WebhookMetrics},
-    queue::{AdmissionQueue, QUEUE_CAPACITY},
+    queue::{AdmissionQueue, Effect, QUEUE_CAPACITY},
     registered::{ProposalError, Proposed},
     review::{AdmissionResponse, Operation, Request, Review},
 };
@@ -150,7 +150,8 @@ impl Handler {
         if request.operation == Operation::Delete && proposed.proposal.lenient.is_some() {
             return Ok((request.uid, AdmissionDecision::Allowed { warnings: Vec::new() }));
         }
-        let waiting = self.queue.enqueue(proposed.proposal.clone()).map_err(|_| ReviewError::QueueFull)?;
+        let effect = if request.dry_run { Effect::DryRun } else { Effect::Stored };
+        let waiting = self.queue.enqueue(proposed.proposal.clone(), effect).map_err(|_| ReviewError::QueueFull)?;
         let remaining = budget.saturating_sub(started.elapsed());
         let decision = match waiting.decision(remaining).await {
             Some(decision) => decision,

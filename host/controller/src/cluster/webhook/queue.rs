@@ -34,10 +34,18 @@ struct QueueState {
     tickets: Vec<Ticket>,
 }
 
+/// The effect of an allowed request. A write must not be admitted because of a change that is never stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Stored,
+    DryRun,
+}
+
 /// A queued request.
 pub(super) struct Ticket {
     number: u64,
     pub(super) proposal: Proposal,
+    effect: Effect,
     since: Instant,
     pub(super) reply: oneshot::Sender<AdmissionDecision>,
 }
@@ -60,7 +68,7 @@ impl AdmissionQueue {
         Arc::new(Self { waiting: Mutex::default(), arrived: Notify::new(), grown: Notify::new(), metrics })
     }
 
-    pub(super) fn enqueue(self: &Arc<Self>, proposal: Proposal) -> Result<PendingDecision, QueueFull> {
+    pub(super) fn enqueue(self: &Arc<Self>, proposal: Proposal, effect: Effect) -> Result<PendingDecision, QueueFull> {
         let (reply, decision) = oneshot::channel();
         let mut state = self.waiting.lock();
         if state.tickets.len() >= QUEUE_CAPACITY {
@@ -68,7 +76,7 @@ impl AdmissionQueue {
         }
         let number = state.next;
         state.next += 1;
-        state.tickets.push(Ticket { number, proposal, since: Instant::now(), reply });
+        state.tickets.push(Ticket { number, proposal, effect, since: Instant::now(), reply });
         self.metrics.set_queue_depth(state.tickets.len());
         drop(state);
         self.arrived.notify_one();
@@ -76,7 +84,7 @@ impl AdmissionQueue {
         Ok(PendingDecision { number, queue: Arc::clone(self), decision })
     }
 
-    /// Waits for the next batch: the oldest requests first, at most one per object, up to the batch size.
+    /// Waits for the next batch: the oldest requests with the same effect, at most one per object, up to the batch size.
     pub(super) async fn next(&self) -> Vec<Ticket> {
         loop {
             let batch = self.take_batch();
@@ -117,12 +125,13 @@ impl AdmissionQueue {
     fn take_batch(&self) -> Vec<Ticket> {
         let mut state = self.waiting.lock();
         let mut objects = BTreeSet::new();
-        let (mut batch, mut remaining) = (Vec::new(), Vec::new());
+        let (mut batch, mut remaining) = (Vec::<Ticket>::new(), Vec::new());
         for ticket in state.tickets.drain(..) {
             if ticket.reply.is_closed() {
                 continue;
             }
-            if batch.len() < MAX_BATCH_SIZE && objects.insert(ticket.proposal.object.clone()) {
+            let fits = batch.len() < MAX_BATCH_SIZE && batch.first().is_none_or(|first| first.effect == ticket.effect);
+            if fits && objects.insert(ticket.proposal.object.clone()) {
                 self.metrics.record_wait(ticket.since.elapsed());
                 batch.push(ticket);
             } else {

@@ -33,6 +33,8 @@ pub(super) struct Request {
     #[serde(default)]
     pub(super) namespace: String,
     pub(super) operation: Operation,
+    #[serde(default)]
+    pub(super) dry_run: bool,
     /// Untyped, because it can be of any kind and templates can read all of its fields.
     #[serde(default)]
     pub(super) object: Option<Value>,

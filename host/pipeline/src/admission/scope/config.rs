@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, ops::Range};
 use haptic_model::{BackendRecord, Content};
 use memchr::{memchr, memmem};
 
-use super::{
-    count_lines,
-    references::{MAX_MENTIONS, mentions},
-};
+use super::{count_lines, references::mentions};
 
 const HEADER: &str = "backend ";
 
@@ -73,16 +70,13 @@ impl<'a> ConfigText<'a> {
         Some(start..headers.next().map_or(Position { chunk: self.chunks.len(), offset: 0 }, |next| next.position))
     }
 
-    /// Returns the names of the first backends whose text mentions `name`. It reads all backends.
+    /// Returns the names of the backends whose text mentions `name`. It reads all backends.
     pub(super) fn backends_using(&self, name: &str) -> BTreeSet<&'a str> {
         let mut users = BTreeSet::new();
         for (start, text) in self.pieces(self.core_end) {
             for offset in mentions(text, name, "\nbackend ") {
                 let mention = Position { offset: start.offset + offset, ..start };
                 users.extend(self.enclosing(mention).and_then(|header| std::str::from_utf8(header.name()).ok()));
-                if users.len() == MAX_MENTIONS {
-                    return users;
-                }
             }
         }
         users
@@ -180,7 +174,7 @@ mod tests {
         let skipped = text.core().start..text.find(&record(19_999)).unwrap().start;
         assert_eq!(text.count_lines(skipped) + 6, count_lines(whole.as_bytes()));
         assert!(text.find(&record(20_000)).is_none());
-        let users: Vec<_> = (0..MAX_MENTIONS).map(|index| record(index * 700).name).collect();
+        let users: Vec<_> = (0..20_000).step_by(700).map(|number| record(number).name).collect();
         assert!(text.backends_using("file0").into_iter().eq(users.iter().map(|name| &**name)));
     }
 }

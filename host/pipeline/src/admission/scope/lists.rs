@@ -30,7 +30,11 @@ pub(super) fn reduce(
         Entries::CrtList(entries) => {
             let old = if let Some(Entries::CrtList(entries)) = old { Some(entries) } else { None };
             let offsets = replaced.iter().flat_map(|name| mentions(&file.content, name, "\n"));
-            let users = offsets.map(|offset| count_lines(&file.content[..offset]) as usize);
+            let (mut counted, mut line) = (0, 0);
+            let users = offsets.collect::<BTreeSet<_>>().into_iter().map(|offset| {
+                line += count_lines(&file.content[mem::replace(&mut counted, offset)..offset]) as usize;
+                line
+            });
             // The first entry is the default certificate, and a `bind` line needs at least one.
             Some(select(entries, old, users.chain([0]), crt_list_line))
         }

@@ -11,8 +11,6 @@ use memchr::memmem;
 const DIRECTORIES: [&str; 3] = ["general", "maps", "ssl"];
 /// The keywords that accept a directory and load every file in it.
 const DIRECTORY_KEYWORDS: [&str; 3] = ["crt", "ca-file", "ca-verify-file"];
-/// Maximum number of users of one replaced file that a scope includes. Thousands of backends may share a CA file.
-pub(super) const MAX_MENTIONS: usize = 8;
 
 #[derive(Clone, Copy)]
 pub(super) enum Reference<'a> {
@@ -45,7 +43,7 @@ pub(super) fn references<'a>(text: &str, rendered: &'a Rendered) -> Vec<Referenc
     found
 }
 
-/// Returns the offsets of the first occurrences of `name` as a whole word, at most one between two `separator`s.
+/// Returns the offsets of the occurrences of `name` as a whole word, at most one between two `separator`s.
 pub(super) fn mentions(text: &[u8], name: &str, separator: &str) -> Vec<usize> {
     let continues = |byte: Option<&u8>| byte.is_some_and(|byte| is_name_character(char::from(*byte)));
     let is_word = |offset: &usize| !continues(text[..*offset].last()) && !continues(text.get(offset + name.len()));
@@ -57,7 +55,7 @@ pub(super) fn mentions(text: &[u8], name: &str, separator: &str) -> Vec<usize> {
         }
         is_first
     };
-    memmem::find_iter(text, name.as_bytes()).filter(is_word).filter(is_first_in_part).take(MAX_MENTIONS).collect()
+    memmem::find_iter(text, name.as_bytes()).filter(is_word).filter(is_first_in_part).collect()
 }
 
 /// Adds the files that a relative or absolute path may mean.

@@ -20,7 +20,7 @@ impl OutputValidators for CountingValidators {
 }
 
 #[test]
-fn repeated_write_skips_haproxy_but_reaches_the_validators() {
+fn repeated_write_reaches_haproxy_and_the_validators_again() {
     let validators = Arc::new(CountingValidators::default());
     let mut compiled = compiled(&[secret("key"), service("web", "deny")]);
     compiled.pipeline.validators = validators.clone();
@@ -29,17 +29,17 @@ fn repeated_write_skips_haproxy_but_reaches_the_validators() {
     let proposal = write(&with(service("new", "deny"), "/spec/note", "a warning"));
     let first = fixture.review_one(proposal.clone());
     assert_eq!((allowed(&first).len(), work()), (1, (1, 2)), "only the state after the write is validated");
-    assert_eq!((fixture.review_one(proposal), work()), (first, (1, 4)));
+    assert_eq!((fixture.review_one(proposal), work()), (first, (2, 4)));
     allowed(&fixture.review_one(write(&service("new", "allow"))));
-    assert_eq!(work(), (2, 6));
+    assert_eq!(work(), (3, 6));
 }
 
 #[test]
 fn rejected_output_is_checked_every_time() {
     let fixture = Fixture::new(&[secret("key"), service("web", "deny")]);
-    for checks in [2, 3] {
+    for checks in [2, 4] {
         denied(&fixture.review_one(write(&service("bad", "nonsense"))));
-        assert_eq!(fixture.checks(), checks, "the state before the write passed, so it is checked once");
+        assert_eq!(fixture.checks(), checks, "both states are checked");
     }
 }
 

@@ -30,7 +30,8 @@ fn names(tickets: &[Ticket]) -> Vec<&str> {
 #[tokio::test(start_paused = true)]
 async fn batches_waiting_requests_with_one_per_object() {
     let (queue, registry) = queue();
-    let waiting: Vec<_> = ["a", "b", "a", "c"].map(|name| queue.enqueue(proposal(name)).unwrap()).into();
+    let waiting: Vec<_> =
+        ["a", "b", "a", "c"].map(|name| queue.enqueue(proposal(name), Effect::Stored).unwrap()).into();
     assert_eq!(depth(&registry), "4");
     let first = queue.next().await;
     assert_eq!(names(&first), ["a", "b", "c"]);
@@ -45,14 +46,26 @@ async fn batches_waiting_requests_with_one_per_object() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn dry_runs_never_share_a_batch_with_writes() {
+    let (queue, _) = queue();
+    let requests = [("a", Effect::DryRun), ("b", Effect::Stored), ("c", Effect::DryRun), ("d", Effect::Stored)];
+    let _waiting = requests.map(|(name, effect)| queue.enqueue(proposal(name), effect).unwrap());
+    assert_eq!(names(&queue.next().await), ["a", "c"]);
+    assert_eq!(names(&queue.next().await), ["b", "d"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn abandoned_request_leaves_the_queue() {
     let (queue, registry) = queue();
-    drop(queue.enqueue(proposal("gone")).unwrap());
+    drop(queue.enqueue(proposal("gone"), Effect::Stored).unwrap());
     assert_eq!(depth(&registry), "0");
-    let slow = queue.enqueue(proposal("slow")).unwrap();
+    let slow = queue.enqueue(proposal("slow"), Effect::Stored).unwrap();
     assert!(slow.decision(Duration::from_secs(9)).await.is_none(), "the request timed out");
     assert_eq!(depth(&registry), "0");
-    let (stays, abandoned) = (queue.enqueue(proposal("stays")).unwrap(), queue.enqueue(proposal("judged")).unwrap());
+    let (stays, abandoned) = (
+        queue.enqueue(proposal("stays"), Effect::Stored).unwrap(),
+        queue.enqueue(proposal("judged"), Effect::Stored).unwrap(),
+    );
     let mut taken = queue.next().await;
     drop(abandoned);
     // The reviewer is notified and continues with the other requests.
@@ -64,12 +77,13 @@ async fn abandoned_request_leaves_the_queue() {
 #[tokio::test(start_paused = true)]
 async fn queue_and_batch_size_are_bounded() {
     let (queue, _registry) = queue();
-    let waiting: Vec<_> =
-        (0..QUEUE_CAPACITY).map(|number| queue.enqueue(proposal(&number.to_string())).unwrap()).collect();
-    assert!(queue.enqueue(proposal("late")).is_err());
+    let waiting: Vec<_> = (0..QUEUE_CAPACITY)
+        .map(|number| queue.enqueue(proposal(&number.to_string()), Effect::Stored).unwrap())
+        .collect();
+    assert!(queue.enqueue(proposal("late"), Effect::Stored).is_err());
     let batch = queue.next().await;
     assert_eq!(batch.len(), MAX_BATCH_SIZE, "the batch size is bounded too");
-    assert!(queue.enqueue(proposal("late")).is_ok());
+    assert!(queue.enqueue(proposal("late"), Effect::Stored).is_ok());
     drop(waiting);
 }
 
@@ -79,7 +93,7 @@ async fn gather_steady_arrivals(writers: usize) -> (usize, Duration) {
     let arrivals = async {
         let mut waiting = Vec::new();
         for number in 0..40 {
-            waiting.push(queue.enqueue(proposal(&number.to_string())).unwrap());
+            waiting.push(queue.enqueue(proposal(&number.to_string()), Effect::Stored).unwrap());
             sleep(Duration::from_millis(23)).await;
         }
         waiting
@@ -107,8 +121,9 @@ async fn gathering_ends_when_arrivals_stop_or_the_batch_is_full() {
     let started = Instant::now();
     queue.gather(QUEUE_CAPACITY, took).await;
     assert_eq!(started.elapsed(), took);
-    let _waiting: Vec<_> =
-        (0..MAX_BATCH_SIZE).map(|number| queue.enqueue(proposal(&number.to_string())).unwrap()).collect();
+    let _waiting: Vec<_> = (0..MAX_BATCH_SIZE)
+        .map(|number| queue.enqueue(proposal(&number.to_string()), Effect::Stored).unwrap())
+        .collect();
     queue.gather(QUEUE_CAPACITY, took).await;
     assert_eq!(started.elapsed(), took);
 }
