@@ -1,8 +1,9 @@
 //! The DriftPreventionMonitor: periodically triggers a full reconciliation to undo out-of-band changes.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use haptic_pipeline::compiled::ActiveConfig;
+use haptic_pipeline::{clock::sleep_until_due, compiled::ActiveConfig};
+use tokio::time::Instant;
 
 use crate::{
     bus::{EventBus, Subscription},
@@ -28,25 +29,19 @@ impl DriftPreventionMonitor {
 
     /// Runs until the bus is closed.
     pub async fn run(mut self) {
+        let mut last = Instant::now();
         loop {
             let interval = self.compiled.get().settings.drift_prevention_interval;
             tokio::select! {
-                // A new configuration may change the interval.
+                // A new configuration may change the interval, but does not restart it.
                 event = self.events.next() => if event.is_none() { return },
-                () = sleep_or_never(interval) => {
+                () = sleep_until_due(last.checked_add(interval).filter(|_| !interval.is_zero())) => {
+                    last = Instant::now();
                     self.bus.publish(Event::DriftPreventionTriggered { correlation: self.bus.correlate() });
                 }
             }
         }
     }
-}
-
-/// Sleeps for `interval`, or forever if it is zero.
-async fn sleep_or_never(interval: Duration) {
-    if interval.is_zero() {
-        std::future::pending::<()>().await;
-    }
-    tokio::time::sleep(interval).await;
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
+use std::time::Duration;
+
 use haptic_pipeline::testing::compile;
 
 use super::*;
 
-/// Counts the drift triggers in ten minutes.
+/// Counts the drift triggers in ten minutes, with a new configuration every five seconds.
 async fn count_triggers(interval: Duration) -> usize {
     let bus = EventBus::new();
     let mut seen = bus.observe("test", &[EventKind::DriftPreventionTriggered]);
@@ -10,6 +12,12 @@ async fn count_triggers(interval: Duration) -> usize {
     let mut compiled = compile("global");
     compiled.settings.drift_prevention_interval = interval;
     let monitor = DriftPreventionMonitor::new(&bus, ActiveConfig::new(Arc::new(compiled)));
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            bus.publish(Event::ConfigValidated { correlation: bus.correlate(), name: "a".into(), warnings: [].into() });
+        }
+    });
     let ended = tokio::time::timeout(Duration::from_mins(10), monitor.run()).await;
     assert!(ended.is_err(), "the monitor runs until the bus is closed");
     std::iter::from_fn(|| seen.try_next()).count()
