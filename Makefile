@@ -252,7 +252,7 @@ test-side: toolchain
 .PHONY: lint
 lint: check-prerequisites plugins deny ## Run rustfmt, clippy, shellcheck, luacheck, ruff, mypy, ESLint and cargo-deny; warnings are errors
 	@echo "== shellcheck"; shellcheck --external-sources $(SHELL_SCRIPTS)
-	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources tests/tools
+	@echo "== luacheck"; luacheck --quiet --std lua54 --max-line-length 130 --read-globals act core filter Map Regex -- charts/library-sources host/haproxy tests/tools
 	@luacheck --quiet --std lua51 --max-line-length 130 --read-globals redis KEYS ARGV -- host/request-checks
 	@echo "== ruff and mypy"; tests/tools/lint-python.sh $(HAPTIC_CACHE)/python-lint
 	@echo "== eslint"; tests/tools/install-npm-tool.sh eslint $(HAPTIC_CACHE); \

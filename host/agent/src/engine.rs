@@ -5,7 +5,9 @@ mod apply;
 mod binds;
 mod checks;
 mod deletions;
+mod drain;
 mod environment;
+mod fallback;
 mod fence;
 mod guards;
 mod late_write;
@@ -43,7 +45,7 @@ use tracing::{Instrument as _, error, info, info_span, warn};
 
 use crate::{
     AgentConfig, AgentError, ApplyRejection, ApplyStep, PlanStored, Request,
-    engine::{checks::CheckSync, late_write::LateWrite, old_workers::Check},
+    engine::{checks::CheckSync, fallback::Restarts, late_write::LateWrite, old_workers::Check},
     history::History,
     listing::Listing,
     output::OutputReader,
@@ -58,8 +60,6 @@ use crate::{
 
 /// Initial and maximum backoff between retries of pending deletions.
 const DELETE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
-/// Initial and maximum backoff between failed attempts to start HAProxy.
-const START_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// Grace period before the orphaned processes of a dead master are killed.
 const LEFTOVER_GRACE: Duration = Duration::from_millis(500);
 
@@ -98,7 +98,7 @@ pub struct AgentTask {
     old_workers: Vec<ProcessIdentity>,
     old_worker_check_at: Option<Instant>,
     old_worker_maps: HashMap<WorkerIdentity, OldWorker>,
-    /// The changes to access control that the old workers receive once the files on disk are active.
+    /// The changes that the old workers receive once the files on disk are active.
     queued_guards: GuardChanges,
     /// Set after a stop request, so that HAProxy's exit does not trigger a restart.
     stopped: bool,
@@ -116,7 +116,7 @@ pub struct AgentTask {
     last_repair: Option<Instant>,
     load_at: Option<Instant>,
     start_at: Option<Instant>,
-    start_backoff: Duration,
+    restarts: Restarts,
     reloads: u64,
     last_apply: Option<ApplyResult>,
 }
@@ -210,7 +210,7 @@ impl AgentTask {
             last_repair: None,
             load_at: None,
             start_at: None,
-            start_backoff: START_BACKOFF.initial,
+            restarts: Restarts::default(),
             reloads: 0,
             last_apply: None,
             config,
@@ -219,7 +219,7 @@ impl AgentTask {
         // After an interrupted apply, the worker may use checks that the recovery removes from the disk.
         task.sync_checks();
         task.recover().await?;
-        task.guard_old_workers().await;
+        task.update_old_workers().await;
         Ok(task)
     }
 
@@ -268,6 +268,10 @@ impl AgentTask {
                     self.clean_up_checks();
                     Ok(())
                 }
+            };
+            let outcome = match outcome {
+                Ok(()) => self.finish_late_write(&shutdown).await,
+                failed @ Err(_) => failed,
             };
             // The response has been sent, so deleting backups now delays no caller.
             if let Err(error) = outcome.and_then(|()| self.tree.delete_released()) {
@@ -338,7 +342,6 @@ impl AgentTask {
                 let _ = reply.send(outcome);
                 // The woken connection waits for this thread, so it goes first.
                 tokio::task::yield_now().await;
-                self.finish_late_write().await?;
             }
             Request::PutPlan { plan_id, document, reply } => {
                 let _ = reply.send(self.put_plan(plan_id, &document));
@@ -347,12 +350,11 @@ impl AgentTask {
                 self.mark_draining().await;
                 let _ = reply.send(());
             }
+            Request::StopListening { reply } => {
+                let _ = reply.send(self.stop_listening().await?);
+            }
             Request::StopHaproxy { drain, reply } => {
-                self.stopped = true;
-                self.exit = None;
-                self.start_at = None;
-                // A draining worker no longer responds on its socket.
-                self.watched.send_replace(None);
+                self.end_supervision();
                 let outcome = self.launch.stop(drain).await;
                 self.set_running(None);
                 let _ = reply.send(outcome);
@@ -484,7 +486,7 @@ impl AgentTask {
         self.serving_tx.send_if_modified(|serving_tx| std::mem::replace(serving_tx, serving) != serving);
     }
 
-    /// Restarts HAProxy from the last known good set after the master has exited.
+    /// Restarts HAProxy after the master has exited.
     async fn on_master_exit(&mut self) -> Result<(), AgentError> {
         warn!("HAProxy master exited; restarting it");
         self.set_running(None);
@@ -492,26 +494,6 @@ impl AgentTask {
             warn!(%error, "failed to kill the orphaned processes of the HAProxy master");
         }
         self.restart().await
-    }
-
-    async fn restart(&mut self) -> Result<(), AgentError> {
-        self.start_at = None;
-        if self.stopped || self.running.is_some() {
-            return Ok(());
-        }
-        match self.start_from_lkg().await? {
-            Ok(()) => {
-                self.start_backoff = START_BACKOFF.initial;
-                // The reload that restores the newest plan must not wait for the minimum reload interval.
-                self.last_load = None;
-            }
-            Err(output) => {
-                error!(%output, retry_in = ?self.start_backoff, "failed to start HAProxy");
-                self.start_at = Some(Instant::now() + self.start_backoff);
-                self.start_backoff = START_BACKOFF.after(self.start_backoff);
-            }
-        }
-        Ok(())
     }
 
     fn has_config(&self) -> bool {

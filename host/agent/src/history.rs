@@ -116,7 +116,7 @@ mod tests {
     /// Builds the journal of an apply that replaced set `number` and saved the old `file` as backup `number`.
     fn undo(number: u64, file: &str) -> Journal {
         let path = FilePath::new(file).expect("valid path");
-        Journal { base: Some(set(number)), entries: [(path, Before::Kept(number))].into() }
+        Journal { base: Some(set(number)), entries: [(path, Before::Kept(number))].into(), ..Journal::default() }
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! bytes, regardless of the number of files.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs::OpenOptions,
     io::Write as _,
     path::{Path, PathBuf},
@@ -31,7 +31,7 @@ pub(crate) struct Record {
     pub(crate) applied: Option<KnownSet>,
     /// The plan that the worker runs.
     pub(crate) running: Option<PlanId>,
-    /// The last known good set, from which HAProxy is started.
+    /// The last known good set, which is the fallback if HAProxy rejects the applied one.
     pub(crate) lkg: Option<KnownSet>,
     /// The worker that `running` refers to.
     pub(crate) worker: Option<WorkerIdentity>,
@@ -71,6 +71,12 @@ pub(crate) struct Journal {
     /// The set that the entries restore. `None` means unknown.
     pub(crate) base: Option<KnownSet>,
     pub(crate) entries: BTreeMap<FilePath, Before>,
+    /// The changed files that took effect without a reload, such as maps. A fallback keeps them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) runtime_files: BTreeSet<FilePath>,
+    /// Whether the apply is acknowledged before its commit, because it writes large files after its response.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_late: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +160,7 @@ impl Journal {
         for (path, before) in later.entries {
             self.entries.entry(path).or_insert(before);
         }
+        self.runtime_files.extend(later.runtime_files);
     }
 }
 
@@ -164,7 +171,7 @@ mod tests {
     fn journal(entries: &[(&str, Before)]) -> Journal {
         let entries =
             entries.iter().map(|(path, before)| (FilePath::new(path).expect("valid path"), *before)).collect();
-        Journal { base: None, entries }
+        Journal { entries, ..Journal::default() }
     }
 
     fn record(render_seq: u64) -> Record {

@@ -32,7 +32,7 @@ use thiserror::Error;
 pub use crate::check::{
     cancellation::Cancellation,
     jail::{Enforcement, JailReport},
-    output::{CheckMessage, CheckSeverity, NamedFile},
+    output::{CheckMessage, CheckSeverity, NamedFile, load_messages},
     sandbox::{Sandbox, SandboxSpec},
     starter::{Starter, start_for_parent},
 };

@@ -5,7 +5,7 @@
 
 mod counters;
 mod files;
-mod servers;
+pub(crate) mod servers;
 
 use std::{
     io,

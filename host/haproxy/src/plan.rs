@@ -20,6 +20,7 @@ mod maps;
 mod references;
 mod script;
 mod sections;
+mod servers;
 mod sni;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use haptic_model::{FilePath, FileSet, MinorVersion, Op, PLAN_SCHEMA_VERSION, Pla
 use crate::plan::script::Script;
 
 pub use guards::guard_changes;
+pub use servers::server_changes;
 
 /// Maximum number of runtime operations. Beyond it, a reload is cheaper.
 pub const MAX_OPERATIONS: usize = 8_000;

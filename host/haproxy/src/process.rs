@@ -5,8 +5,9 @@
 //! of its master being killed. [`Launch::leftovers`] still checks for orphans, because two processes that share a port
 //! through `SO_REUSEPORT` silently split the traffic.
 //!
-//! The command line is `haproxy -W -S RUN/master.sock,… -f RUN/agent.cfg -f BASE/haproxy.cfg`. The agent owns
-//! `agent.cfg`, which declares the worker's stats socket and the [`Settings`].
+//! The command line is `haproxy -W -S RUN/master.sock,… -f RUN/agent.cfg -f BASE/haproxy.cfg -f BASE/.agent.cfg`.
+//! The agent owns `agent.cfg`, which declares the worker's stats socket and the [`Settings`]. `.agent.cfg` loads its
+//! command for old workers, and comes last because the Lua settings of `haproxy.cfg` must precede every script.
 //! With `default-path config` in `haproxy.cfg`, every path is
 //! relative to the file that contains it, so the two directories do not interfere, even after a reload.
 
@@ -107,6 +108,14 @@ pub struct Exit {
     fd: Option<AsyncFd<OwnedFd>>,
 }
 
+/// Returns whether the output of a failed start or reload is about the files, rather than about the machine's ports,
+/// resolver or memory.
+pub fn is_rejection(output: &str) -> bool {
+    let text = output.to_lowercase();
+    text.contains("[alert]")
+        && !["cannot bind", "could not resolve", "out of memory"].iter().any(|it| text.contains(it))
+}
+
 // === impl Launch ===
 
 impl Launch {
@@ -120,6 +129,11 @@ impl Launch {
 
     pub fn agent_config(&self) -> PathBuf {
         self.run_dir.join("agent.cfg")
+    }
+
+    /// HAProxy resolves some paths of `haproxy.cfg` after it has read the last file, from that file's directory.
+    fn script_config(&self) -> PathBuf {
+        self.config.with_file_name(".agent.cfg")
     }
 
     /// Opens the pipes of HAProxy's standard output and error. Creates them and the run directory if they are missing.
@@ -140,18 +154,23 @@ impl Launch {
         candidates.into_iter().find(|path| path.exists()).filter(|path| path.is_file())
     }
 
-    /// Writes `agent.cfg` for the `haproxy.cfg` on disk. It takes effect at the next start or reload.
+    /// Writes the agent's files for the `haproxy.cfg` on disk. They take effect at the next start or reload.
     pub fn configure(&self, settings: &Settings) -> Result<(), StartError> {
         // HAProxy reports a missing or unreadable configuration itself.
         let config = std::fs::read(&self.config).unwrap_or_default();
-        let text = settings.render(&self.worker_socket(), &String::from_utf8_lossy(&config));
-        let path = self.agent_config();
-        // Most reloads change nothing here, and then do not depend on free space in the run directory.
-        if std::fs::read(&path).is_ok_and(|current| current == text.as_bytes()) {
-            return Ok(());
+        let (config, script) = (String::from_utf8_lossy(&config), self.run_dir.join("agent.lua"));
+        for (path, text) in [
+            (self.agent_config(), settings.render(&self.worker_socket(), &config)),
+            (self.script_config(), settings::load_script(&script, &config)),
+            (script, include_str!("process/agent.lua").to_owned()),
+        ] {
+            // Most reloads change nothing here, and then do not depend on free space in the run directory.
+            if !std::fs::read(&path).is_ok_and(|current| current == text.as_bytes()) {
+                let written = AtomicFile::new(&path).single_writer().write(text.as_bytes());
+                written.map_err(|source| StartError::Prepare { path, source })?;
+            }
         }
-        let written = AtomicFile::new(&path).single_writer().write(text.as_bytes());
-        written.map_err(|source| StartError::Prepare { path, source })
+        Ok(())
     }
 
     /// Starts HAProxy from the files on disk and waits until both sockets respond. First stops any processes that an

@@ -1,4 +1,4 @@
-//! The changes to access control that must also reach the workers that a reload has replaced.
+//! The changes to access control and to servers that must also reach the workers that a reload has replaced.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,12 +7,15 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::FilePath;
+use crate::{FilePath, ServerRecord};
 
 /// The keys of some entries, by map.
 pub type MapKeys = BTreeMap<FilePath, BTreeSet<Arc<str>>>;
 
-/// The difference in access control between two plans. It holds no values, and no keys of sensitive maps.
+/// The enabled servers of some backends, each with all keywords that it inherits.
+pub type BackendServers = BTreeMap<Arc<str>, Vec<ServerRecord>>;
+
+/// The difference between two plans that old workers need. It holds no values of maps, and no keys of sensitive ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GuardChanges {
@@ -28,6 +31,9 @@ pub struct GuardChanges {
     pub sensitive: BTreeSet<FilePath>,
     /// All ordered maps of the later plan. Empty unless `restricts` is set.
     pub ordered: BTreeSet<FilePath>,
+    /// The backends whose servers changed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub servers: BackendServers,
 }
 
 // === impl GuardChanges ===
@@ -45,6 +51,7 @@ impl GuardChanges {
         move_keys(&later.lifted, &mut self.set, &mut self.lifted);
         self.sensitive.extend(later.sensitive.iter().cloned());
         self.ordered.extend(later.ordered.iter().cloned());
+        self.servers.extend(later.servers.clone());
     }
 }
 

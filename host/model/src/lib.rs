@@ -29,7 +29,7 @@ pub use digest::{Digest, Framer, InvalidDigest, PlanId, count_hashed_bytes};
 pub use file::{File, FileKind, FilePath, FileSet, InvalidFilePath};
 pub use file_summary::FileSummary;
 pub use finding::{Finding, FindingCode, Severity, SourceLocation};
-pub use guards::{GuardChanges, MapKeys};
+pub use guards::{BackendServers, GuardChanges, MapKeys};
 pub use object::ObjectRef;
 pub use op::{Mode, Op, Reason, ReasonCode, ServerState, Verdict};
 pub use plan::{

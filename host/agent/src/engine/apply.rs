@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use crate::{
     AgentError, ApplyRejection, ApplyStep,
-    engine::{AgentTask, binds::LoadFailure, fence::check_limits, identity, late_write::LateWrite},
+    engine::{AgentTask, binds::LoadFailure, fence::check_limits, identity, late_write::LateWrite, load::LoadError},
     metrics::Stage,
     record::{KnownSet, Step},
     tree::{Changes, ContentError},
@@ -86,10 +86,13 @@ impl AgentTask {
         }
 
         self.fence_delta(&manifest)?;
+        if let Some(message) = self.restarts.blocks(manifest.plan_id) {
+            return Ok(self.fail(self.result(&manifest), LoadFailure { message, unbound: Vec::new() }));
+        }
         if mode == ApplyMode::Auto {
             self.fence_worker(&manifest).await?;
         }
-        let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty();
+        let has_ops = mode == ApplyMode::Auto && !manifest.ops.is_empty() && !self.is_stopping();
         let mut changes =
             self.tree.compare(&manifest, &parts).map_err(|content_error| self.content_error(content_error))?;
         self.stage_checks(&manifest, &changes).await?;
@@ -103,7 +106,8 @@ impl AgentTask {
         let conflict = self.resolve_name_conflicts(&manifest.ops).await;
         // A pending reload takes precedence, because this apply's operations target a worker that is about to be
         // replaced.
-        let wants_load = mode == ApplyMode::Reload || self.is_state_uncertain() || conflict.is_some();
+        let needs_load = mode == ApplyMode::Reload || self.is_state_uncertain() || conflict.is_some();
+        let wants_load = needs_load && !self.is_stopping();
         result.reasons.extend(conflict);
         if wants_load && let Err(failure) = self.test_binds(&manifest.binds) {
             self.config.metrics.rejected(Stage::Bind);
@@ -121,6 +125,11 @@ impl AgentTask {
 
         let writing = Clock::now();
         self.record.worker_ahead |= runs_ops;
+        if !wants_load {
+            let all = std::iter::once(&changes).chain(late.as_ref().map(|late| &late.changes));
+            self.record.undo.runtime_files = all.flat_map(|changes| self.runtime_files(changes)).collect();
+            self.record.undo.is_late = late.is_some();
+        }
         if let Err(error) = self.write(&manifest, &changes, late.as_ref(), target) {
             if !error.is_simulated_crash() {
                 warn!(%error, "failed to write the file set; restoring the previous one");
@@ -137,7 +146,7 @@ impl AgentTask {
         } else if runs_ops {
             self.run_ops(&manifest, target, late, result).await
         } else {
-            self.guard_old_workers().await;
+            self.update_old_workers().await;
             self.commit_runtime(target)?;
             self.promote(manifest.validated_plan)?;
             result.mode = if is_unchanged { Mode::Noop } else { Mode::FileOnly };
@@ -218,13 +227,18 @@ impl AgentTask {
         let executed = self.execute_gracefully(&ops).await;
         result.timing.ops_us = micros(running);
         self.at(ApplyStep::OpsRan)?;
-        if let Some(now) = late.take_if(|late| executed.is_err() || !self.store_late_write(manifest, late)) {
-            self.write_late(&now).await?;
+        if let Some(now) = late.take_if(|_| executed.is_err())
+            && let Err(error) = self.write_late(&now).await
+        {
+            if !error.is_simulated_crash() {
+                self.roll_back().await?;
+            }
+            return Err(error.into());
         }
         match executed {
             Ok(executed) => {
                 self.config.metrics.ran(&ops);
-                self.guard_old_workers().await;
+                self.update_old_workers().await;
                 if late.is_none() {
                     self.commit_runtime(target)?;
                     self.promote(manifest.validated_plan)?;
@@ -285,13 +299,13 @@ impl AgentTask {
         match loaded {
             Ok(()) => {
                 self.binds = Some(manifest.binds.iter().cloned().collect());
-                self.guard_old_workers().await;
+                self.update_old_workers().await;
                 self.commit_loaded(Some(target))?;
                 result.mode = Mode::Reload;
                 result.inventory.clone_from(&self.inventory);
                 Ok(self.finish(result, true))
             }
-            Err(output) => {
+            Err(LoadError { output, .. }) => {
                 warn!(%output, "failed to load the file set; restoring the previous one");
                 self.config.metrics.rejected(Stage::Load);
                 let failure = self.load_failure(output, &manifest.binds);
@@ -330,6 +344,7 @@ impl AgentTask {
             result.ops_run = self.run_in_place(&in_place).await;
             result.timing.ops_us = micros(running);
         }
+        self.update_old_servers(&manifest.guards.servers).await;
         self.at(ApplyStep::Committed)?;
         result.mode = Mode::Scheduled;
         Ok(self.finish(result, true))
@@ -410,15 +425,15 @@ impl AgentTask {
         }
     }
 
+    /// Handles the revert that controllers of earlier releases request.
     async fn revert_to_lkg(&mut self, manifest: &ApplyManifest) -> Result<ApplyResult, ApplyError> {
         let mut result = self.result(manifest);
         self.record.token = self.record.token.max(manifest.token);
-        if self.record.lkg.is_none() || self.record.lkg == self.record.applied {
+        if self.record.lkg == self.record.applied || self.is_stopping() || !self.can_fall_back() {
             self.save()?;
             result.mode = Mode::Noop;
             return Ok(self.finish(result, true));
         }
-        self.queue_guards(&manifest.guards)?;
         self.restore_lkg()?;
         let loading = Clock::now();
         let loaded = self.load().await?;
@@ -426,7 +441,7 @@ impl AgentTask {
         let applied = self.record.applied;
         match loaded {
             Ok(()) => {
-                self.guard_old_workers().await;
+                self.update_old_workers().await;
                 self.commit_loaded(applied)?;
                 // The reload for the next valid plan must not wait for the minimum reload interval.
                 self.last_load = None;
@@ -434,7 +449,7 @@ impl AgentTask {
                 result.inventory.clone_from(&self.inventory);
                 Ok(self.finish(result, true))
             }
-            Err(output) => {
+            Err(LoadError { output, .. }) => {
                 // The worker still runs the rejected plan, which is no longer on disk.
                 self.record.running = None;
                 self.record.worker_ahead = true;

@@ -51,6 +51,7 @@ impl AgentTask {
             // A file would grow with every request while no agent runs.
             access_log: self.log_file.is_none(),
             ipv6: TcpSocket::new_v6().and_then(|socket| socket.bind((Ipv6Addr::UNSPECIFIED, 0).into())).is_ok(),
+            has_resolv_conf: std::fs::File::open("/etc/resolv.conf").is_ok(),
             draining: self.health.is_draining(),
             fallback_certificate: fallback_certificate::ensure(&self.config.run_dir)?,
             password_socket: self.serve_passwords(),

@@ -1,4 +1,4 @@
-//! Extends changes to access control to the old workers, which serve one more request on each kept connection.
+//! Extends changes to access control and to servers to the old workers, which serve one more request on each kept connection.
 
 use std::{collections::BTreeMap, io::ErrorKind, path::PathBuf, time::Duration};
 
@@ -6,7 +6,7 @@ use haptic_haproxy::{
     process::{Exit, ProcessIdentity},
     runtime::{OldWorker, OldWorkerError, RuntimeError},
 };
-use haptic_model::{Digest, FilePath, GuardChanges};
+use haptic_model::{BackendServers, Digest, FilePath, GuardChanges};
 use haptic_util::ErrorChain;
 use tokio::time::timeout;
 use tracing::warn;
@@ -45,24 +45,34 @@ impl AgentTask {
     }
 
     /// Brings the queued changes into every old worker, or stops it. The current worker must run the files on disk.
-    pub(crate) async fn guard_old_workers(&mut self) {
+    pub(crate) async fn update_old_workers(&mut self) {
         let changes = std::mem::take(&mut self.queued_guards);
-        let maps = if changes.restricts && !self.old_workers.is_empty() { self.active_maps() } else { BTreeMap::new() };
-        let mut known = std::mem::take(&mut self.old_worker_maps);
-        for process in self.old_workers.clone() {
-            let mut worker = known.remove(&identity(process)).unwrap_or_else(|| {
-                OldWorker::new(&self.launch.master_socket(), process.pid, self.config.runtime_timeout)
-            });
-            worker.miss(&changes);
-            if !changes.restricts || self.update_or_stop(process, &mut worker, &maps).await {
-                self.old_worker_maps.insert(identity(process), worker);
-            }
-        }
+        self.send_to_old_workers(&changes).await;
         if changes.restricts
             && let Err(error) = std::fs::remove_file(self.guards_path())
             && error.kind() != ErrorKind::NotFound
         {
             warn!(%error, "failed to remove the record of pending changes to access control");
+        }
+    }
+
+    /// Brings the servers of a set that waits for its reload into every old worker.
+    pub(crate) async fn update_old_servers(&mut self, servers: &BackendServers) {
+        self.send_to_old_workers(&GuardChanges { servers: servers.clone(), ..GuardChanges::default() }).await;
+    }
+
+    async fn send_to_old_workers(&mut self, changes: &GuardChanges) {
+        let maps = if changes.restricts && !self.old_workers.is_empty() { self.active_maps() } else { BTreeMap::new() };
+        let is_due = changes.restricts || !changes.servers.is_empty();
+        let mut known = std::mem::take(&mut self.old_worker_maps);
+        for process in self.old_workers.clone() {
+            let mut worker = known.remove(&identity(process)).unwrap_or_else(|| {
+                OldWorker::new(&self.launch.master_socket(), process.pid, self.config.runtime_timeout)
+            });
+            worker.miss(changes);
+            if !is_due || self.update_or_stop(process, &mut worker, &maps).await {
+                self.old_worker_maps.insert(identity(process), worker);
+            }
         }
     }
 
@@ -95,8 +105,7 @@ impl AgentTask {
             let error = self.sensitive.message(ErrorChain(&error).to_string());
             warn!(
                 worker = process.pid,
-                error,
-                "stopping an old HAProxy worker that cannot enforce the new access rules, which closes its connections"
+                error, "stopping an old HAProxy worker that cannot be updated, which closes its connections"
             );
             stop(process).await;
         }
@@ -105,7 +114,8 @@ impl AgentTask {
 
     /// Returns the maps of the current worker. If they are unknown, any file may be one.
     fn active_maps(&self) -> BTreeMap<FilePath, Digest> {
-        let Some(inventory) = &self.inventory else { return (*self.tree.files).clone() };
+        let inventory = self.inventory.as_ref().filter(|_| !self.is_stopping());
+        let Some(inventory) = inventory else { return (*self.tree.files).clone() };
         inventory.maps.iter().filter_map(|map| Some((map.clone(), *self.tree.files.get(map)?))).collect()
     }
 

@@ -1,25 +1,44 @@
-//! Loads a file set into HAProxy, and rolls back when that fails.
+//! Loads a file set into HAProxy, and records the result.
 
-use haptic_haproxy::process::{ReloadError, Running};
+use haptic_haproxy::process::{ReloadError, Running, StartError, is_rejection};
 use haptic_model::{Mode, PlanId};
 use haptic_util::ErrorChain;
 use rustix::process::Signal;
 use tokio::time::Instant;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::{
     AgentError, ApplyStep,
     engine::{AgentTask, identity, old_workers::Check},
-    metrics::{Invariant, Loaded, Stage},
-    record::{Journal, KnownSet, Step},
+    metrics::{Loaded, Stage},
+    record::{KnownSet, Step},
 };
+
+/// The reason why HAProxy did not load the files on disk.
+#[derive(Debug)]
+pub(crate) struct LoadError {
+    pub(crate) output: String,
+    /// Whether the files are the cause, rather than a busy port, a timeout or the like.
+    pub(crate) is_rejection: bool,
+}
+
+// === impl LoadError ===
+
+impl LoadError {
+    fn from_haproxy(output: String) -> Self {
+        Self { is_rejection: is_rejection(&output), output }
+    }
+
+    fn other(output: String) -> Self {
+        Self { output, is_rejection: false }
+    }
+}
 
 // === impl AgentTask ===
 
 impl AgentTask {
-    /// Loads the files on disk by reloading HAProxy, or by starting it if it is not running. The inner error is
-    /// HAProxy's output.
-    pub(crate) async fn load(&mut self) -> Result<Result<(), String>, AgentError> {
+    /// Loads the files on disk by reloading HAProxy, or by starting it if it is not running.
+    pub(crate) async fn load(&mut self) -> Result<Result<(), LoadError>, AgentError> {
         self.at(ApplyStep::Reloading)?;
         self.await_restored_checks().await;
         let Some(before) = self.running.filter(|running| running.master.is_alive()) else {
@@ -35,14 +54,14 @@ impl AgentTask {
         }
         if let Err(error) = self.write_settings() {
             self.config.metrics.reloaded(Loaded::Rejected);
-            return Ok(Err(ErrorChain(&error).to_string()));
+            return Ok(Err(LoadError::other(ErrorChain(&error).to_string())));
         }
         self.limit_old_workers(Check::BeforeReload).await;
         // A stopped master cannot reload.
         before.master.signal(Signal::CONT);
         let outcome = match self.master.reload(before.master).await {
             Ok(_) => Ok(()),
-            Err(ReloadError::Rejected { output }) => Err(self.sensitive.output(&output)),
+            Err(ReloadError::Rejected { output }) => Err(LoadError::from_haproxy(self.sensitive.output(&output))),
             // HAProxy exited without reporting a result, which says nothing about the files. A start tests them.
             Err(_) if !before.master.is_alive() => {
                 self.set_running(None);
@@ -51,21 +70,21 @@ impl AgentTask {
             Err(error) => {
                 // The outcome is unknown, so check whether the worker was replaced.
                 let changed = self.launch.adopt().await.is_some_and(|now| now.worker != before.worker);
-                if changed { Ok(()) } else { Err(ErrorChain(&error).to_string()) }
+                if changed { Ok(()) } else { Err(LoadError::other(ErrorChain(&error).to_string())) }
             }
         };
         self.last_load = Some(Instant::now());
-        if let Err(output) = outcome {
+        if let Err(error) = outcome {
             self.config.metrics.reloaded(Loaded::Rejected);
             if !before.master.is_alive() {
                 self.set_running(None);
             }
-            return Ok(Err(output));
+            return Ok(Err(error));
         }
         let Some(running) = self.launch.adopt().await else {
             self.config.metrics.reloaded(Loaded::Rejected);
             self.set_running(None);
-            return Ok(Err("HAProxy accepted the reload but exited immediately".to_owned()));
+            return Ok(Err(LoadError::other("HAProxy accepted the reload but exited immediately".to_owned())));
         };
         self.reloads += 1;
         self.config.metrics.reloaded(Loaded::Loaded);
@@ -73,32 +92,15 @@ impl AgentTask {
         Ok(Ok(()))
     }
 
-    /// Restores the last known good set, if there is one and it is not already on disk, and starts HAProxy.
-    pub(crate) async fn start_from_lkg(&mut self) -> Result<Result<(), String>, AgentError> {
-        if self.record.lkg.is_some() && self.record.lkg != self.record.applied {
-            info!("restoring the last known good file set before starting HAProxy");
-            self.restore_lkg()?;
-        }
-        if !self.has_config() {
-            return Ok(Ok(()));
-        }
-        let applied = self.record.applied;
-        let started = self.start().await?;
-        match &started {
-            Ok(()) => self.commit_loaded(applied)?,
-            // The first set has never run, so rolling back means emptying the tree.
-            Err(_) if self.record.lkg.is_none() && !self.record.undo.is_empty() => self.restore_previous()?,
-            Err(_) => {}
-        }
-        Ok(started)
-    }
-
-    async fn start(&mut self) -> Result<Result<(), String>, AgentError> {
+    async fn start(&mut self) -> Result<Result<(), LoadError>, AgentError> {
         self.stopped = false;
         self.await_restored_checks().await;
         let launched = match self.test_shared_ports() {
-            Ok(()) => self.launch_haproxy().await.map_err(|error| ErrorChain(&error).to_string()),
-            Err(error) => Err(error),
+            Ok(()) => self.launch_haproxy().await.map_err(|error| match error {
+                AgentError::Start(StartError::Exited { .. }) => LoadError::from_haproxy(error.to_string()),
+                _ => LoadError::other(ErrorChain(&error).to_string()),
+            }),
+            Err(error) => Err(LoadError::other(error)),
         };
         match launched {
             Ok(running) => {
@@ -130,12 +132,12 @@ impl AgentTask {
         let pending_binds = self.pending_binds.take();
         let binds = pending_binds.as_deref().unwrap_or_default();
         let outcome = match self.test_binds(binds) {
-            Ok(()) => self.load().await?.map_err(|output| self.load_failure(output, binds)),
+            Ok(()) => self.load().await?.map_err(|error| self.load_failure(error.output, binds)),
             Err(failure) => Err(failure),
         };
         match &outcome {
             Ok(()) => {
-                self.guard_old_workers().await;
+                self.update_old_workers().await;
                 self.commit_loaded(target)?;
                 if let Some(binds) = pending_binds {
                     self.binds = Some(binds.into_iter().collect());
@@ -229,80 +231,5 @@ impl AgentTask {
         self.save()?;
         self.tree.release(unneeded.into_iter());
         Ok(())
-    }
-
-    /// Restores the files of the set that the worker runs, without reloading.
-    pub(crate) fn restore_previous(&mut self) -> Result<(), AgentError> {
-        self.record.step = Step::Restoring { lkg: false };
-        self.save()?;
-        self.finish_restore(false)
-    }
-
-    /// Restores the files of the last known good set, without reloading.
-    pub(crate) fn restore_lkg(&mut self) -> Result<(), AgentError> {
-        self.record.step = Step::Restoring { lkg: true };
-        self.save()?;
-        self.finish_restore(true)
-    }
-
-    /// Completes a restore. It is idempotent, so it can be repeated after a crash.
-    pub(crate) fn finish_restore(&mut self, to_lkg: bool) -> Result<(), AgentError> {
-        let undo = self.record.undo.clone();
-        self.tree.restore(&undo)?;
-        let mut unneeded: Vec<u64> = undo.backups().collect();
-        let mut applied = undo.base;
-        if undo.is_empty() && undo.base.is_none() {
-            applied = self.record.applied;
-        }
-        if to_lkg {
-            let journal = self.record.to_lkg.clone();
-            self.tree.restore(&journal)?;
-            unneeded.extend(self.history.clear(&mut self.record.to_lkg));
-            applied = self.record.lkg;
-        }
-        self.sync_checks();
-        let applied = applied.filter(|applied| self.tree.has_digest(applied.tree));
-        self.record.applied = applied;
-        self.record.undo = Journal::default();
-        self.record.reload_pending = false;
-        self.record.step = Step::Idle;
-        self.load_at = None;
-        self.pending_binds = None;
-        self.save()?;
-        self.tree.release(unneeded.into_iter());
-        Ok(())
-    }
-
-    /// Restores the previous set after a failed load, and reloads it if the worker has applied part of the new one.
-    pub(crate) async fn roll_back(&mut self) -> Result<(), AgentError> {
-        self.config.metrics.rolled_back();
-        self.restore_previous()?;
-        if self.running.is_none() {
-            return self.restart().await;
-        }
-        if !self.record.worker_ahead {
-            self.record.running = self.record.applied.map(|set| set.plan);
-            return self.save();
-        }
-        let applied = self.record.applied;
-        match self.load().await? {
-            Ok(()) => self.commit_loaded(applied),
-            Err(output) => {
-                warn!(%output, "failed to load the previous file set as well; restoring the last known good one");
-                self.record.running = None;
-                self.restore_lkg()?;
-                let lkg = self.record.applied;
-                match self.load().await? {
-                    Ok(()) => self.commit_loaded(lkg),
-                    Err(output) => {
-                        // The worker's state is a mix of two sets, so neither is a valid baseline.
-                        warn!(%output, "failed to load the last known good file set");
-                        self.config.metrics.violated(Invariant::WorkerStateIsKnown);
-                        self.record.applied = None;
-                        self.save()
-                    }
-                }
-            }
-        }
     }
 }

@@ -18,8 +18,7 @@ enum Load {
 // === impl AgentTask ===
 
 impl AgentTask {
-    /// Brings the tree to either the old or the new set, and ensures that HAProxy runs that set or the last known good
-    /// one.
+    /// Brings the tree to either the old or the new set, and ensures that HAProxy runs it.
     pub(crate) async fn recover(&mut self) -> Result<(), AgentError> {
         let mut load = self.recover_tree()?;
         self.set_running(self.launch.adopt().await);
@@ -44,19 +43,12 @@ impl AgentTask {
             self.refresh_inventory().await;
             return Ok(());
         }
-        let applied = self.record.applied;
-        match self.load().await? {
-            Ok(()) => self.commit_loaded(applied),
-            Err(output) => {
-                warn!(%output, "HAProxy rejected the recovered file set; restoring the previous one");
-                self.record.worker_ahead = true;
-                self.roll_back().await
-            }
-        }
+        self.record.worker_ahead = true;
+        self.replace_worker().await
     }
 
     fn recover_tree(&mut self) -> Result<Load, AgentError> {
-        self.recover_late_write();
+        self.recover_late_write()?;
         match self.record.step {
             Step::Writing { target } if self.tree.has_digest(target.tree) => {
                 info!("an apply was interrupted after all files were written; keeping the new file set");

@@ -40,7 +40,7 @@ impl AgentTask {
             self.record.applied = None;
             self.save()?;
         }
-        let Some(worker) = self.observe_worker().await else { return Ok(None) };
+        let Some(worker) = self.observe_worker().await.filter(|_| !self.is_stopping()) else { return Ok(None) };
         self.refresh_inventory().await;
         if self.is_state_uncertain() || self.record.applied.is_none() {
             return Ok(None);
@@ -77,6 +77,9 @@ impl AgentTask {
     /// load, is replaced by a reload.
     pub(crate) async fn observe_worker(&mut self) -> Option<WorkerIdentity> {
         let known = self.running?;
+        if self.is_stopping() {
+            return Some(identity(known.worker));
+        }
         let seen = match self.inspector.worker_pid().await {
             Ok(pid) => ProcessIdentity::of(pid),
             Err(_) if !known.master.is_alive() => {
@@ -107,7 +110,7 @@ impl AgentTask {
 
     /// Schedules a reload if a running worker's inventory is unknown.
     pub(crate) fn repair_if_unknown(&mut self) {
-        let is_unknown = self.running.is_some() && self.inventory.is_none() && self.has_config();
+        let is_unknown = self.running.is_some() && self.inventory.is_none() && self.has_config() && !self.stopped;
         if is_unknown && !(self.record.reload_pending && self.record.worker_ahead) {
             self.schedule_repair();
         }

@@ -156,7 +156,7 @@ async fn agent_that_starts_during_a_reload_adopts_the_master() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn master_that_dies_between_applies_restarts_from_last_known_good() {
+async fn master_that_dies_between_applies_restarts_from_the_applied_set() {
     for version in ["3.0", "3.4"] {
         let mut pod = Pod::new(version).await;
         let (old, new) = sets(&pod).await;
@@ -168,8 +168,7 @@ async fn master_that_dies_between_applies_restarts_from_last_known_good() {
             pod.launch().adopt().await.is_some_and(|running| running.master != master)
         })
         .await;
-        pod.until_state("the last known good plan is applied", |state| state.applied_plan == Some(old.plan())).await;
-        assert_settled(&pod, &old, &new, version).await;
+        assert_settled(&pod, &new, &new, version).await;
         assert!(ProcessIdentity::of(master.pid) != Some(master));
     }
 }

@@ -1,16 +1,16 @@
-//! Changes to access control reach the old workers, which serve one more request on each kept connection.
+//! Changes to access control and to servers reach the old workers, which serve one more request on each kept connection.
 
-use std::{fmt::Write as _, fs, os::unix::net::UnixListener, sync::Arc, time::Duration};
+use std::{fmt::Write as _, fs, net::SocketAddr, os::unix::net::UnixListener, sync::Arc, time::Duration};
 
 use haptic_agent::{ApplyStep, FaultAction, ScriptedFault};
 use haptic_agent_api::{ApplyMode, ApplyResult};
-use haptic_model::{FileKind, GuardChanges, MapKeys, Mode, Op};
+use haptic_model::{FileKind, GuardChanges, MapKeys, Mode, Op, ServerAddress, ServerRecord};
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpStream,
 };
 
-use crate::common::{Pod, Set, TIMEOUT, VERSIONS, path};
+use crate::common::{Pod, Set, TIMEOUT, VERSIONS, backend, echo, path};
 
 const EXACT: &str = "maps/exact.map";
 const PREFIX: &str = "maps/prefix.map";
@@ -201,4 +201,52 @@ async fn guards_reach_the_old_worker_after_the_agent_crashed() {
     assert!(pod.client().apply(&manifest, &parts).await.is_err());
     pod.reopen_after_crash().await;
     assert_eq!(kept.route("/").await.as_deref(), Some("deny"));
+}
+
+/// Sends a request on a kept connection, and returns the body, which has three bytes.
+async fn served_by(connection: &mut TcpStream) -> String {
+    connection.write_all(b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n").await.unwrap();
+    let mut response = Vec::new();
+    while !response.get(..response.len().saturating_sub(3)).is_some_and(|head| head.ends_with(b"\r\n\r\n")) {
+        response.push(tokio::time::timeout(TIMEOUT, connection.read_u8()).await.unwrap().unwrap());
+    }
+    String::from_utf8_lossy(&response[response.len() - 3..]).into_owned()
+}
+
+fn serving(address: SocketAddr) -> GuardChanges {
+    let (name, port, address) = ("pod".into(), address.port(), ServerAddress::Ip(address.ip()));
+    let server = ServerRecord { name, address, port, weight: 1, disabled: false, keywords: Vec::new() };
+    let servers = [("be".into(), vec![server.clone()]), ("unknown".into(), vec![server])].into();
+    GuardChanges { servers, ..GuardChanges::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_worker_gets_the_servers_of_reloads_and_of_runtime_changes() {
+    let (one, two, six) = (echo("one").await, echo("two").await, echo("six").await);
+    for version in VERSIONS {
+        let mut pod = Pod::new(version).await;
+        let set = |pod: &Pod, address| Set::new(pod, &backend("be", &[("pod", address)]), "a.test be\n");
+        let first = set(&pod, one);
+        apply(&mut pod, &first, Vec::new(), serving(one)).await;
+        let mut kept = Vec::new();
+        for _ in 0..4 {
+            let mut connection = TcpStream::connect(("127.0.0.1", pod.http_port)).await.unwrap();
+            assert_eq!(served_by(&mut connection).await, "one");
+            kept.push(connection);
+        }
+        let second = set(&pod, two);
+        apply(&mut pod, &second, Vec::new(), serving(two)).await;
+        assert_eq!(served_by(&mut kept[0]).await, "two", "{version}");
+        for (connection, (address, name)) in kept[1..].iter_mut().zip([(six, "six"), (one, "one")]) {
+            let op = Op::ServerSetAddr {
+                backend: "be".into(),
+                server: "pod".into(),
+                address: address.ip(),
+                port: address.port(),
+            };
+            let next = set(&pod, address);
+            assert_eq!(apply(&mut pod, &next, vec![op], serving(address)).await.mode, Mode::Runtime);
+            assert_eq!(served_by(connection).await, name, "{version}");
+        }
+    }
 }

@@ -62,14 +62,16 @@ async fn crashing(step: ApplyStep) -> (Pod, Set, Set, bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn crash_at_any_step_keeps_an_acknowledged_patch() {
+async fn crash_at_any_step_keeps_a_patch_that_may_have_taken_effect() {
     for step in ApplyStep::ALL.into_iter().filter(|step| *step != ApplyStep::Reloading) {
         let (mut pod, old, new, is_acknowledged) = crashing(step).await;
         let is_late = matches!(step, ApplyStep::Acknowledged | ApplyStep::ConfigRenamed | ApplyStep::Committed);
         assert_eq!(is_acknowledged, is_late, "{step}");
         pod.reopen_after_crash().await;
         assert_settled(&pod, &old, &new, step.name()).await;
-        pod.assert_on_disk(if is_acknowledged { &new } else { &old });
+        if is_acknowledged || matches!(step, ApplyStep::OpsRunning | ApplyStep::OpsRan) {
+            pod.assert_on_disk(&new);
+        }
     }
 }
 
@@ -117,7 +119,7 @@ impl FaultHook for BlockedStage {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failed_write_after_the_response_is_reported_so_that_the_controller_deploys_again() {
+async fn failed_write_after_the_response_is_repeated_and_undoes_nothing() {
     let mut pod = Pod::new("3.4").await;
     let (old, new) = large_sets(&pod).await;
     assert!(pod.reload(&old).await.ok);
@@ -126,13 +128,12 @@ async fn failed_write_after_the_response_is_reported_so_that_the_controller_depl
     pod.open(Some(Arc::new(BlockedStage(obstacle.clone())))).await;
     let (manifest, parts) = patching(&mut pod, (&old, &new), ops(), Content::digest).await;
     assert!(pod.client().apply(&manifest, &parts).await.unwrap().ok);
-    assert_settled(&pod, &old, &new, "after the failed write").await;
-    pod.assert_on_disk(&old);
+    let state = tokio::time::timeout(Duration::from_millis(500), pod.state()).await;
+    assert!(state.is_err(), "the agent reports no state while it lacks the files");
+    assert_eq!(pod.get("new.test").await, "one");
 
     std::fs::remove_dir(obstacle).unwrap();
-    assert_eq!(pod.run(&new, ops()).await.mode, Mode::Runtime);
-    assert_settled(&pod, &old, &new, "after the second apply").await;
-    pod.assert_on_disk(&new);
+    assert_settled(&pod, &new, &new, "after the second attempt").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,9 +167,8 @@ async fn set_whose_backup_is_a_patch_can_become_the_last_known_good_one() {
     assert_eq!(pod.base().join(".haptic/backup").read_dir().unwrap().count(), 8, "the others are patches");
     (manifest.validated_plan, manifest.parts) = (Some(sets[10].plan()), Vec::new());
     assert_eq!(pod.client().apply(&manifest, &[]).await.unwrap().lkg_plan, Some(sets[10].plan()));
-    pod.close().await;
-    pod.launch().stop(Duration::ZERO).await.unwrap();
-    pod.open(None).await;
+    (manifest.mode, manifest.validated_plan) = (ApplyMode::RevertLkg, None);
+    assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
     pod.until_state("the promoted set", |state| state.running_plan == Some(sets[10].plan())).await;
     pod.assert_on_disk(&sets[10]);
 }

@@ -205,16 +205,16 @@ async fn reverts_unvalidated_set_and_promotes_validated_set() {
     assert!(pod.reload(&set).await.ok);
     let hosts = path("maps/hosts.map");
     let add = |host: &str| Op::MapAdd { map: hosts.clone(), key: host.into(), value: "be_one".into() };
-    let second = set.with("maps/hosts.map", FileKind::Map, "one.test be_one\ntwo.test be_one\n");
-    assert!(pod.run(&second, vec![add("two.test")]).await.ok);
-    assert_eq!(pod.state().await.lkg_plan, Some(set.plan()), "a runtime change alone does not validate a plan");
+    let noted = set.with("note.txt", FileKind::General, "only written");
+    assert!(pod.run(&noted, Vec::new()).await.ok);
+    assert_eq!(pod.state().await.lkg_plan, Some(set.plan()), "a change without a reload does not validate a plan");
 
-    let (manifest, _) = pod.manifest(&second, ApplyMode::RevertLkg, Vec::new()).await;
+    let (manifest, _) = pod.manifest(&noted, ApplyMode::RevertLkg, Vec::new()).await;
     let result = pod.client().apply(&manifest, &[]).await.unwrap();
     assert!(result.ok && result.applied_plan == Some(set.plan()), "{result:?}");
-    assert_eq!(pod.get("two.test").await, "none");
     pod.assert_on_disk(&set);
 
+    let second = set.with("maps/hosts.map", FileKind::Map, "one.test be_one\ntwo.test be_one\n");
     assert!(pod.run(&second, vec![add("two.test")]).await.ok);
     let third = second.with("maps/hosts.map", FileKind::Map, "one.test be_one\ntwo.test be_one\nthree.test be_one\n");
     let (mut manifest, parts) = pod.manifest(&third, ApplyMode::Auto, vec![add("three.test")]).await;

@@ -1,12 +1,12 @@
-//! Promotion of a plan whose verdict arrives after later plans were applied.
+//! Restarts, and the fallback to a plan whose verdict arrives after later plans were applied.
 
 use std::time::Duration;
 
-use haptic_agent_api::ApplyMode;
+use haptic_agent_api::{AgentState, ApplyMode};
 use haptic_model::{FileKind, Mode, Op};
 use rustix::process::Signal;
 
-use crate::common::{Pod, Set, backend, echo, path, until};
+use crate::common::{Pod, Set, backend, echo, path};
 
 /// Applies ten sets at run time. Set N routes only `N.test`, and its apply carries the verdict on set N - 3.
 async fn steady_change(version: &str) -> (Pod, Vec<Set>) {
@@ -28,39 +28,81 @@ async fn steady_change(version: &str) -> (Pod, Vec<Set>) {
     (pod, sets)
 }
 
-async fn assert_runs(pod: &Pod, sets: &[Set], number: usize) {
-    pod.until_state("the promoted set", |state| state.running_plan == Some(sets[number].plan())).await;
-    pod.assert_on_disk(&sets[number]);
-    assert_eq!(pod.get(&format!("{number}.test")).await, "one");
-    until("no backup is left", async || pod.base().join(".haptic/backup").read_dir().unwrap().count() == 0).await;
+/// Applies one more set at run time, which replaces the route by `newest.test`, adds a backend, and has this text.
+async fn apply_newest(pod: &mut Pod, last: &Set, text: &str) -> Set {
+    let config = format!("{}{}{text}\n", last.text("haproxy.cfg"), backend("added", &[]));
+    let set = last.with("haproxy.cfg", FileKind::Config, config);
+    let set = set.with("maps/hosts.map", FileKind::Map, "newest.test be\nadded.test added\n");
+    assert_eq!(pod.run(&set, vec![Op::MapReplace { map: path("maps/hosts.map") }]).await.mode, Mode::Runtime);
+    set
+}
+
+/// Kills the worker, and returns the state with the next one.
+async fn kill_worker(pod: &Pod) -> AgentState {
+    let worker = pod.launch().adopt().await.unwrap().worker;
+    worker.signal(Signal::KILL);
+    let is_replaced = |state: &AgentState| state.haproxy.as_ref().is_some_and(|it| it.worker.pid != worker.pid);
+    pod.until_state("a new worker", is_replaced).await;
+    pod.state().await
+}
+
+/// Asserts that the worker has the configuration of the validated set and the routes of the newest one.
+async fn assert_fell_back(pod: &Pod, validated: &Set, newest: &Set) {
+    let state = pod.client().verified_state().await.unwrap();
+    assert!(state.running_plan.is_some_and(|plan| ![validated.plan(), newest.plan()].contains(&plan)), "{state:?}");
+    assert_eq!(std::fs::read_to_string(pod.base().join("haproxy.cfg")).unwrap(), validated.text("haproxy.cfg"));
+    assert_eq!(pod.get("newest.test").await, "one");
+    for number in 0..=10 {
+        assert_eq!(pod.get(&format!("{number}.test")).await, "none", "a deleted route is back");
+    }
+    assert!(pod.get("added.test").await.contains("503"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_worker_restarts_from_the_newest_validated_plan() {
+async fn haproxy_restarts_from_the_newest_set() {
     for version in ["3.0", "3.4"] {
         let (mut pod, sets) = steady_change(version).await;
-        pod.launch().adopt().await.unwrap().worker.signal(Signal::KILL);
-        assert_runs(&pod, &sets, 7).await;
+        assert_eq!(kill_worker(&pod).await.running_plan, Some(sets[10].plan()));
+        pod.close().await;
+        pod.launch().stop(Duration::ZERO).await.unwrap();
+        pod.open(None).await;
+        assert_eq!(pod.state().await.running_plan, Some(sets[10].plan()));
+        pod.assert_on_disk(&sets[10]);
+        assert_eq!(pod.get("10.test").await, "one");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fallback_from_a_rejected_set_keeps_the_newest_maps() {
+    for version in ["3.0", "3.4"] {
+        let (mut pod, sets) = steady_change(version).await;
+        let newest = apply_newest(&mut pod, &sets[10], "    bogus").await;
+        kill_worker(&pod).await;
+        assert_fell_back(&pod, &sets[7], &newest).await;
         assert_eq!(pod.reload(&sets[10]).await.mode, Mode::Reload, "the catch-up reload ignores the minimum interval");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restarted_agent_starts_haproxy_from_the_newest_validated_plan() {
+async fn haproxy_that_keeps_crashing_falls_back() {
     let (mut pod, sets) = steady_change("3.4").await;
-    pod.close().await;
-    pod.launch().stop(Duration::ZERO).await.unwrap();
-    pod.open(None).await;
-    assert_runs(&pod, &sets, 7).await;
+    let newest = apply_newest(&mut pod, &sets[10], "").await;
+    for _ in 0..3 {
+        assert_eq!(kill_worker(&pod).await.running_plan, Some(newest.plan()));
+    }
+    kill_worker(&pod).await;
+    assert!(!pod.reload(&newest).await.ok, "the controller would deploy it again at once");
+    assert_fell_back(&pod, &sets[7], &newest).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revert_restores_the_validated_plan_named_in_the_request() {
+async fn revert_by_an_earlier_controller_keeps_the_newest_maps() {
     let (mut pod, sets) = steady_change("3.4").await;
-    let (mut manifest, _) = pod.manifest(&sets[10], ApplyMode::RevertLkg, Vec::new()).await;
+    let newest = apply_newest(&mut pod, &sets[10], "").await;
+    let (mut manifest, _) = pod.manifest(&newest, ApplyMode::RevertLkg, Vec::new()).await;
     (manifest.validated_plan, manifest.parts) = (Some(sets[9].plan()), Vec::new());
     assert!(pod.client().apply(&manifest, &[]).await.unwrap().ok);
-    assert_runs(&pod, &sets, 9).await;
+    assert_fell_back(&pod, &sets[9], &newest).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

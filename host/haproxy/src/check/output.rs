@@ -48,6 +48,13 @@ const SECRET_BYTES: usize = 16;
 const WITHHELD: &str = "its output is withheld because this kernel has no Landlock to prevent it from reading other \
      files; run `haptic validate` on a kernel with Landlock to see it";
 
+/// Parses the output with which a pod's HAProxy failed to load `files`. Any text before its first alert is skipped.
+pub fn load_messages(output: &str, files: &FileSet) -> Vec<CheckMessage> {
+    let alerts = output.find("[ALERT]").map_or("", |start| &output[start..]);
+    let base = alerts.split(['[', ' ', '\'']).find_map(|word| Some(word.split_once("/haproxy.cfg")?.0));
+    messages(alerts.as_bytes(), &Redaction { tree: Path::new(base.unwrap_or(".")), files, confined: true })
+}
+
 pub(super) fn messages(output: &[u8], redaction: &Redaction<'_>) -> Vec<CheckMessage> {
     let output = String::from_utf8_lossy(output);
     let mut messages: Vec<CheckMessage> = Vec::new();

@@ -82,6 +82,7 @@ impl<'a> Sandbox<'a> {
         let settings = Settings {
             access_log: true,
             ipv6: std::net::UdpSocket::bind((std::net::Ipv6Addr::UNSPECIFIED, 0)).is_ok(),
+            has_resolv_conf: true,
             draining: false,
             fallback_certificate: inside.join(fallback::FILE_NAME),
             password_socket: None,

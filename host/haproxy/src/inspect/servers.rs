@@ -36,10 +36,20 @@ pub(super) fn parse(statistics: &str, state: &str) -> Option<Vec<Backend>> {
         let unpublished = columns.nth(STATUS_COLUMN - 1)?.contains("UNPUB");
         backends.insert(name, Backend { name: name.to_owned(), unpublished, servers: Vec::new() });
     }
-    for row in rows(state.strip_prefix("1\n")?) {
+    for (backend, server) in parse_state(state)? {
+        if let Some(backend) = backends.get_mut(backend) {
+            backend.servers.push(server);
+        }
+    }
+    Some(backends.into_values().collect())
+}
+
+/// Parses `show servers state` into servers with the names of their backends. Returns `None` for an unknown format.
+pub(crate) fn parse_state(text: &str) -> Option<Vec<(&str, Server)>> {
+    let mut servers = Vec::new();
+    for row in rows(text.strip_prefix("1\n")?) {
         let columns: Vec<_> = row.split(' ').collect();
         let [_, backend, _, name, address, _, admin, weight, ..] = columns[..] else { return None };
-        let Some(backend) = backends.get_mut(backend) else { continue };
         let state = match admin.parse::<u8>().ok()? {
             admin if admin & FORCED_MAINTENANCE != 0 => ServerState::Maint,
             admin if admin & FORCED_DRAIN != 0 => ServerState::Drain,
@@ -47,9 +57,9 @@ pub(super) fn parse(statistics: &str, state: &str) -> Option<Vec<Backend>> {
         };
         // An offset such as `+10` or `-10` is shown in place of the port, and no plan has one.
         let (port, weight) = (columns.get(18)?.parse().unwrap_or(0), weight.parse().ok()?);
-        backend.servers.push(Server { name: name.to_owned(), address: address.parse().ok(), port, weight, state });
+        servers.push((backend, Server { name: name.to_owned(), address: address.parse().ok(), port, weight, state }));
     }
-    Some(backends.into_values().collect())
+    Some(servers)
 }
 
 fn rows(text: &str) -> impl Iterator<Item = &str> {

@@ -16,7 +16,7 @@ pub(super) struct MapGuards<'a> {
     pub(super) set: Vec<&'a MapEntry>,
     /// The guard entries that were deleted or are no longer guards.
     pub(super) lifted: Vec<&'a MapEntry>,
-    /// Whether a request may now reach an entry that another one used to hide.
+    /// Whether an entry was deleted or moved, so that its requests may now reach another entry or none.
     uncovers: bool,
 }
 
@@ -54,8 +54,7 @@ pub fn guard_changes(old: Option<&Plan>, next: &Plan) -> GuardChanges {
             }
         }
     }
-    let has_guards = || next.files.values().filter_map(|file| entries(file)).flatten().any(|entry| entry.guard);
-    changes.restricts = !changes.set.is_empty() || !changes.sensitive.is_empty() || (uncovers && has_guards());
+    changes.restricts = !changes.set.is_empty() || !changes.sensitive.is_empty() || uncovers;
     changes.rules_changed = old.is_none_or(|old| rules_differ(old, next));
     if changes.restricts {
         changes.ordered =

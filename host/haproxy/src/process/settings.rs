@@ -49,11 +49,14 @@ const SECTIONS: [&str; 20] = [
 
 /// The facts about the pod that the next worker starts with.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Settings {
     /// Whether standard output can take access log records.
     pub access_log: bool,
     /// Whether the kernel can bind `[::]`.
     pub ipv6: bool,
+    /// Whether `/etc/resolv.conf` can be opened. Otherwise HAProxy rejects `parse-resolv-conf`.
+    pub has_resolv_conf: bool,
     pub draining: bool,
     /// Absolute path of the certificate for clients that no other certificate matches.
     pub fallback_certificate: PathBuf,
@@ -88,6 +91,7 @@ impl Settings {
             // HAProxy inherits the agent's environment, which must not decide these.
             if self.access_log { "setenv HAPTIC_ACCESS_LOG stdout" } else { "unsetenv HAPTIC_ACCESS_LOG" }.to_owned(),
             if self.ipv6 { "setenv HAPTIC_IPV6 1" } else { "unsetenv HAPTIC_IPV6" }.to_owned(),
+            assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
             assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
             assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
             "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD".to_owned(),
@@ -108,6 +112,16 @@ impl Settings {
             "# Written by haptic agent before every start and reload; not part of the file set.\nglobal\n    {lines}\n"
         )
     }
+}
+
+/// Returns the configuration that loads `script` after `config`, the content of `haproxy.cfg`.
+pub(super) fn load_script(script: &Path, config: &str) -> String {
+    const CONVERSION: &str = "tune.lua.bool-sample-conversion";
+    // From 3.1 on, HAProxy warns unless this setting precedes the first script.
+    let is_decided = global_keywords(config).iter().any(|word| word.starts_with("lua-load") || *word == CONVERSION);
+    let setting =
+        if is_decided { String::new() } else { format!(".if version_atleast(3.1)\n    {CONVERSION} normal\n.endif\n") };
+    format!("global\n.if feature(LUA)\n{setting}    lua-load '{}'\n.endif\n", script.display())
 }
 
 /// Returns the line that sets or removes an environment variable.

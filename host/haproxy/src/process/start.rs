@@ -84,6 +84,8 @@ fn spawn(launch: &Launch) -> Result<Child, StartError> {
         .arg(launch.agent_config())
         .arg("-f")
         .arg(&launch.config)
+        .arg("-f")
+        .arg(launch.script_config())
         .stdin(Stdio::null())
         .stdout(pipes.stdout)
         .stderr(pipes.stderr)

@@ -1,9 +1,10 @@
-//! Brings the maps of a worker that a reload has replaced up to date.
+//! Brings the maps and servers of a worker that a reload has replaced up to date.
 //!
 //! Such a worker serves one more request on each kept connection. It may have missed any number of changes, so its maps
 //! are read and compared with the files. The commands have the same order as those for the current worker.
 
 mod relay;
+mod servers;
 
 use std::{
     cmp::Reverse,
@@ -79,9 +80,16 @@ impl OldWorker {
         self.changes.append(changes);
     }
 
-    /// Updates the worker's maps if it has missed a change that restricts access. `maps` are the maps of the current
-    /// worker, which are read from `base_dir`. After an error, the update may be repeated.
+    /// Updates the worker's servers, and its maps if it has missed a change that restricts access. `maps` are the maps of
+    /// the current worker, which are read from `base_dir`. After an error, the update may be repeated.
     pub async fn update(&mut self, maps: &BTreeMap<FilePath, Digest>, base_dir: &Path) -> Result<(), OldWorkerError> {
+        self.update_maps(maps, base_dir).await?;
+        servers::update(&self.relay, &self.changes.servers).await?;
+        self.changes.servers.clear();
+        Ok(())
+    }
+
+    async fn update_maps(&mut self, maps: &BTreeMap<FilePath, Digest>, base_dir: &Path) -> Result<(), OldWorkerError> {
         if !self.changes.restricts {
             return Ok(());
         }
@@ -116,10 +124,9 @@ impl OldWorker {
         }
         steps.run(&self.relay).await?;
         self.compared.clone_from(maps);
-        let GuardChanges { rules_changed, lifted, .. } = std::mem::take(&mut self.changes);
-        if rules_changed {
-            self.changes = GuardChanges { rules_changed, lifted, ..GuardChanges::default() };
-        }
+        let GuardChanges { rules_changed, lifted, servers, .. } = std::mem::take(&mut self.changes);
+        let lifted = if rules_changed { lifted } else { BTreeMap::new() };
+        self.changes = GuardChanges { rules_changed, lifted, servers, ..GuardChanges::default() };
         Ok(())
     }
 }

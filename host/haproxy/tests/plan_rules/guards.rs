@@ -173,12 +173,12 @@ fn only_guards_run_in_place_if_the_worker_may_lack_an_earlier_one() {
 }
 
 #[test]
-fn summary_restricts_for_guards_credentials_and_deletions_beside_guards() {
+fn summary_restricts_for_guards_credentials_and_deletions() {
     let changes = |old: &Build, next: &Build| guard_changes(Some(&old.plan()), &next.plan());
     let keys = |map, key: &str| MapKeys::from([(path(map), [key.into()].into())]);
     let old = maps(&[("/a/public", "b1")], &[("/a", "deny")]);
     assert!(changes(&old, &maps(&[("/a/public", "b2"), ("/b", "b1")], &[("/a", "deny")])).is_empty());
-    assert!(changes(&maps(&[("/a", "b1")], &[]), &maps(&[], &[])).is_empty());
+    assert!(changes(&maps(&[("/a", "b1")], &[]), &maps(&[], &[])).restricts);
     assert!(changes(&old, &maps(&[], &[("/a", "deny")])).restricts);
 
     let moved = changes(&old, &maps(&[("/a/public", "deny")], &[("/a", "b1")]));

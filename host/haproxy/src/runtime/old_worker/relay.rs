@@ -1,4 +1,4 @@
-//! Sends map commands to an old worker through the master, because the worker no longer listens on its own socket.
+//! Sends commands to an old worker through the master, because the worker no longer listens on its own socket.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -79,21 +79,23 @@ impl Relay {
     }
 
     /// Runs commands that print nothing on success.
-    async fn run(&self, mut commands: &[String]) -> Result<(), RuntimeError> {
-        while !commands.is_empty() {
-            let mut bytes = 0;
-            let fits = |command: &&String| {
-                bytes += command.len() + COMMAND_OVERHEAD;
-                bytes <= REQUEST_BYTES
-            };
-            let (batch, rest) = commands.split_at(commands.iter().take_while(fits).count().max(1));
+    async fn run(&self, commands: &[String]) -> Result<(), RuntimeError> {
+        for batch in batches(commands) {
             let responses = self.send(batch).await?;
             if let Some((command, response)) = batch.iter().zip(responses).find(|(_, response)| !response.is_empty()) {
                 return Err(response.to_error(without_entry(command)));
             }
-            commands = rest;
         }
         Ok(())
+    }
+
+    /// Runs all commands, even if some fail, and returns one response for each.
+    pub(super) async fn attempt(&self, commands: &[String]) -> Result<Vec<RuntimeResponse>, RuntimeError> {
+        let mut responses = Vec::with_capacity(commands.len());
+        for batch in batches(commands) {
+            responses.extend(self.send(batch).await?);
+        }
+        Ok(responses)
     }
 
     /// Sends at least one command, and returns one response for each.
@@ -119,6 +121,22 @@ impl Relay {
         }
         Ok(responses)
     }
+}
+
+/// Splits commands into requests that the master can relay.
+fn batches(mut commands: &[String]) -> Vec<&[String]> {
+    let mut batches = Vec::new();
+    while !commands.is_empty() {
+        let mut bytes = 0;
+        let fits = |command: &&String| {
+            bytes += command.len() + COMMAND_OVERHEAD;
+            bytes <= REQUEST_BYTES
+        };
+        let (batch, rest) = commands.split_at(commands.iter().take_while(fits).count().max(1));
+        batches.push(batch);
+        commands = rest;
+    }
+    batches
 }
 
 /// Cuts a command off after the map's name, because the entry may be secret.
