@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 pub use haptic_haproxy::check::{Cancellation, NamedFile};
-use haptic_haproxy::check::{CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker};
+use haptic_haproxy::{
+    check::{CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
+    process::is_rejection,
+};
 use haptic_model::{FileSet, MinorVersion, Reason, ReasonCode};
 
 /// A guard that cancels the running check when dropped.
@@ -123,16 +126,29 @@ impl Default for CheckBudget {
 
 // === impl CheckResult ===
 
+impl CheckResult {
+    /// Converts the output with which a pod's HAProxy `build` failed to load `files`. Returns `None` unless that is a
+    /// verdict on the files, rather than on the pod's ports, resolver or memory.
+    pub fn of_failed_load(build: &str, output: &str, files: &FileSet) -> Option<Self> {
+        let messages = load_messages(output, files);
+        let errors = messages.iter().filter(|message| message.severity == CheckSeverity::Error);
+        let messages: Vec<_> = errors.map(CheckMessage::from).collect();
+        (is_rejection(output) && !messages.is_empty()).then(|| Self::Rejected { build: build.to_owned(), messages })
+    }
+}
+
+impl From<&haptic_haproxy::check::CheckMessage> for CheckMessage {
+    fn from(message: &haptic_haproxy::check::CheckMessage) -> Self {
+        let file = message.file.clone().unwrap_or_default();
+        Self { file, line: message.line, text: message.text.clone(), named: message.named.clone() }
+    }
+}
+
 impl From<CheckVerdict> for CheckResult {
     fn from(verdict: CheckVerdict) -> Self {
         let build = verdict.haproxy_version;
         let with_severity = |severity| verdict.messages.iter().filter(move |message| message.severity == severity);
-        let convert = |message: &haptic_haproxy::check::CheckMessage| CheckMessage {
-            file: message.file.clone().unwrap_or_default(),
-            line: message.line,
-            text: message.text.clone(),
-            named: message.named.clone(),
-        };
+        let convert = CheckMessage::from;
         if verdict.passed {
             return Self::Passed { build, warnings: with_severity(CheckSeverity::Warning).map(convert).collect() };
         }

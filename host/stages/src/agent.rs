@@ -32,14 +32,10 @@ pub trait Agent: Send + Sync {
     fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>>;
 
     /// Reads the pod's keys of identity providers, and gives it those that it lacks and that were read from other pods.
-    fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
-        Box::pin(async { Ok(()) })
-    }
+    fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>>;
 
     /// Reads the keys of all pods, waiting up to 3 s for them, and then does [`Self::exchange_keys`].
-    fn hand_over_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
-        self.exchange_keys()
-    }
+    fn hand_over_keys(&self) -> BoxFuture<'_, Result<(), AgentError>>;
 
     /// Returns the decisions of the pod's checks.
     fn check_totals(&self) -> BoxFuture<'_, Result<Vec<CheckTotals>, AgentError>>;

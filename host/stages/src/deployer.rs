@@ -2,13 +2,13 @@
 //! results.
 //!
 //! Each pod has its own actor with a latest-wins inbox, so a slow, reloading or dead pod does not delay the others
-//! unless `deployment.maxParallel` limits concurrency. The actors also receive the render gate's verdicts. A rejection
-//! reverts pods that applied that plan or a later one without a reload. A pass makes the agent promote the plan to last
-//! known good.
+//! unless `deployment.maxParallel` limits concurrency. A pass of the render gate makes the agents promote the plan to
+//! last known good. After a rejection, the pods get a `fallback`.
 
 mod audit;
 mod baseline;
 mod concurrency;
+mod fallback;
 mod inbox;
 mod patch;
 mod plan_upload;
@@ -23,12 +23,14 @@ use std::{
 use haptic_agent_api::Token;
 use thiserror::Error;
 use tokio::{sync::mpsc, task::JoinSet};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::Connect,
     bus::{EventBus, Subscription},
     deployer::{
         concurrency::SharedLimit,
+        fallback::Fallback,
         inbox::{Assignment, Inbox, Validated},
         plan_upload::UploadPause,
         pod_actor::{ActorExit, PodActor, PodResult},
@@ -46,7 +48,9 @@ pub struct Deployer {
     connect: Connect,
     /// The fencing epoch of this term. Nothing is applied until it is known.
     epoch: Option<u64>,
+    pods: Arc<[Pod]>,
     actors: BTreeMap<Arc<str>, Actor>,
+    fallback: Fallback,
     tasks: JoinSet<ActorExit>,
     results: (mpsc::Sender<PodResult>, mpsc::Receiver<PodResult>),
     deployments: BTreeMap<u64, Deployment>,
@@ -67,6 +71,8 @@ pub enum DeployerError {
 struct Actor {
     pod: Pod,
     inbox: Arc<Inbox>,
+    /// Drops the request in flight when the pod leaves the fleet, so that its failure is not reported.
+    left: CancellationToken,
 }
 
 /// A scheduled render whose deployment is in progress.
@@ -95,7 +101,9 @@ impl Deployer {
             events,
             connect,
             epoch: None,
+            pods: Arc::default(),
             actors: BTreeMap::new(),
+            fallback: Fallback::default(),
             tasks: JoinSet::new(),
             results: mpsc::channel(RESULT_CAPACITY),
             deployments: BTreeMap::new(),
@@ -133,23 +141,28 @@ impl Deployer {
     fn handle(&mut self, event: Event) {
         match event {
             Event::BecameLeader { epoch, .. } => {
-                self.epoch = Some(epoch);
+                // Another leader may have deployed newer renders meanwhile.
+                (self.epoch, self.fallback) = (Some(epoch), Fallback::default());
                 self.request_verification();
             }
-            Event::DriftPreventionTriggered { .. } => self.request_verification(),
-            Event::HAProxyPodsDiscovered { pods, .. } => self.retire_all_but(&pods),
-            Event::DeploymentScheduled { render, pods, .. } => self.deploy(&render, &pods),
+            Event::DriftPreventionTriggered { .. } => {
+                self.request_verification();
+                self.repair_unassigned_pods();
+            }
+            Event::HAProxyPodsDiscovered { pods, .. } => {
+                self.retire_all_but(&pods);
+                self.pods = pods;
+            }
+            Event::DeploymentScheduled { render, pods, .. } => {
+                self.deploy(&self.fallback.at_least_acknowledged(&render), &pods);
+            }
             Event::RenderGateCompleted { outcome, render, .. } => {
-                for actor in self.actors.values() {
-                    match outcome.verdict {
-                        GateVerdict::Passed => {
-                            let versions = outcome.passed_by.clone();
-                            actor.inbox.validated(Validated { render: render.clone(), versions });
-                        }
-                        GateVerdict::Rejected { .. } => actor.inbox.rejected(outcome.plan, outcome.seq),
-                        GateVerdict::Unknown { .. } => actor.inbox.released(outcome.plan),
-                        GateVerdict::Unfinished { .. } => {}
-                    }
+                for actor in self.actors.values().filter(|_| outcome.verdict == GateVerdict::Passed) {
+                    actor.inbox.validated(Validated { render: render.clone(), versions: outcome.passed_by.clone() });
+                }
+                // This also replaces a rejected render that waits in an inbox or for a retry.
+                if let Some(fallback) = self.fallback.record_verdict(&render, &outcome) {
+                    self.deploy_to_all(&fallback);
                 }
             }
             _ => {}
@@ -160,6 +173,21 @@ impl Deployer {
     /// queued one.
     fn request_verification(&self) {
         self.actors.values().for_each(|actor| actor.inbox.request_verification());
+    }
+
+    /// Starts a drift check of each pod that has not received a render in this term.
+    fn repair_unassigned_pods(&mut self) {
+        let Some(leader_epoch) = self.epoch else { return };
+        for pod in self.pods.iter().filter(|pod| !self.actors.contains_key(&pod.name)) {
+            let (name, agent, token) =
+                (pod.name.clone(), (self.connect)(&pod.endpoint), Token { leader_epoch, render_seq: 0 });
+            self.tasks.spawn(async move {
+                if let Err(error) = audit::repair_from_stored_plan(&name, &*agent, token).await {
+                    tracing::warn!(pod = %name, %error, "failed to check the pod for drift");
+                }
+                ActorExit::Retired
+            });
+        }
     }
 
     fn deploy(&mut self, render: &Arc<Render>, pods: &[Pod]) {
@@ -204,8 +232,10 @@ impl Deployer {
             self.results.0.clone(),
             self.upload_pause.clone(),
         );
-        self.tasks.spawn(actor.run());
-        self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone() });
+        let left = CancellationToken::new();
+        let run = left.clone().run_until_cancelled_owned(actor.run());
+        self.tasks.spawn(async move { run.await.unwrap_or(ActorExit::Retired) });
+        self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone(), left });
         inbox
     }
 
@@ -219,7 +249,7 @@ impl Deployer {
 
     fn retire(&mut self, pod: &Arc<str>) {
         let Some(actor) = self.actors.remove(pod) else { return };
-        actor.inbox.close();
+        actor.left.cancel();
         let in_progress: Vec<_> = self.deployments.keys().copied().collect();
         for deployment in in_progress {
             self.superseded(deployment, pod);
@@ -234,6 +264,27 @@ impl Deployer {
     }
 
     fn collect(&mut self, done: PodResult) {
+        let (render, pod, outcome, mode) =
+            (done.render.clone(), done.report.pod.clone(), done.report.outcome, done.report.mode);
+        let has_failed_to_load = done.report.load_error().is_some();
+        self.publish_result(done);
+        if outcome == PodOutcome::Serving
+            && let Some(fallback) = self.fallback.record_success(&render, mode)
+        {
+            self.deploy_to_all(&fallback);
+        } else if has_failed_to_load
+            && let Some(fallback) = self.fallback.after_failed_load(&render)
+            && let Some(pod) = self.actors.get(&pod).map(|actor| actor.pod.clone())
+        {
+            self.deploy(&fallback, &[pod]);
+        }
+    }
+
+    fn deploy_to_all(&mut self, render: &Arc<Render>) {
+        self.deploy(render, &self.actors.values().map(|actor| actor.pod.clone()).collect::<Vec<_>>());
+    }
+
+    fn publish_result(&mut self, done: PodResult) {
         let PodResult { deployment, render, report } = done;
         if report.outcome == PodOutcome::Failed {
             let correlation = render.correlation;

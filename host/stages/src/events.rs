@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use haptic_model::{Finding, MinorVersion, ObjectRef, PlanId, Reason};
 use haptic_pipeline::{
+    admission::scope,
     config::Pacing,
     execute::{Output, PipelineError},
     load_gate::{ConfigValidationRequest, ConfigValidator},
@@ -388,5 +389,10 @@ impl GateVerdict {
 impl Render {
     pub fn plan(&self) -> PlanId {
         self.output.rendered.plan.id
+    }
+
+    /// Returns whether the render gate pauses between full checks of an output of this size.
+    pub fn is_large(&self) -> bool {
+        scope::exceeds(&self.output.rendered, scope::FULL_CHECK_LIMIT)
     }
 }

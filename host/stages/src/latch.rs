@@ -59,6 +59,10 @@ impl Latch {
         }
     }
 
+    pub fn has_rejected(&self, plan: PlanId) -> bool {
+        self.rejected.contains(&plan)
+    }
+
     pub fn is_closed(&self) -> bool {
         self.closed
     }

@@ -95,6 +95,13 @@ impl fmt::Display for Endpoint {
 
 // === impl PodReport ===
 
+impl PodReport {
+    /// Returns HAProxy's output if it failed to load the render, unless a busy port was the cause.
+    pub fn load_error(&self) -> Option<&str> {
+        self.error.as_deref().filter(|_| self.mode == Some(Mode::Rejected) && self.unbound.is_empty())
+    }
+}
+
 impl fmt::Display for PodReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outcome = match self.outcome {

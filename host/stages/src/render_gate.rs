@@ -7,7 +7,7 @@
 //!
 //! A large output is checked in full only after a pause (`pace`). Until then, the gate checks the scope of each change.
 //!
-//! The gate also quarantines the units whose ports a pod cannot bind (`busy_ports`).
+//! A reload that a pod's HAProxy rejects is a verdict too. The gate also quarantines the units whose ports a pod cannot bind (`busy_ports`).
 
 mod busy_ports;
 mod pace;
@@ -34,7 +34,7 @@ use crate::{
     bus::{EventBus, Subscription},
     events::{Cause, Correlation, Event, EventKind, GateOutcome, GateVerdict, Render, Trigger},
     latch::Latch,
-    pod::Pod,
+    pod::{Pod, PodReport},
     render_gate::{busy_ports::BusyPorts, pace::Pause},
 };
 
@@ -60,7 +60,7 @@ pub struct RenderGate {
     last_check: Option<Instant>,
     /// When to retry a check that did not finish.
     retry_at: Option<Instant>,
-    /// `None` unless the output is large and its last full check passed.
+    /// `None` unless the output is large, a full check has passed, and nothing was rejected since.
     pause: Option<Pause>,
     busy_ports: BusyPorts,
 }
@@ -135,7 +135,10 @@ impl RenderGate {
                 }
                 self.versions = versions;
             }
-            Event::DeploymentCompleted { correlation, reports, .. } => {
+            Event::DeploymentCompleted { correlation, render, reports } => {
+                for report in reports.iter().filter(|report| report.load_error().is_some()) {
+                    self.handle_failed_load(&render, report);
+                }
                 // Reports may be about older renders. Only a unit that still declares the address is quarantined.
                 let Some(newest) = &self.newest else { return };
                 let units = self.busy_ports.quarantine(&reports, newest, &self.quarantine);
@@ -145,6 +148,32 @@ impl RenderGate {
             }
             _ => {}
         }
+    }
+
+    /// Ends the pause, and rejects `render` at once if the pod's HAProxy names a line of a unit. A full check decides all
+    /// other cases.
+    fn handle_failed_load(&mut self, render: &Arc<Render>, report: &PodReport) {
+        if self.latch.has_rejected(report.plan) {
+            return;
+        }
+        let (build, output) = (report.haproxy.as_deref().unwrap_or_default(), report.load_error().unwrap_or_default());
+        let Some(result) = CheckResult::of_failed_load(build, output, &render.output.rendered.files) else { return };
+        self.last_check = None;
+        if let Some(pause) = &mut self.pause {
+            pause.end = Instant::now();
+        }
+        let results = BTreeMap::from([(self.fallback, result)]);
+        let checked = CheckedRender { render: render.clone(), results, duration: report.apply };
+        if report.plan == render.plan() && self.blames_unit(&checked) {
+            // The rejection closes the latch, which only a verdict on the newest render opens.
+            self.needs_check = self.newest.as_ref().is_some_and(|newest| newest.plan() != render.plan());
+            self.publish(checked);
+        }
+    }
+
+    fn blames_unit(&self, checked: &CheckedRender) -> bool {
+        let combined = CombinedVerdict::from_results(&checked.results, &checked.render, &self.compiled.get());
+        combined.rejection.is_some_and(|rejection| !rejection.units.is_empty())
     }
 
     fn retry_busy_ports(&mut self) {
@@ -183,10 +212,11 @@ impl RenderGate {
             }
             None => self.check_all(render).await,
         };
-        // Pods revert to the last render that passed a full check. Verify the one before the error first, so that they
-        // keep the changes of the whole pause.
-        let unverified = self.pause.take().and_then(|pause| pause.unverified);
-        if let Some(earlier) = unverified.filter(|it| checked.is_rejected() && it.plan() != checked.render.plan()) {
+        // Without a unit to quarantine, pods revert to the backends of the last render that passed a full check. Verify
+        // the one before the error first, so that they keep those of the whole pause.
+        let reverts = checked.is_rejected() && !self.blames_unit(&checked);
+        let unverified = self.pause.as_ref().and_then(|pause| pause.unverified.clone());
+        if let Some(earlier) = unverified.filter(|it| reverts && it.plan() != checked.render.plan()) {
             let earlier = self.check_all(earlier).await;
             if earlier.is_rejected() {
                 self.needs_check = true;
@@ -261,9 +291,14 @@ impl RenderGate {
         }
         let CheckedRender { render, results, duration } = checked;
         let combined = CombinedVerdict::from_results(&results, &render, &self.compiled.get());
-        self.pause = if combined.verdict == GateVerdict::Passed { Pause::after(&render, duration) } else { None };
-        self.retry_at =
-            matches!(combined.verdict, GateVerdict::Unfinished { .. }).then(|| Instant::now() + RETRY_DELAY);
+        let is_unfinished = matches!(combined.verdict, GateVerdict::Unfinished { .. });
+        self.pause = match self.pause.take() {
+            _ if combined.verdict == GateVerdict::Passed => Pause::after(&render, duration),
+            pause => pause.filter(|_| is_unfinished).map(|pause| pause.extended(duration)),
+        };
+        // An output that has outgrown the timeout still gets scoped checks.
+        self.needs_check |= is_unfinished && self.pause.is_some();
+        self.retry_at = (is_unfinished && self.pause.is_none()).then(|| Instant::now() + RETRY_DELAY);
         let quarantined = match &combined.rejection {
             Some(rejection) => {
                 self.quarantine.add(rejection.units.iter().cloned(), |object| fingerprint(&render.snapshot, object))

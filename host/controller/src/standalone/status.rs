@@ -135,7 +135,9 @@ impl StatusApplier {
                 self.config.accepted = Condition::rejected(&findings, &self.config.accepted, now);
             }
             Event::TemplateRendered { render, .. } => {
-                self.config.observed_plan = Some(render.plan());
+                if self.config.observed_plan.replace(render.plan()).is_some_and(|before| before != render.plan()) {
+                    self.config.validated = self.config.validated.unchecked(now);
+                }
                 self.render_findings.clone_from(&render.output.findings);
                 self.config.render_error = None;
                 self.progress.get_or_insert_default().newest = render.output.rendered.declarations.clone();
@@ -162,6 +164,9 @@ impl StatusApplier {
                 };
                 self.config.validated =
                     Condition::from_gate_outcome(&outcome, &self.gate_findings, &self.config.validated, now);
+                if self.config.observed_plan.is_some_and(|newest| newest != outcome.plan) {
+                    self.config.validated = self.config.validated.unchecked(now);
+                }
             }
             Event::InstanceDeploymentFailed { report, .. } => self.pod(&report),
             Event::DeploymentCompleted { render, reports, .. } => {

@@ -1,7 +1,25 @@
 //! Drift detection for the running worker: compares an agent's audit of its worker with the expected plan.
 
-use haptic_agent_api::{LiveBackend, LiveServer, WorkerAudit};
+use haptic_agent_api::{ApplyManifest, ApplyMode, LiveBackend, LiveServer, Token, WorkerAudit};
 use haptic_model::{BackendRecord, Entries, FileKind, Plan, ServerAddress, ServerRecord, ServerState};
+
+use crate::{
+    agent::{Agent, AgentError, StateQuery},
+    deployer::{baseline::PodBaseline, request},
+};
+
+/// Reloads a pod whose worker differs from the plan that its agent has stored. It is for a term without a deployable
+/// render.
+pub(super) async fn repair_from_stored_plan(pod: &str, agent: &dyn Agent, token: Token) -> Result<(), AgentError> {
+    let state = agent.state(StateQuery::Verified).await?;
+    let Some((audit, audited)) = state.audit.zip(state.applied_plan) else { return Ok(()) };
+    let baseline = PodBaseline::from_state(agent.state(StateQuery::WithPlan).await?, &[]);
+    let Some(plan) = baseline.running.as_ref().filter(|plan| plan.id == audited) else { return Ok(()) };
+    let Some(first) = differences(&audit, plan).into_iter().next() else { return Ok(()) };
+    tracing::warn!(pod, first, "the worker differs from its plan; reloading");
+    let manifest = ApplyManifest { mode: ApplyMode::Reload, ..request::unchanged(plan, &baseline, token, None) };
+    agent.apply(manifest, Vec::new()).await.map(drop)
+}
 
 /// Returns one sentence for each difference.
 pub(super) fn differences(audit: &WorkerAudit, plan: &Plan) -> Vec<String> {

@@ -42,10 +42,8 @@ pub(super) struct PodBaseline {
     pending_deletes: BTreeSet<String>,
     pub(super) failed_checks: Vec<FailedCheck>,
     pub(super) reload_pending: bool,
-    /// The plan that a restart falls back to.
+    /// The plan that the agent falls back to if HAProxy rejects the applied one.
     pub(super) last_known_good: Option<PlanId>,
-    /// Whether a reload loaded the applied plan, which means that the pod's own HAProxy accepted it.
-    pub(super) loaded_by_reload: bool,
 }
 
 // === impl PodBaseline ===
@@ -92,9 +90,6 @@ impl PodBaseline {
             failed_checks: state.failed_checks,
             reload_pending: state.reload_pending,
             last_known_good: state.lkg_plan,
-            loaded_by_reload: state
-                .last_apply
-                .is_some_and(|last| last.mode == Mode::Reload && last.ok && Some(last.plan_id) == state.applied_plan),
         }
     }
 
@@ -146,8 +141,7 @@ impl PodBaseline {
         actual.pending_deletes == Some(self.pending_deletes.len())
     }
 
-    /// Returns whether the pod still matches this baseline. After a crash, HAProxy runs its last known good plan in a
-    /// new worker.
+    /// Returns whether the pod still matches this baseline. After a crash, HAProxy has a new worker.
     pub(super) fn matches(&self, actual: &Serving) -> bool {
         self.applied == actual.applied_plan
             && self.worker == actual.worker
@@ -197,14 +191,10 @@ impl PodBaseline {
             // A new worker has no pending deletions and has loaded exactly this file set.
             Mode::Reload => {
                 self.pending_deletes.clear();
-                self.loaded_by_reload = true;
                 self.last_known_good = Some(plan.id);
             }
             Mode::Noop => {}
-            _ => {
-                self.pending_deletes.extend(ops.iter().filter_map(deleted_name));
-                self.loaded_by_reload = false;
-            }
+            _ => self.pending_deletes.extend(ops.iter().filter_map(deleted_name)),
         }
         let Some(before) = self.acknowledged.replace(plan.clone()) else {
             let digests =

@@ -1,12 +1,9 @@
-//! The inbox of one pod actor: at most one assignment (latest wins) and the latest render gate verdicts.
+//! The inbox of one pod actor: at most one assignment (latest wins) and the latest render that passed the gate.
 
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use haptic_agent_api::Token;
-use haptic_model::{MinorVersion, PlanId};
+use haptic_model::MinorVersion;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -14,9 +11,6 @@ use crate::{
     deployer::concurrency::{ConcurrencyLimit, Permit},
     events::Render,
 };
-
-/// Maximum number of queued rejections. Older ones concern plans that the pod no longer runs.
-const MAX_REJECTIONS: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Inbox {
@@ -38,11 +32,6 @@ pub(super) struct PendingWork {
     pub(super) assignment: Option<Assignment>,
     /// Whether an assignment stayed in the inbox to wait for a permit.
     pub(super) assignment_deferred: bool,
-    pub(super) rejected: VecDeque<PlanId>,
-    /// The sequence number of the first render that the gate has rejected since it last released one.
-    pub(super) rejected_since: Option<u64>,
-    /// The newest plan that the gate released. Any `rejected_since` refers to a later render.
-    pub(super) released: Option<PlanId>,
     pub(super) validated: Option<Validated>,
     pub(super) needs_verification: bool,
     pub(super) closed: bool,
@@ -70,30 +59,7 @@ impl Inbox {
     }
 
     pub(super) fn validated(&self, validated: Validated) {
-        let plan = validated.render.plan();
-        let mut pending = self.pending.lock();
-        pending.rejected.retain(|rejected| *rejected != plan);
-        pending.validated = Some(validated);
-        drop(pending);
-        self.released(plan);
-    }
-
-    /// Records a verdict that releases a render.
-    pub(super) fn released(&self, plan: PlanId) {
-        let mut pending = self.pending.lock();
-        (pending.released, pending.rejected_since) = (Some(plan), None);
-        drop(pending);
-        self.arrived.notify_one();
-    }
-
-    pub(super) fn rejected(&self, plan: PlanId, seq: u64) {
-        let mut pending = self.pending.lock();
-        pending.rejected_since.get_or_insert(seq);
-        if pending.rejected.len() == MAX_REJECTIONS {
-            pending.rejected.pop_front();
-        }
-        pending.rejected.push_back(plan);
-        drop(pending);
+        self.pending.lock().validated = Some(validated);
         self.arrived.notify_one();
     }
 
@@ -129,15 +95,8 @@ impl Inbox {
     /// Takes the pending work. Without a permit, the assignment stays queued so that a newer one can replace it.
     pub(super) fn take(&self, permit: Option<&Permit>) -> PendingWork {
         let mut pending = self.pending.lock();
-        let mut remaining = PendingWork { closed: pending.closed, ..PendingWork::default() };
-        if permit.is_none()
-            && let Some(assignment) = pending.assignment.take()
-        {
-            // Keep its rejection queued too, so that it still applies once the assignment gets a permit.
-            let plan = assignment.render.plan();
-            remaining.rejected.extend(pending.rejected.iter().filter(|rejected| **rejected == plan));
-            remaining.assignment = Some(assignment);
-        }
+        let assignment = pending.assignment.take_if(|_| permit.is_none());
+        let remaining = PendingWork { assignment, closed: pending.closed, ..PendingWork::default() };
         let assignment_deferred = remaining.assignment.is_some();
         PendingWork { assignment_deferred, ..std::mem::replace(&mut *pending, remaining) }
     }

@@ -7,7 +7,6 @@ mod state;
 use std::{sync::Arc, time::Duration};
 
 use haptic_agent_api::{BindAddress, FailedCheck};
-use haptic_haproxy::plan::guard_changes;
 use haptic_model::{BindRecord, Digest, Mode, Plan, PlanId, Reason, ReasonCode};
 use haptic_pipeline::{
     clock::sleep_until_due,
@@ -20,17 +19,16 @@ use tokio::{
 use tracing::Instrument as _;
 
 use crate::{
-    agent::{Agent, ApplyResponse, StateQuery},
+    agent::{Agent, StateQuery},
     checks,
     deployer::{
         baseline::{PodBaseline, UNKNOWN_VERSION},
         inbox::{Assignment, Inbox, PendingWork},
         plan_upload::{PlanUpload, UploadPause},
         pod_actor::{
-            promotion::{Promotion, validated_plan},
+            promotion::Promotion,
             state::{Failure, PodAction, PodEvent, PodState},
         },
-        request,
     },
     events::Render,
     pod::{Pod, PodOutcome, PodReport},
@@ -140,26 +138,17 @@ impl PodActor {
         }
     }
 
-    /// Handles the gate's verdicts, and then the new assignment or else a timer. Fails if the pod is fenced.
+    /// Handles the gate's verdict, and then the new assignment or else a timer. Fails if the pod is fenced.
     async fn process(&mut self, work: PendingWork) -> Result<(), String> {
         self.needs_verification |= work.needs_verification;
         if let Some(validated) = work.validated {
             self.record(PodEvent::Validated(validated));
             self.schedule_promotion();
         }
-        if let Some(plan) = work.released {
-            self.record(PodEvent::Released(plan));
-        }
-        let plans = work.rejected.iter().copied().collect();
-        self.handle(PodEvent::Rejected { plans, since: work.rejected_since }).await?;
         if work.assignment_deferred {
             self.record(PodEvent::Superseded);
         }
         match work.assignment {
-            Some(assignment) if work.rejected.contains(&assignment.render.plan()) => {
-                self.report_skipped(&assignment, "haproxy -c rejected this render, so it was not deployed").await;
-                Ok(())
-            }
             Some(assignment) => self.handle(PodEvent::Assigned(assignment)).await,
             None => self.handle(PodEvent::Tick).await,
         }
@@ -174,11 +163,6 @@ impl PodActor {
                 Some(_permit) => self.assignment(assignment).await?,
                 None => self.record(PodEvent::Throttled(assignment)),
             },
-            Some(PodAction::ReportHeld(assignment)) => {
-                let error = "haproxy -c rejected an earlier render, so this one is held until it passes the check";
-                self.report_skipped(&assignment, error).await;
-            }
-            Some(PodAction::Revert(plans)) => self.revert(&plans).await,
             Some(PodAction::Poll) => self.poll_pending_work().await,
             Some(PodAction::Promote) => self.send_promotion().await,
             Some(PodAction::Check) => self.check_pod().await,
@@ -211,7 +195,7 @@ impl PodActor {
 
     /// Reports a pod whose worker was replaced or does not respond, and deploys to it again.
     async fn redeploy(&mut self, applied_plan: Option<PlanId>, running_plan: Option<PlanId>) {
-        if let Some(desired) = self.state.desired() {
+        if let Some(desired) = self.state.last().cloned() {
             let correlation = desired.render.correlation;
             tracing::warn!(pod = %self.pod.name, %correlation, ?running_plan, "the pod's worker changed; deploying again");
             if running_plan != Some(desired.render.plan()) {
@@ -237,6 +221,9 @@ impl PodActor {
             Err(DeployError::Fenced { message }) => return Err(message),
             Err(DeployError::Failed { report, failure }) => {
                 self.invalidate_baseline();
+                if failure == Failure::RejectedByHaproxy {
+                    self.repair_drift().await;
+                }
                 self.record(PodEvent::Failed(assignment.clone(), failure));
                 *report
             }
@@ -256,41 +243,16 @@ impl PodActor {
         }
     }
 
-    /// Reverts a pod that runs a rejected plan, or a later one that it applied before the verdict arrived.
-    async fn revert(&mut self, plans: &[PlanId]) {
-        let Some(last) = self.state.last().cloned() else { return };
-        let (token, correlation) = (last.token, last.render.correlation);
-        let is_suspect = self.state.is_suspect(&last.render);
-        if self.baseline.is_none()
-            && let Err(error) = self.read_state().await
-        {
-            tracing::error!(pod = %self.pod.name, %correlation, %error, "cannot revert the pod: failed to read its state");
-            self.record(PodEvent::Superseded);
-            return self.record(PodEvent::Reverted);
+    /// Repairs drift with the acknowledged render, because HAProxy rejects the reload of a newer one.
+    async fn repair_drift(&mut self) {
+        let Some(acknowledged) = self.state.acknowledged().filter(|_| !self.drift.is_empty()).cloned() else { return };
+        let repaired = timeout(acknowledged.render.pacing.timeout, self.deploy(&acknowledged)).await;
+        if !matches!(repaired, Ok(Ok(_))) {
+            tracing::warn!(pod = %self.pod.name, "failed to repair drift with the acknowledged render");
         }
-        let Some(baseline) = &self.baseline else { return };
-        let validated = validated_plan(self.state.validated(), baseline);
-        let Some(rejected) = baseline.applied.filter(|applied| plans.contains(applied) || is_suspect) else { return };
-        // Never revert a plan that the pod's own HAProxy has loaded. Its verdict overrides the gate's.
-        if baseline.loaded_by_reload || [validated, baseline.last_known_good].contains(&Some(rejected)) {
-            return;
-        }
-        let mut manifest = request::revert(rejected, baseline, token, validated);
-        let cached = |id| self.cached_plans.iter().find(|plan| plan.id == id);
-        if let Some(restored) = [validated, baseline.last_known_good].into_iter().flatten().find_map(cached) {
-            manifest.guards = guard_changes(baseline.applied_document.as_deref(), restored);
-        }
-        match self.agent.apply(manifest, Vec::new()).await {
-            Ok(ApplyResponse::Processed(result)) if result.ok => {
-                let plan = rejected.0.short();
-                tracing::warn!(pod = %self.pod.name, %correlation, %plan, "reverted a plan that HAProxy rejected");
-            }
-            response => {
-                tracing::error!(pod = %self.pod.name, %correlation, ?response, "failed to revert a plan that HAProxy rejected");
-            }
-        }
+        // A poll would report this reload as one of the failed render.
+        self.record(PodEvent::PollAfter(None));
         self.invalidate_baseline();
-        self.record(PodEvent::Reverted);
     }
 
     /// Polls the agent for the result of a scheduled reload and for finished deletions.
@@ -334,15 +296,15 @@ impl PodActor {
         report.running_plan = running;
         report.mode = Some(Mode::Reload);
         if let Some(result) = last_apply {
+            report.mode = Some(if result.ok { Mode::Reload } else { Mode::Rejected });
             report.reasons = result.reasons;
             report.error = result.error;
             report.unbound = bind_records(&last.render.output.rendered.plan, &result.unbound);
         }
         if applied == Some(last.render.plan()) && running == applied {
-            report.outcome = PodOutcome::Serving;
-            report.error = None;
+            (report.outcome, report.mode, report.error) = (PodOutcome::Serving, Some(Mode::Reload), None);
         } else {
-            // HAProxy rejected the render, or crashed and fell back to its last known good plan. Deploy it again.
+            // HAProxy rejected the render, or the agent restored another set. Deploy it again.
             let failure = if report.error.is_some() { Failure::RejectedByHaproxy } else { Failure::Transient };
             self.record(PodEvent::ReloadFailed(failure));
             report.error.get_or_insert_with(|| "the scheduled reload did not load this render".to_owned());
@@ -384,14 +346,12 @@ impl PodActor {
         }
     }
 
-    async fn report_skipped(&mut self, assignment: &Assignment, error: &str) {
-        let report = PodReport { error: Some(error.to_owned()), ..self.new_report(&assignment.render) };
-        self.report(assignment, report).await;
-    }
-
     async fn report(&mut self, assignment: &Assignment, mut report: PodReport) {
-        if (report.mode, report.outcome) == (Some(Mode::Reload), PodOutcome::Serving) {
-            self.record(PodEvent::Loaded(assignment.render.seq));
+        if report.outcome == PodOutcome::Serving {
+            self.record(PodEvent::Acknowledged(assignment.clone()));
+            if report.mode == Some(Mode::Reload) {
+                self.record(PodEvent::Loaded(assignment.render.seq));
+            }
         }
         // HAProxy quotes the offending line, which may contain a secret, and reports are widely readable.
         let files = &assignment.render.output.rendered.files;

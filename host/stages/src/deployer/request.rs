@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use haptic_agent_api::{API_VERSION, ApplyManifest, ApplyMode, BindAddress, FileDelta, ManifestFile, Token};
-use haptic_haproxy::plan::{Diff, guard_changes};
+use haptic_haproxy::plan::{Diff, guard_changes, server_changes};
 use haptic_model::{CONFIG_PATH, File, FilePath, FileRecord, GuardChanges, Op, Plan, PlanId, Verdict};
 use imbl::ordmap::DiffItem;
 
@@ -46,6 +46,9 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     manifest.in_place_ops = diff.in_place_ops;
     if baseline.supports_guards() {
         manifest.guards = guard_changes(baseline.applied_document.as_deref(), plan);
+        if baseline.worker.is_some() {
+            manifest.guards.servers = server_changes(baseline.applied_document.as_deref(), plan);
+        }
     } else {
         for ops in [&mut manifest.ops, &mut manifest.in_place_ops] {
             ops.retain(|op| *op != Op::Barrier);
@@ -76,9 +79,9 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
     (manifest, content)
 }
 
-/// Builds a no-op request that makes the agent promote `validated`. `plan` is the applied plan.
-pub(super) fn promotion(plan: &Plan, baseline: &PodBaseline, token: Token, validated: PlanId) -> ApplyManifest {
-    let mut manifest = base_manifest(plan, baseline, token, Some(validated));
+/// Builds a request that changes no file, and makes the agent promote `validated`. `plan` is the applied plan.
+pub(super) fn unchanged(plan: &Plan, baseline: &PodBaseline, token: Token, validated: Option<PlanId>) -> ApplyManifest {
+    let mut manifest = base_manifest(plan, baseline, token, validated);
     match baseline.delta_base() {
         Some(_) => manifest.delta = Some(FileDelta::default()),
         None => manifest.files = all_files(plan),
@@ -88,36 +91,6 @@ pub(super) fn promotion(plan: &Plan, baseline: &PodBaseline, token: Token, valid
         file.digest = baseline.files.get(&file.path).copied().unwrap_or(file.digest);
     }
     manifest
-}
-
-/// Builds a request that promotes `validated_plan` and then reverts to the last known good set. `rejected` is the
-/// applied plan.
-pub(super) fn revert(
-    rejected: PlanId,
-    baseline: &PodBaseline,
-    token: Token,
-    validated_plan: Option<PlanId>,
-) -> ApplyManifest {
-    ApplyManifest {
-        api_version: API_VERSION,
-        plan_id: rejected,
-        token,
-        expected_plan: Some(rejected),
-        expected_worker: baseline.worker,
-        validated_plan,
-        mode: ApplyMode::RevertLkg,
-        files: Vec::new(),
-        delta: None,
-        parts: Vec::new(),
-        binds: Vec::new(),
-        ops: Vec::new(),
-        in_place_ops: Vec::new(),
-        guards: GuardChanges::default(),
-        modules: Vec::new(),
-        reasons: Vec::new(),
-        reload_interval_ms: None,
-        correlation: None,
-    }
 }
 
 fn base_manifest(plan: &Plan, baseline: &PodBaseline, token: Token, validated_plan: Option<PlanId>) -> ApplyManifest {

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod rejections;
+
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, WorkerAudit};
@@ -12,7 +14,7 @@ use crate::{
     deployer::{Deployer, DeployerError},
     events::{Correlation, Event, EventKind, GateOutcome, GateVerdict, Render},
     pod::{PodOutcome, PodReport},
-    testing::{FakeAgent, Fault, next, pod, rejected_verdict, render, with_note},
+    testing::{FakeAgent, Fault, next, pod, render, with_note},
 };
 
 struct Fixture {
@@ -63,7 +65,9 @@ async fn checks_need_a_new_agent_and_are_reported_while_they_fail() {
     let (tenant, owner) = ("shop".to_owned(), "Ingress/web".to_owned());
     fixture.agent.modify_state(|state| {
         state.features.push(FEATURE_REQUEST_HOST.to_owned());
-        state.failed_checks.push(FailedCheck { id: "1".to_owned(), tenant, owner, error: "trap".to_owned() });
+        let check =
+            FailedCheck { id: "1".to_owned(), tenant, owner, error: "trap".to_owned(), ..FailedCheck::default() };
+        state.failed_checks.push(check);
     });
     let report = fixture.report().await;
     assert_eq!(report.outcome, PodOutcome::Serving);
@@ -267,51 +271,6 @@ async fn promotes_only_on_pass_by_the_pods_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rejection_reverts_only_plans_applied_without_reload() {
-    let mut fixture = Fixture::new();
-    let (first, second) = (render(1, "a"), runtime_render(2, "a"));
-    fixture.schedule(&first);
-    fixture.report().await;
-    fixture.publish_verdict(&first, rejected_verdict(), MinorVersion::new(3, 2));
-    assert!(fixture.no_apply_after(1).await, "nothing is sent");
-    assert_eq!(fixture.agent.state_now().applied_plan, Some(first.plan()), "the pod's own HAProxy loaded this plan");
-    fixture.publish_verdict(&second, unchecked(), MinorVersion::new(3, 2));
-    fixture.schedule(&second);
-    fixture.report().await;
-    let before = fixture.agent.applies().len();
-    fixture.publish_verdict(&second, rejected_verdict(), MinorVersion::new(3, 2));
-    let applies = fixture.agent.applied(before + 1).await;
-    assert_eq!(applies.last().unwrap().mode, ApplyMode::RevertLkg);
-    assert_eq!(fixture.agent.state_now().applied_plan, Some(first.plan()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn reverted_pod_gets_newest_passed_render() {
-    let mut fixture = Fixture::new();
-    let (good, bad) = (runtime_render(2, "a"), with_note(3, "a", "bad"));
-    for one in [&render(1, "a"), &good, &bad] {
-        fixture.schedule(one);
-        fixture.report().await;
-    }
-    fixture.publish_verdict(&good, GateVerdict::Passed, MinorVersion::new(3, 2));
-    fixture.publish_verdict(&bad, rejected_verdict(), MinorVersion::new(3, 2));
-    assert_eq!(fixture.report().await.running_plan, Some(good.plan()));
-    assert_eq!(fixture.agent.state_now().applied_plan, Some(good.plan()));
-
-    // Unless the pod's own HAProxy has since loaded a newer render.
-    let (loaded, bad) = (render(4, "b"), runtime_render(5, "b"));
-    fixture.publish_verdict(&loaded, unchecked(), MinorVersion::new(3, 2));
-    for one in [&loaded, &bad] {
-        fixture.schedule(one);
-        fixture.report().await;
-    }
-    let reverted = fixture.agent.applies().len() + 1;
-    fixture.publish_verdict(&bad, rejected_verdict(), MinorVersion::new(3, 2));
-    assert!(fixture.no_apply_after(reverted).await);
-    assert_eq!(fixture.agent.state_now().applied_plan, Some(loaded.plan()));
-}
-
-#[tokio::test(start_paused = true)]
 async fn newest_render_supersedes_those_queued_for_busy_pod() {
     let mut fixture = Fixture::new();
     let busy = fixture.agent.gate.clone().acquire_owned().await.unwrap();
@@ -363,30 +322,6 @@ async fn max_parallel_limits_concurrent_applies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pod_waiting_for_permit_skips_render_rejected_meanwhile() {
-    let mut fixture = Fixture::new();
-    let pacing = Pacing { max_parallel: 1, ..Pacing::default() };
-    let [first, second] = [render(1, "a"), render(2, "b")].map(|it| Arc::new(Render { pacing, ..Render::clone(&it) }));
-    let busy = fixture.agent.gate.clone().acquire_owned().await.unwrap();
-    for render in [&first, &second] {
-        fixture.schedule_to(render, &["x", "y"]);
-        fixture.idle().await;
-    }
-    fixture.publish_verdict(&second, rejected_verdict(), MinorVersion::new(3, 2));
-    fixture.idle().await;
-    drop(busy);
-    let mut reported = Vec::new();
-    while reported.len() < 3 {
-        let Event::DeploymentCompleted { reports, .. } = next(&mut fixture.completed).await else { panic!() };
-        reported.extend(reports.iter().map(|report| (report.plan == second.plan(), report.error.clone())));
-    }
-    let rejected: Vec<_> = reported.iter().filter_map(|(second, error)| second.then_some(error.clone()?)).collect();
-    assert_eq!(rejected.len(), 2, "{reported:?}");
-    assert!(rejected.iter().all(|error| error.contains("haproxy -c rejected this render")), "{reported:?}");
-    assert!(fixture.agent.applies().iter().all(|apply| apply.token.render_seq == 1), "the second render is never sent");
-}
-
-#[tokio::test(start_paused = true)]
 async fn reports_and_retries_timed_out_deployment() {
     let mut fixture = Fixture::new();
     let busy = fixture.agent.gate.clone().acquire_owned().await.unwrap();
@@ -426,23 +361,6 @@ async fn promotes_plan_that_passed_before_it_was_applied() {
     fixture.schedule(&second);
     fixture.agent.applied(3).await;
     assert_eq!(fixture.agent.state_now().lkg_plan, Some(second.plan()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn rejection_reverts_and_holds_later_renders() {
-    let mut fixture = Fixture::new();
-    let renders = [render(1, "a"), with_note(2, "a", "good"), with_note(3, "a", "bad"), with_note(4, "a", "bad too")];
-    fixture.deploy_all(&renders).await;
-    fixture.publish_verdict(&renders[1], GateVerdict::Passed, MinorVersion::new(3, 2));
-    fixture.publish_verdict(&renders[2], rejected_verdict(), MinorVersion::new(3, 2));
-    assert_eq!(fixture.report().await.running_plan, Some(renders[1].plan()));
-
-    let late = with_note(5, "a", "scheduled before the verdict");
-    fixture.schedule(&late);
-    assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
-    assert_eq!(fixture.agent.state_now().running_plan, Some(renders[1].plan()));
-    fixture.publish_verdict(&late, GateVerdict::Passed, MinorVersion::new(3, 2));
-    assert_eq!(fixture.report().await.running_plan, Some(late.plan()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -652,9 +570,4 @@ impl Fixture {
 /// Builds a render with the sections of `text` and an extra file that no worker loads.
 fn runtime_render(seq: u64, text: &str) -> Arc<Render> {
     with_note(seq, text, "note")
-}
-
-/// Returns a verdict that releases renders after a rejection without promoting any.
-fn unchecked() -> GateVerdict {
-    GateVerdict::Unknown { reason: haptic_model::Reason::new(haptic_model::ReasonCode::Note, "no checker") }
 }

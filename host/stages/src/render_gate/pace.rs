@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use haptic_pipeline::admission::scope;
 use tokio::time::Instant;
 
 use crate::events::Render;
@@ -15,7 +14,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// The pause between two full checks, in which renders get scoped checks.
 pub(super) struct Pause {
     pub(super) end: Instant,
-    /// The render whose full check started the pause.
+    /// The last render that passed a full check.
     verified: Arc<Render>,
     /// The newest render that has passed a scoped check since then.
     pub(super) unverified: Option<Arc<Render>>,
@@ -26,15 +25,20 @@ pub(super) struct Pause {
 impl Pause {
     /// Starts the pause after `render` has passed a full check. A small output has none.
     pub(super) fn after(render: &Arc<Render>, duration: Duration) -> Option<Self> {
-        scope::exceeds(&render.output.rendered, scope::FULL_CHECK_LIMIT).then(|| Self {
-            end: Instant::now() + (duration * PAUSE_FACTOR).min(MAX_PAUSE),
-            verified: render.clone(),
-            unverified: None,
-        })
+        render.is_large().then(|| Self { end: end_after(duration), verified: render.clone(), unverified: None })
+    }
+
+    /// Continues the scoped checks after a full check has not finished.
+    pub(super) fn extended(self, duration: Duration) -> Self {
+        Self { end: end_after(duration), ..self }
     }
 
     /// Returns the render with which the next scoped check compares, or `None` if the pause is over.
     pub(super) fn baseline(&self) -> Option<&Arc<Render>> {
         (Instant::now() < self.end).then(|| self.unverified.as_ref().unwrap_or(&self.verified))
     }
+}
+
+fn end_after(check: Duration) -> Instant {
+    Instant::now() + (check * PAUSE_FACTOR).min(MAX_PAUSE)
 }

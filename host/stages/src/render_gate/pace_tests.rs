@@ -1,11 +1,18 @@
 //! Counts the checks of a large output. HAProxy is real, but on the paused clock a full check takes a fixed time.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
-use haptic_model::{CONFIG_PATH, FileSet, MinorVersion};
+use haptic_model::{CONFIG_PATH, FileSet, MinorVersion, Mode, Reason, ReasonCode};
 use haptic_pipeline::{
-    check::{Cancellation, CheckRequest, CheckResult, Checkers, ConfigCheck},
+    admission::scope,
+    check::{Cancellation, CheckBudget, CheckRequest, CheckResult, Checkers, ConfigCheck, NameResolution},
     clock::WallClock,
     compiled::ActiveConfig,
     config::ConfigObjects,
@@ -25,10 +32,10 @@ use super::file_tests::real_checker;
 use crate::{
     bus::{EventBus, Subscription},
     coordinator::render_once,
-    events::{Correlation, Event, EventKind, GateOutcome, GateVerdict},
-    pod::Pod,
+    events::{Correlation, Event, EventKind, GateOutcome, GateVerdict, Render},
+    pod::{Pod, PodOutcome, PodReport},
     render_gate::RenderGate,
-    testing::{next, pod, trigger},
+    testing::{next, pod, pod_report, trigger},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -53,6 +60,10 @@ const SITE: &str = r"{% for index in range(item.spec.certificates) %}
   description keeps the rules out of the profile
   {% if item.spec.keyword == 'peer' %}
   http-request deny if { nbsrv(site-3\x30) eq 0 }
+  {% elif item.spec.keyword == 'server' %}
+  server {{ item.spec.value }} 127.0.0.1:1 check
+  {% elif item.spec.keyword == 'track' %}
+  server own 127.0.0.1:1 track {{ item.spec.value }}
   {% else %}
   {{ item.spec.keyword }} {{ item.spec.value }}
   {% endif %}
@@ -68,6 +79,8 @@ enum Check {
 struct CountingChecker {
     haproxy: Checkers,
     full_duration: Duration,
+    /// Whether full checks produce no verdict.
+    times_out: AtomicBool,
     checks: Mutex<Vec<Check>>,
 }
 
@@ -123,7 +136,7 @@ async fn small_output_always_gets_a_full_check() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn scoped_rejection_quarantines_after_promoting_the_render_before_it() {
+async fn scoped_rejection_quarantines_without_a_full_check() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     fixture.change("site-10", "retries", "2");
     sleep(SECOND * 2).await;
@@ -131,10 +144,9 @@ async fn scoped_rejection_quarantines_after_promoting_the_render_before_it() {
 
     let started = Instant::now();
     fixture.change("site-20", "http-request", "nonsense");
-    let (good, bad) = (fixture.verdict().await, fixture.verdict().await);
-    assert_eq!((good.seq, &good.verdict), (2, &GateVerdict::Passed));
-    assert_eq!((bad.seq, bad.quarantined, started.elapsed().as_secs()), (3, 1, 1));
-    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped, Check::Full]);
+    let bad = fixture.verdict().await;
+    assert_eq!((bad.seq, bad.quarantined, started.elapsed().as_secs()), (3, 1, 0));
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
     let mut full = Fixture::new(1, SECOND).await;
     full.change("site-20", "http-request", "nonsense");
     assert_eq!(bad.verdict, full.verdict().await.verdict);
@@ -167,6 +179,69 @@ async fn full_check_rejects_a_conflict_that_the_scopes_miss() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn scoped_check_covers_every_user_of_a_changed_backend() {
+    let fixture = Fixture::new(LARGE, SECOND).await;
+    let set = |name: &str, keyword: &str, value: &str| {
+        fixture.put(name, &json!({ "certificates": 0, "keyword": keyword, "value": value }));
+    };
+    set("site-9", "server", "one");
+    // Only the last of twenty backends that mention it breaks.
+    for number in 20..39 {
+        set(&format!("site-{number}"), "server", "site-9");
+    }
+    set("site-39", "track", "site-9/one");
+    let before = fixture.rendered();
+    set("site-9", "server", "two");
+    let after = fixture.rendered();
+    let request =
+        CheckRequest { haproxy: fixture.haproxy, names: NameResolution::Tolerated, budget: CheckBudget::default() };
+    let check = |files: &FileSet| fixture.checker.haproxy.check(files, request, &Cancellation::new());
+    let renderer = &fixture.compiled.get().pipeline.renderer;
+    let result = scope::check_change(&before.output.rendered, &after.output.rendered, renderer, check);
+    assert!(matches!(check(&before.output.rendered.files), CheckResult::Passed { .. }));
+    assert!(!matches!(result, Some(CheckResult::Passed { .. })), "{result:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_reload_quarantines_at_once_or_else_ends_the_pause() {
+    for (is_attributed, expected) in [(true, vec![]), (false, vec![Check::Full])] {
+        let mut fixture = Fixture::new(LARGE, SECOND).await;
+        for name in ["site-10", "site-20"] {
+            fixture.change(name, "id", "1000");
+            sleep(SECOND * 2).await;
+        }
+        assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
+        let render = fixture.rendered();
+        let config = String::from_utf8_lossy(&render.output.rendered.files[CONFIG_PATH].content).into_owned();
+        let line = config[..config.rfind("id 1000").unwrap()].matches('\n').count() + 1;
+        let place = if is_attributed { format!("parsing [/etc/haproxy/haproxy.cfg:{line}] : ") } else { String::new() };
+        let error = Some(format!("[ALERT]    (7) : config : {place}'id' : backend 'site-20' reuses same custom id"));
+        let report =
+            PodReport { mode: Some(Mode::Rejected), error, ..pod_report("a", render.plan(), PodOutcome::Failed) };
+        let started = Instant::now();
+        fixture.bus.publish(Event::DeploymentCompleted {
+            correlation: Correlation(0),
+            render,
+            reports: [report].into(),
+        });
+        assert_eq!((fixture.verdict().await.quarantined, fixture.checks()), (1, expected));
+        assert!(started.elapsed() <= SECOND);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_get_scoped_checks_while_full_checks_do_not_finish() {
+    let mut fixture = Fixture::new(LARGE, SECOND).await;
+    fixture.checker.times_out.store(true, Ordering::Relaxed);
+    fixture.change("site-10", "retries", "2");
+    assert!(matches!(fixture.verdict().await.verdict, GateVerdict::Unfinished { .. }));
+    fixture.checks();
+    fixture.change("site-20", "http-request", "nonsense");
+    assert_eq!(fixture.verdict().await.quarantined, 1);
+    assert_eq!(fixture.checks(), [Check::Scoped, Check::Scoped]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn new_haproxy_version_ends_the_pause() {
     let mut fixture = Fixture::new(LARGE, SECOND).await;
     let pods = [Pod { haproxy: Some(MinorVersion::new(3, 0)), ..pod("b") }].into();
@@ -183,6 +258,9 @@ impl ConfigCheck for CountingChecker {
         self.checks.lock().push(if is_full { Check::Full } else { Check::Scoped });
         if is_full {
             Handle::current().block_on(advance(self.full_duration));
+        }
+        if is_full && self.times_out.load(Ordering::Relaxed) {
+            return CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, "timed out") };
         }
         result
     }
@@ -206,7 +284,12 @@ impl Fixture {
         let compiled = compile_candidate(&ConfigObjects::select([raw(&config)]).candidate().unwrap());
         let (bus, compiled) = (EventBus::new(), ActiveConfig::new(Arc::new(compiled)));
         let (checkers, haproxy) = real_checker("3.4");
-        let checker = Arc::new(CountingChecker { haproxy: checkers, full_duration, checks: Mutex::default() });
+        let checker = Arc::new(CountingChecker {
+            haproxy: checkers,
+            full_duration,
+            times_out: AtomicBool::new(false),
+            checks: Mutex::default(),
+        });
         let (quarantine, stop) = (Arc::new(Quarantine::default()), CancellationToken::new());
         let verdicts = bus.observe("test", &[EventKind::RenderGateCompleted]);
         tokio::spawn(RenderGate::new(&bus, compiled.clone(), checker.clone(), quarantine.clone(), haproxy, stop).run());
@@ -242,10 +325,14 @@ impl Fixture {
 
     fn render(&mut self) {
         self.seq += 1;
+        let render = self.rendered();
+        self.bus.publish(Event::TemplateRendered { correlation: render.correlation, render });
+    }
+
+    fn rendered(&self) -> Arc<Render> {
         let (compiled, quarantine, correlation) = (self.compiled.get(), self.quarantine.clone(), Correlation(self.seq));
         let clock = WallClock::fixed(0);
-        let render = render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger());
-        self.bus.publish(Event::TemplateRendered { correlation, render: Arc::new(render().unwrap()) });
+        Arc::new(render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger())().unwrap())
     }
 
     async fn verdict(&mut self) -> Arc<GateOutcome> {

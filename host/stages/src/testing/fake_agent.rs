@@ -170,7 +170,7 @@ impl FakeAgent {
         self.inner.lock().document.as_ref().map(|plan| plan.id)
     }
 
-    /// Simulates an HAProxy crash: a new worker runs the last known good plan.
+    /// Simulates an HAProxy crash with a fallback: a new worker runs an earlier plan.
     pub fn fall_back(&self, plan: PlanId) {
         let mut inner = self.inner.lock();
         inner.state.applied_plan = Some(plan);
@@ -281,6 +281,14 @@ impl Agent for FakeAgent {
     fn backend_traffic(&self, _: Vec<String>) -> BoxFuture<'_, Result<Option<Vec<BackendTraffic>>, AgentError>> {
         Box::pin(async { Ok(None) })
     }
+
+    fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn hand_over_keys(&self) -> BoxFuture<'_, Result<(), AgentError>> {
+        self.exchange_keys()
+    }
 }
 
 // === impl Inner ===
@@ -327,15 +335,11 @@ impl Inner {
         state.files.extend(manifest.listed_files().iter().map(|file| (file.path.clone(), file.digest)));
         let (mut mode, mut error) = (Mode::Runtime, None);
         match (manifest.mode, fault) {
-            (ApplyMode::RevertLkg, _) => {
-                state.applied_plan = state.lkg_plan;
-                state.running_plan = state.lkg_plan;
-                mode = Mode::Reload;
-            }
+            (ApplyMode::RevertLkg, _) => unreachable!("only earlier controllers request a revert"),
             (ApplyMode::Reload, Some(Fault::RejectReload(output))) => {
                 (state.applied_plan, state.files) = before;
                 error = Some((*output).to_owned());
-                mode = Mode::Reload;
+                mode = Mode::Rejected;
             }
             (ApplyMode::Reload, Some(Fault::Schedule)) => {
                 state.reload_pending = true;

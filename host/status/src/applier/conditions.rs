@@ -85,6 +85,12 @@ pub(super) fn validated(inputs: &StatusInputs, gate: Gate, generation: Option<i6
     }
     match inputs.gate_outcome.as_ref().map(|outcome| (outcome, &outcome.verdict)) {
         None => ConditionDraft::pending(Kind::Validated, Reason::Pending, "no render has been checked yet", generation),
+        // The full check of a small output follows within about a second, so waiting for it causes no write.
+        Some((outcome, GateVerdict::Passed))
+            if inputs.newest.as_ref().is_some_and(|newest| newest.plan() != outcome.plan && newest.is_large()) =>
+        {
+            draft(Unknown, Reason::Pending, "the latest render has not had a full check yet".to_owned())
+        }
         Some((outcome, GateVerdict::Passed)) => {
             let builds = outcome.checked_by.join(", ");
             draft(
@@ -121,7 +127,9 @@ pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> Condit
         }
         return pending("nothing has been rendered yet");
     };
-    let failed_checks: BTreeSet<_> = inputs.rollout.failed_checks().cloned().collect();
+    // An identity provider's outage is no failure of the deployment.
+    let (keyless, failed_checks): (BTreeSet<_>, BTreeSet<_>) =
+        inputs.rollout.failed_checks().cloned().partition(|finding| finding.code.is_fetch());
     let out_of_sync = match inputs.rollout.state_of(newest.plan()) {
         RolloutState::Unknown => return pending("pod discovery has not finished yet"),
         RolloutState::NoPods => {
@@ -133,6 +141,11 @@ pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> Condit
             let checks = summarize(&Vec::from_iter(failed_checks));
             let message = format!("the pods run the latest render, except for some checks: {checks}");
             return draft(False, Reason::DeploymentFailed, message);
+        }
+        RolloutState::InSync { .. } if !keyless.is_empty() => {
+            let checks = summarize(&Vec::from_iter(keyless));
+            let message = format!("the pods run the latest render, but some checks fail: {checks}");
+            return draft(True, Reason::AllPodsServe, message);
         }
         RolloutState::InSync { pods: 1 } => {
             return draft(True, Reason::AllPodsServe, "the pod runs the latest render".to_owned());

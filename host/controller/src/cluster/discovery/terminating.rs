@@ -78,4 +78,12 @@ impl Agent for FleetAgent {
     fn backend_traffic(&self, names: Vec<String>) -> Response<'_, Option<Vec<BackendTraffic>>> {
         self.agent.backend_traffic(names)
     }
+
+    fn exchange_keys(&self) -> Response<'_, ()> {
+        self.agent.exchange_keys()
+    }
+
+    fn hand_over_keys(&self) -> Response<'_, ()> {
+        self.agent.hand_over_keys()
+    }
 }

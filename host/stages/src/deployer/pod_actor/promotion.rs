@@ -43,7 +43,7 @@ impl PodActor {
         let Some(promotion) = self.due_promotion() else { return };
         let (Some(baseline), Some(last)) = (&mut self.baseline, self.state.last()) else { return };
         let Some(document) = baseline.plans().find(|document| Some(document.id) == baseline.applied) else { return };
-        let manifest = request::promotion(document, baseline, last.token, promotion.plan);
+        let manifest = request::unchanged(document, baseline, last.token, Some(promotion.plan));
         let is_delta = manifest.delta.is_some();
         self.sent_promotion = Some(promotion);
         match self.agent.apply(manifest, Vec::new()).await {

@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use haptic_model::PlanId;
 use haptic_util::Backoff;
 use tokio::time::Instant;
 
-use crate::{
-    deployer::inbox::{Assignment, Validated},
-    events::Render,
-};
+use crate::deployer::inbox::{Assignment, Validated};
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 /// A reload that HAProxy rejected rarely succeeds on a retry, so it backs off longer.
@@ -20,11 +16,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The assignments, render gate verdicts and timers of one pod. Only [`PodState::transition`] changes it.
 #[derive(Debug, Default)]
 pub(super) struct PodState {
-    hold: Hold,
     /// The newest render that passed the gate.
     validated: Option<Validated>,
     /// The last assignment that was deployed, successfully or not.
     last: Option<Assignment>,
+    /// The last assignment that the pod's worker ran.
+    acknowledged: Option<Assignment>,
     /// The sequence number of the last render that the pod's HAProxy loaded. Its last known good plan is at least that
     /// new.
     loaded: u64,
@@ -33,16 +30,6 @@ pub(super) struct PodState {
     poll: Option<Instant>,
     promote: Option<Instant>,
     check: Option<Instant>,
-}
-
-/// The effect of the render gate's last verdict.
-#[derive(Debug, Default)]
-enum Hold {
-    #[default]
-    Open,
-    /// Renders from the sequence number `since` on may contain what the gate rejected, so they wait for its next verdict.
-    /// `held` is the newest assignment that is waiting.
-    Rejected { since: u64, held: Option<Assignment> },
 }
 
 #[derive(Debug)]
@@ -56,13 +43,6 @@ struct Retry {
 pub(super) enum PodEvent {
     /// A render passed the gate.
     Validated(Validated),
-    /// The gate released this plan, which ends a hold.
-    Released(PlanId),
-    /// The gate rejected these plans. `since` is the sequence number of the first one after its last release.
-    Rejected {
-        plans: Vec<PlanId>,
-        since: Option<u64>,
-    },
     Assigned(Assignment),
     /// The retry is obsolete, for example because a newer assignment is waiting for a permit.
     Superseded,
@@ -70,14 +50,14 @@ pub(super) enum PodEvent {
     Throttled(Assignment),
     Deployed(Assignment),
     Failed(Assignment, Failure),
+    /// The pod's worker runs this assignment.
+    Acknowledged(Assignment),
     /// The pod's HAProxy loaded the render with this sequence number.
     Loaded(u64),
     /// A scheduled reload did not load the last assignment.
     ReloadFailed(Failure),
     /// The pod may not run what it should.
     Diverged,
-    /// The pod was reverted, or could not be, after a rejection.
-    Reverted,
     /// The agent must be polled after this delay, or for `None` not at all.
     PollAfter(Option<Duration>),
     /// A promotion is due.
@@ -101,10 +81,6 @@ pub(super) enum PodAction {
     Deploy(Assignment),
     /// Deploy an assignment if a permit is available.
     Retry(Assignment),
-    /// Report that an assignment waits for the gate's next verdict.
-    ReportHeld(Assignment),
-    /// Revert the pod if it runs one of these plans, or a suspect one.
-    Revert(Vec<PlanId>),
     Poll,
     Promote,
     Check,
@@ -117,15 +93,6 @@ impl PodState {
         let immediately = |assignment| Retry { due: now, assignment };
         match event {
             PodEvent::Validated(validated) => self.validated = Some(validated),
-            PodEvent::Released(plan) => {
-                // The render that passed may have arrived from the scheduler before its verdict.
-                if let Hold::Rejected { held: Some(held), .. } = std::mem::take(&mut self.hold)
-                    && held.render.plan() == plan
-                {
-                    self.retry = Some(immediately(held));
-                }
-            }
-            PodEvent::Rejected { plans, since } => return self.reject(plans, since),
             PodEvent::Assigned(assignment) => return Some(self.assign(assignment)),
             PodEvent::Superseded => self.retry = None,
             PodEvent::Throttled(assignment) => self.retry = Some(Retry { due: now + BACKOFF.initial, assignment }),
@@ -136,11 +103,10 @@ impl PodState {
                 self.back_off(assignment.clone(), failure, now);
                 (self.last, self.check) = (Some(assignment), Some(now + CHECK_INTERVAL));
             }
+            PodEvent::Acknowledged(assignment) => self.acknowledged = Some(assignment),
             PodEvent::Loaded(seq) => self.loaded = seq,
-            PodEvent::ReloadFailed(failure) => self.back_off(self.desired()?, failure, now),
-            PodEvent::Diverged => self.retry = self.retry.take().or_else(|| self.desired().map(immediately)),
-            // The pod's last known good is older if the newest plan that passed was superseded before it reached the pod.
-            PodEvent::Reverted => self.retry = Some(immediately(self.newest_passed()?)),
+            PodEvent::ReloadFailed(failure) => self.back_off(self.last.clone()?, failure, now),
+            PodEvent::Diverged => self.retry = self.retry.take().or_else(|| self.last.clone().map(immediately)),
             PodEvent::PollAfter(delay) => self.poll = delay.map(|delay| now + delay),
             PodEvent::PromotionDue => self.promote = Some(now),
             PodEvent::Tick => return self.tick(now),
@@ -153,20 +119,6 @@ impl PodState {
         [self.retry.as_ref().map(|retry| retry.due), self.poll, self.promote, self.check].into_iter().flatten().min()
     }
 
-    /// Returns the assignment that the pod should run: the last one, or after a rejection the newest that passed the gate.
-    pub(super) fn desired(&self) -> Option<Assignment> {
-        let last = self.last.as_ref()?;
-        // A render that the pod's own HAProxy has loaded is valid for that pod.
-        if !self.is_suspect(&last.render) || last.render.seq == self.loaded {
-            return Some(last.clone());
-        }
-        self.newest_passed()
-    }
-
-    pub(super) fn is_suspect(&self, render: &Render) -> bool {
-        matches!(self.hold, Hold::Rejected { since, .. } if render.seq >= since)
-    }
-
     /// Returns whether the pod ran the newest validated render before a later one replaced it.
     pub(super) fn ran_validated(&self) -> bool {
         let Some((last, validated)) = self.last.as_ref().zip(self.validated.as_ref()) else { return false };
@@ -175,6 +127,10 @@ impl PodState {
 
     pub(super) fn last(&self) -> Option<&Assignment> {
         self.last.as_ref()
+    }
+
+    pub(super) fn acknowledged(&self) -> Option<&Assignment> {
+        self.acknowledged.as_ref()
     }
 
     pub(super) fn validated(&self) -> Option<&Validated> {
@@ -189,27 +145,10 @@ impl PodState {
         self.poll.is_some()
     }
 
-    fn reject(&mut self, plans: Vec<PlanId>, since: Option<u64>) -> Option<PodAction> {
-        if let (Hold::Open, Some(since)) = (&self.hold, since) {
-            self.hold = Hold::Rejected { since, held: None };
-        }
-        if plans.is_empty() {
-            return None;
-        }
-        self.validated.take_if(|validated| plans.contains(&validated.render.plan()));
-        let is_safe = |render: &Render| !plans.contains(&render.plan()) && !self.is_suspect(render);
-        if self.retry.as_ref().is_some_and(|retry| !is_safe(&retry.assignment.render)) {
-            self.retry = None;
-        }
-        Some(PodAction::Revert(plans))
-    }
-
-    fn assign(&mut self, assignment: Assignment) -> PodAction {
-        if let Hold::Rejected { since, held } = &mut self.hold {
-            *held = (assignment.render.seq >= *since).then(|| assignment.clone());
-            if held.is_some() {
-                return PodAction::ReportHeld(assignment);
-            }
+    fn assign(&mut self, mut assignment: Assignment) -> PodAction {
+        // The Deployer may choose a fallback before it has received the report on a newer render.
+        if let Some(newer) = self.acknowledged.as_ref().filter(|it| it.render.seq > assignment.render.seq) {
+            assignment.render = newer.render.clone();
         }
         self.retry = None;
         PodAction::Deploy(assignment)
@@ -237,12 +176,6 @@ impl PodState {
         };
         self.retry = Some(Retry { due: now + backoff.delay(self.failures), assignment });
         self.failures += 1;
-    }
-
-    /// Returns the newest render that passed the gate, unless the pod's own HAProxy has loaded a later one.
-    fn newest_passed(&self) -> Option<Assignment> {
-        let passed = self.validated.as_ref().filter(|validated| validated.render.seq >= self.loaded)?;
-        Some(Assignment { render: passed.render.clone(), ..self.last.clone()? })
     }
 }
 

@@ -21,7 +21,7 @@ fn status_and_reason(draft: &ConditionDraft) -> (ConditionStatus, &str) {
 }
 
 fn serving(generation: i64) -> ActiveGeneration {
-    ActiveGeneration { generation, warnings: Arc::new([]) }
+    ActiveGeneration { generation, ..ActiveGeneration::default() }
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn rejection_names_the_active_generation_the_validator_and_the_fix() {
     assert_eq!((status_and_reason(&draft), draft.generation), ((True, "Accepted"), Some(4)));
     let warnings: Arc<[Finding]> = Arc::new([Finding::warning(FindingCode::TemplateWarning, "old field")]);
     let config_state =
-        ConfigState { active: Some(ActiveGeneration { generation: 4, warnings }), ..ConfigState::default() };
+        ConfigState { active: Some(ActiveGeneration { warnings, ..serving(4) }), ..ConfigState::default() };
     assert_eq!(status_and_reason(&accepted(&config_state)), (True, "AcceptedWithWarnings"));
     assert_eq!(status_and_reason(&accepted(&ConfigState::default())), (ConditionStatus::Unknown, "Pending"));
 }
