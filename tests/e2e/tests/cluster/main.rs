@@ -13,6 +13,7 @@ mod lifecycle;
 mod many;
 mod metrics;
 mod migrate;
+mod old_workers;
 mod on_demand;
 mod outage;
 mod parts;

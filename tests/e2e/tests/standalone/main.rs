@@ -19,6 +19,7 @@ mod harness;
 mod header_block;
 mod hostile;
 mod kill;
+mod large;
 mod last_good;
 mod latency;
 mod library_guide;

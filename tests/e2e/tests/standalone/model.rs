@@ -2,6 +2,7 @@
 //!
 //! Changes come in rounds. Whenever the status reports a plan as deployed, the worker must equal a fresh HAProxy on the
 //! same files. A round ends when that state also matches the model, which shows that healthy tenants' changes arrive.
+//! From then on, no fault may undo the round's protection and deletion (`ratchet`).
 //!
 //! `HAPTIC_MODEL_STEPS` sets the number of changes and `HAPTIC_MODEL_SEED` the seed. The seed fixes the changes and the
 //! faults, but not their timing.
@@ -9,6 +10,7 @@
 mod deployed;
 mod faults;
 mod policies;
+mod ratchet;
 mod traffic;
 mod verdicts;
 mod view;
@@ -22,6 +24,7 @@ use haptic_e2e::{HaproxyBuild, Haptic, Shop, on_haproxy};
 
 use self::{
     faults::{Fault, Schedule},
+    ratchet::KeptConnections,
     traffic::Traffic,
     world::{Changes, Libraries, World},
 };
@@ -39,6 +42,7 @@ struct Run {
     /// Declared before `shop`, so that it stops before its directory is removed. `None` only during a restart.
     haptic: Option<Haptic>,
     traffic: Traffic,
+    kept: Option<KeptConnections>,
     world: World,
     shop: Shop,
     haproxy: HaproxyBuild,
@@ -57,7 +61,7 @@ impl Run {
         // A reload would hide a wrong runtime command, so many rounds have only changes that must not reload.
         let changes = if self.random.u8(..3) == 0 { Changes::Any } else { Changes::RuntimeOnly };
         let (before, printed) = (self.haptic().processes()?, self.haptic().lines().len());
-        let fault_at = if fault.is_some_and(Fault::stops_the_worker) { 0 } else { self.random.u64(..steps) };
+        let fault_at = if fault.is_some_and(Fault::comes_first) { 0 } else { self.random.u64(..steps) };
         let mut ticks = tokio::time::interval(STEP_INTERVAL);
         for step in 0..steps {
             ticks.tick().await;
@@ -75,7 +79,7 @@ impl Run {
         if fault.is_none() && changes == Changes::RuntimeOnly {
             ensure!(self.haptic().processes()? == before, "changes that HAProxy takes at run time caused a reload");
         }
-        let printed = if fault == Some(Fault::KillAgent) { 0 } else { printed };
+        let printed = if fault.is_some_and(Fault::restarts_haptic) { 0 } else { printed };
         let drift = self.haptic().lines_with(printed, &[DRIFT]);
         ensure!(fault == Some(Fault::TamperWithMap) || drift.is_empty(), "haptic itself caused drift: {drift:#?}");
         Ok(())
@@ -94,13 +98,18 @@ async fn with_annotations_and_gateway_routes(haproxy: HaproxyBuild) -> Result<()
     worker_equals_a_fresh_haproxy(haproxy, Libraries::ChartWithGateway).await
 }
 
+async fn with_paused_gate(haproxy: HaproxyBuild) -> Result<()> {
+    worker_equals_a_fresh_haproxy(haproxy, Libraries::Large).await
+}
+
 #[allow(clippy::print_stdout, reason = "the summary is the result of a long run")]
 async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Libraries) -> Result<()> {
     let (steps, seed) = (setting("HAPTIC_MODEL_STEPS", DEFAULT_STEPS)?, setting("HAPTIC_MODEL_SEED", 1)?);
     let (shop, mut random) = (Shop::open().await?, Rng::with_seed(seed));
     let world = World::create(&shop, &mut random, libraries).await?;
     let haptic = Some(Haptic::serve(&shop, &haproxy).await?);
-    let mut run = Run { haptic, traffic: Traffic::start(shop.http()), world, shop, haproxy, random, comparisons: 0 };
+    let mut run =
+        Run { haptic, traffic: Traffic::start(shop.http()), kept: None, world, shop, haproxy, random, comparisons: 0 };
     deployed::converge(&mut run).await?;
 
     let (started, mut schedule) = (Instant::now(), Schedule::default());
@@ -131,6 +140,10 @@ async fn worker_equals_a_fresh_haproxy(haproxy: HaproxyBuild, libraries: Librari
 on_haproxy!(with_annotations_and_gateway_routes:
     annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_0 = "3.0",
     annotations_and_gateway_routes_equal_a_fresh_haproxy_on_3_4 = "3.4",
+);
+on_haproxy!(with_paused_gate:
+    large_installation_equals_a_fresh_haproxy_on_3_0 = "3.0",
+    large_installation_equals_a_fresh_haproxy_on_3_4 = "3.4",
 );
 on_haproxy!(with_ingresses:
     a_deployed_worker_equals_a_fresh_haproxy_on_3_0 = "3.0",

@@ -52,6 +52,7 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
         run.comparisons += 1;
         missing = run.world.differences(&run.shop, &view);
         if missing.is_empty() {
+            run.traffic.acknowledge(run.world.round());
             return Ok(());
         }
         compared = Some(deployment);
@@ -62,6 +63,11 @@ pub(crate) async fn converge(run: &mut Run) -> Result<()> {
 
 pub(crate) fn live_instance(shop: &Shop) -> Instance {
     Instance { http: shop.http(), https: shop.https(), socket: shop.state().join("run/worker.sock") }
+}
+
+/// Returns whether the status reports the running plan as deployed.
+pub(crate) async fn is_deployed(run: &Run) -> bool {
+    deployment(run).await.is_ok()
 }
 
 /// Reads the files and the worker of one deployment. An error explains why there is none to compare right now.

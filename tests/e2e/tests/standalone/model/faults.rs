@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use haptic_e2e::{Haptic, eventually, is_alive, within};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
     Run,
-    deployed::{converge, live_instance},
+    deployed::{converge, is_deployed, live_instance},
+    ratchet::{self, KeptConnections},
     view::loaded_files,
     world::GateUnit,
 };
@@ -20,6 +21,11 @@ const STRAY_KEY: &str = "tampered.test/";
 pub(crate) enum Fault {
     TamperWithMap,
     KillWorker,
+    KillMaster,
+    /// Stops haptic and HAProxy cleanly, and starts them again.
+    Restart,
+    /// Keeps connections open through a reload.
+    KeepConnections,
     /// Kills and restarts the haptic process, which contains both the agent and the controller.
     KillAgent,
     /// A file that reaches the pod without a reload and that the render gate then rejects.
@@ -32,8 +38,16 @@ pub(crate) enum Fault {
     StopWorker,
 }
 
-const QUICK: [Fault; 5] =
-    [Fault::TamperWithMap, Fault::KillWorker, Fault::KillAgent, Fault::RejectFile, Fault::RejectDirective];
+const QUICK: [Fault; 8] = [
+    Fault::TamperWithMap,
+    Fault::KillWorker,
+    Fault::KillMaster,
+    Fault::Restart,
+    Fault::KeepConnections,
+    Fault::KillAgent,
+    Fault::RejectFile,
+    Fault::RejectDirective,
+];
 /// These wait for health probes to time out, so they are in every fourth cycle only.
 const SLOW: [Fault; 2] = [Fault::StallWorker, Fault::StopWorker];
 
@@ -49,10 +63,13 @@ pub(crate) struct Schedule {
 // === impl Fault ===
 
 impl Fault {
-    /// Returns whether the fault stops the worker. Such faults are injected before the round's first change, while the
-    /// current worker is known.
-    pub(crate) fn stops_the_worker(self) -> bool {
-        SLOW.contains(&self)
+    /// Returns whether the fault is injected before the round's first change, while the current worker is known.
+    pub(crate) fn comes_first(self) -> bool {
+        SLOW.contains(&self) || self == Self::KeepConnections
+    }
+
+    pub(crate) fn restarts_haptic(self) -> bool {
+        matches!(self, Self::KillAgent | Self::Restart)
     }
 
     /// Injects the fault. `worker` is the PID of the worker at the start of the round.
@@ -67,11 +84,21 @@ impl Fault {
                 })
                 .await;
             }
-            Self::KillWorker => {
+            Self::KillWorker | Self::KillMaster => {
                 run.traffic.allow_outage();
-                let current = eventually("the worker", async || run.haptic().processes().ok()).await.worker;
-                signal(current, Signal::KILL);
-                eventually("the worker's exit", async || (!is_alive(current)).then_some(())).await;
+                let current = eventually("the worker", async || run.haptic().processes().ok()).await;
+                signal(if self == Self::KillWorker { current.worker } else { current.master }, Signal::KILL);
+                eventually("the worker's exit", async || (!is_alive(current.worker)).then_some(())).await;
+            }
+            Self::Restart => {
+                run.traffic.allow_outage();
+                ensure!(run.haptic.take().context("haptic is running")?.stop().await.success(), "the stop failed");
+                run.haptic = Some(Haptic::start(&run.shop, &run.haproxy, haptic_e2e::RunOptions::default())?);
+            }
+            Self::KeepConnections => {
+                run.kept = Some(KeptConnections::open(&run.shop).await?);
+                run.world.change_page(&run.shop)?;
+                eventually("a reload", async || (run.haptic().processes().ok()?.worker != worker).then_some(())).await;
             }
             Self::KillAgent => {
                 run.haptic.take().context("haptic is running")?.kill().await;
@@ -103,7 +130,13 @@ impl Fault {
                 })
                 .await;
             }
-            Self::KillWorker | Self::KillAgent => {}
+            Self::KillWorker | Self::KillMaster | Self::KillAgent | Self::Restart => {}
+            Self::KeepConnections => {
+                let round = run.world.round();
+                let has_arrived = async || ratchet::has_arrived(&run.shop, round).await && is_deployed(run).await;
+                eventually("the round's changes", async || has_arrived().await.then_some(())).await;
+                run.kept.take().context("no connections are kept")?.check(round).await?;
+            }
             Self::RejectFile | Self::RejectDirective => {
                 let is_blamed = |run: &Run| run.haptic().status_text("objects").contains("shop/gate");
                 eventually("a finding on the rejected unit", async || is_blamed(run).then_some(())).await;

@@ -1,4 +1,5 @@
-//! Light load on the shop's own services, which no change of the model touches.
+//! Light load on the shop's own services, which no change of the model touches, and on the routes that were last
+//! protected and deleted.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -6,6 +7,8 @@ use anyhow::{Result, ensure};
 use haptic_e2e::{Shop, get};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
+
+use super::ratchet;
 
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -20,6 +23,8 @@ struct Tally {
     failures: Vec<String>,
     /// The worker is stopped or dead, so a request may get no response. It may never get a wrong one.
     outage: bool,
+    /// The last round that was reported as deployed.
+    acknowledged: u32,
 }
 
 // === impl Traffic ===
@@ -35,10 +40,14 @@ impl Traffic {
         self.tally.lock().outage = true;
     }
 
+    pub(crate) fn acknowledge(&self, round: u32) {
+        self.tally.lock().acknowledged = round;
+    }
+
     pub(crate) fn check(&self) -> Result<()> {
         let mut tally = self.tally.lock();
         tally.outage = false;
-        ensure!(tally.failures.is_empty(), "requests of an unchanged tenant failed: {:#?}", tally.failures);
+        ensure!(tally.failures.is_empty(), "requests failed, or a change was undone: {:#?}", tally.failures);
         Ok(())
     }
 
@@ -56,8 +65,12 @@ impl Drop for Traffic {
 async fn send_requests(address: SocketAddr, tally: Arc<Mutex<Tally>>) {
     let mut ticks = tokio::time::interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
-    for target in Shop::targets().iter().cycle() {
+    for (index, target) in Shop::targets().iter().enumerate().cycle() {
         ticks.tick().await;
+        let host = &ratchet::hosts(tally.lock().acknowledged)[index];
+        if let Some(response) = get(address, host, "/").await.ok().filter(|response| !ratchet::is_closed(response)) {
+            tally.lock().failures.push(format!("{host} is open again: {response:?}"));
+        }
         let began_in_outage = tally.lock().outage;
         let result = get(address, &target.host, "/").await;
         let mut tally = tally.lock();

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     policies::{self, GATEWAY_PATHS, GATEWAY_PORT, HttpRoute, Policy},
+    ratchet,
     view::{Probes, View, fingerprint},
 };
 
@@ -37,6 +38,8 @@ pub(crate) enum Libraries {
     Shop,
     /// The chart's defaults and `gateway`. Each tenant also has annotations and an HTTPRoute.
     ChartWithGateway,
+    /// The same, with so many TLS routes that the render gate pauses.
+    Large,
 }
 
 /// The state of the unit that can make HAProxy reject the configuration.
@@ -93,7 +96,10 @@ impl World {
         shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n    - {name: model, revision: \"1\"}\n")?;
         let deployment = "{driftPreventionInterval: 700ms, minDeploymentInterval: 200ms}";
         shop.edit(CONFIG, "\nspec:\n", &format!("\nspec:\n  deployment: {deployment}\n"))?;
-        if libraries == Libraries::ChartWithGateway {
+        if libraries == Libraries::Large {
+            crate::large::add_tls_routes(shop)?;
+        }
+        if libraries != Libraries::Shop {
             shop.add_libraries(&["annotations", "gateway"])?;
             shop.add_gateway(GATEWAY_PORT)?;
             shop.apply("model-users", &[policies::users()])?;
@@ -103,7 +109,7 @@ impl World {
             let pods = [Some(Pod { address: 0, ready: true }), None, None];
             let mut tenant =
                 Tenant { number, route: Some(Route::random(random)), pods, policy: Policy::Plain, http_route: None };
-            if libraries == Libraries::ChartWithGateway {
+            if libraries != Libraries::Shop {
                 tenant.change_policies(shop, random)?;
             }
             for address in 0..ADDRESSES {
@@ -152,16 +158,24 @@ impl World {
                 tenant.route = (random.u8(..3) > 0).then(|| Route::random(random));
                 tenant.write_route(shop)
             }
-            17 => {
-                self.page += 1;
-                self.write_files(shop)
-            }
+            17 => self.change_page(shop),
             _ => write_bad_object(shop, random),
         }
     }
 
     pub(crate) fn end_round(&mut self, shop: &Shop) -> Result<()> {
         self.round += 1;
+        ratchet::write(shop, self.round)?;
+        self.write_files(shop)
+    }
+
+    pub(crate) fn round(&self) -> u32 {
+        self.round
+    }
+
+    /// Makes a change that needs a reload.
+    pub(crate) fn change_page(&mut self, shop: &Shop) -> Result<()> {
+        self.page += 1;
         self.write_files(shop)
     }
 
@@ -176,7 +190,8 @@ impl World {
         let hosts: Vec<_> = self.tenants.iter().flat_map(|tenant| HOSTS.map(|host| tenant.host(host))).collect();
         let routed = hosts.iter().flat_map(|host| RULES.map(|(.., path)| (host.clone(), path.to_owned())));
         let shop_paths = DENIABLE.map(str::to_owned).into_iter().chain([self.round_path(), "/".to_owned()]);
-        let requests = routed.chain(shop_paths.map(|path| (SHOP.to_owned(), path))).collect();
+        let open = ratchet::hosts(self.round + 1).map(|host| (host, "/".to_owned()));
+        let requests = routed.chain(open).chain(shop_paths.map(|path| (SHOP.to_owned(), path))).collect();
         let with_routes = self.tenants.iter().filter(|tenant| tenant.http_route.is_some());
         let gateway_requests =
             with_routes.flat_map(|it| GATEWAY_PATHS.map(|path| (it.host("g"), path.to_owned()))).collect();
@@ -203,6 +218,9 @@ impl World {
         expect(format!("GET {SHOP}{}", self.round_path()), &denied);
         for path in DENIABLE {
             expect(format!("GET {SHOP}{path}"), if self.denied.contains(path) { &denied } else { "200 web" });
+        }
+        for host in ratchet::hosts(self.round + 1) {
+            expect(format!("GET {host}/"), "200 new");
         }
         if self.gate == GateUnit::Valid {
             expect("backend model-gate".to_owned(), "");

@@ -1,0 +1,182 @@
+//! Restarts and rejections in an installation so large that the render gate pauses between its full checks.
+
+use anyhow::{Context as _, Result};
+use haptic_e2e::{CONFIG, Certificate, HaproxyBuild, Haptic, Shop, eventually, get, ingress, is_alive, on_haproxy};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+/// Each ConfigMap `raw` is a unit with one line of its own. The ConfigMap `page` fills a file outside any unit.
+const LIBRARY: &str = r#"
+apiVersion: haptic.rs/v1alpha1
+kind: HAProxyTemplateLibrary
+metadata: {name: raw, namespace: haptic}
+spec:
+  revision: "1"
+  watchedResources:
+    raw: {apiVersion: v1, resources: configmaps, indexBy: [data.kind]}
+  files:
+    503.page:
+      reloadOnChange: false
+      template: |
+        {% for item in resources.raw.fetch("page") %}{{ item.data.text }}{% else %}HTTP/1.1 503 Unavailable{% endfor %}
+
+
+        unavailable
+  templateSnippets:
+    frontend/45-raw:
+      template: |
+        errorfile 503 general/503.page
+    units/90-raw:
+      template: |
+        {{ render_each("raw", resources.raw.fetch("id")) }}
+    raw:
+      template: |
+        {% call backend(item.metadata.name, from="haptic") %}
+          id {{ item.data.text }}
+        {% endcall %}
+"#;
+
+/// Adds as many TLS routes as make the render gate pause.
+pub(crate) fn add_tls_routes(shop: &Shop) -> Result<()> {
+    let names: Vec<_> = (0..260).map(|number| format!("ballast-{number}")).collect();
+    let mut manifests = Vec::new();
+    for name in &names {
+        manifests.push(Certificate::issue(&format!("{name}.test"))?.manifest(name));
+    }
+    for names in names.chunks(20) {
+        let mut object: Value = serde_json::from_str(&ingress(&names[0], "", "/", &[], "web"))?;
+        let paths = object["spec"]["rules"][0]["http"].take();
+        object["spec"]["rules"] =
+            names.iter().map(|name| json!({"host": format!("{name}.test"), "http": paths})).collect();
+        object["spec"]["tls"] =
+            names.iter().map(|name| json!({"hosts": [format!("{name}.test")], "secretName": name})).collect();
+        manifests.push(object.to_string());
+    }
+    shop.apply("ballast", &manifests)
+}
+
+/// Starts a large shop with the open routes `protected` and `deleted`, and waits for the first pause.
+async fn serve(haproxy: &HaproxyBuild) -> Result<(Shop, Haptic)> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations"])?;
+    shop.write("common/raw.yaml", LIBRARY)?;
+    shop.edit(CONFIG, "  libraryRefs:\n", "  libraryRefs:\n  - {name: raw, revision: \"1\"}\n")?;
+    shop.edit(
+        CONFIG,
+        "\nspec:\n",
+        "\nspec:\n  deployment: {driftPreventionInterval: 2s, minDeploymentInterval: 100ms}\n",
+    )?;
+    add_tls_routes(&shop)?;
+    shop.apply("routes", &[routes(&["protected.test", "deleted.test"], &[])])?;
+    let haptic = Haptic::serve(&shop, haproxy).await?;
+    assert_eq!(statuses(&shop).await, Some([200, 200]));
+    Ok((shop, haptic))
+}
+
+/// Returns one Ingress for all hosts, so that a change of them needs no reload on any version.
+fn routes(hosts: &[&str], annotations: &[(&str, &str)]) -> String {
+    let mut object: Value = serde_json::from_str(&ingress("routes", "", "/", annotations, "web")).expect("valid JSON");
+    let paths = object["spec"]["rules"][0]["http"].take();
+    object["spec"]["rules"] = hosts.iter().map(|host| json!({"host": host, "http": paths})).collect();
+    object.to_string()
+}
+
+fn restricted() -> String {
+    routes(&["protected.test"], &[("haptic.rs/allow-list", "192.0.2.0/24")])
+}
+
+fn raw(name: &str, kind: &str, text: &str) -> String {
+    let metadata = json!({"name": name, "namespace": "shop"});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"kind": kind, "text": text}})
+        .to_string()
+}
+
+async fn statuses(shop: &Shop) -> Option<[u16; 2]> {
+    let status = async |host| Some(get(shop.http(), host, "/").await.ok()?.status);
+    Some([status("protected.test").await?, status("deleted.test").await?])
+}
+
+async fn wait_until_restricted(shop: &Shop) {
+    eventually("the restrictions", async || (statuses(shop).await? == [403, 404]).then_some(())).await;
+}
+
+/// Waits until `condition` holds, and asserts that every response has the restrictions meanwhile and afterwards.
+async fn stay_restricted_until(shop: &Shop, description: &str, condition: impl Fn() -> bool) {
+    eventually(description, async || {
+        let holds = condition();
+        assert_eq!(statuses(shop).await?, [403, 404], "until {description}");
+        holds.then_some(())
+    })
+    .await;
+}
+
+async fn kill_worker(shop: &Shop, haptic: &Haptic) -> Result<()> {
+    let worker = haptic.processes()?.worker;
+    kill_process(Pid::from_raw(worker).context("invalid PID")?, Signal::KILL)?;
+    stay_restricted_until(shop, "a new worker", || !is_alive(worker)).await;
+    Ok(())
+}
+
+async fn restart(haproxy: HaproxyBuild) -> Result<()> {
+    let (shop, mut haptic) = serve(&haproxy).await?;
+    let plan = haptic.wait_until_deployed(None).await;
+    shop.apply("routes", &[restricted()])?;
+    let plan = haptic.wait_until_deployed(Some(&plan)).await;
+    let validated = &haptic.status("config")?["validated"];
+    let is_checked = validated["message"].as_str().is_some_and(|message| message.contains(&plan[..8]));
+    assert!(validated["status"] == "Unknown" || is_checked, "{validated}");
+    kill_worker(&shop, &haptic).await?;
+
+    // Without a valid configuration, nothing but the agent decides what runs.
+    assert!(haptic.stop().await.success());
+    shop.edit("common/raw.yaml", "{% endcall %}", "")?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+    assert_eq!(statuses(&shop).await, Some([403, 404]));
+    Ok(())
+}
+
+on_haproxy!(restart:
+    restart_keeps_an_unchecked_restriction_on_3_0 = "3.0",
+    restart_keeps_an_unchecked_restriction_on_3_4 = "3.4",
+);
+
+async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
+    let (shop, haptic) = serve(&haproxy).await?;
+    let is_blamed = |name: &str| haptic.status_text("objects").contains(name);
+
+    // Each change passes its scoped check, and the reload shows the conflict.
+    let plan = haptic.wait_until_deployed(None).await;
+    shop.apply("first", &[raw("first", "id", "1000")])?;
+    haptic.wait_until_deployed(Some(&plan)).await;
+    shop.apply("second", &[raw("second", "id", "1000")])?;
+    eventually("a finding", async || is_blamed("shop/second").then_some(())).await;
+    shop.apply("later", &[ingress("later", "later.test", "/", &[], "web")])?;
+    eventually("a later route", async || get(shop.http(), "later.test", "/").await.ok()?.served_by().map(drop)).await;
+    haptic.wait_until_deployed(None).await;
+
+    // The bad page is only written, in the same change as the restrictions.
+    shop.apply("routes", &[restricted(), raw("page", "page", "no response")])?;
+    wait_until_restricted(&shop).await;
+    let has_bad_page = || {
+        std::fs::read_to_string(shop.state().join("haproxy/general/503.page"))
+            .is_ok_and(|it| it.contains("no response"))
+    };
+    kill_worker(&shop, &haptic).await?;
+    let is_rejected = || haptic.status("config").is_ok_and(|config| config["validated"]["status"] == "False");
+    let is_serving = || haptic.status("pods").is_ok_and(|pods| pods["local"]["outcome"] == "serving");
+    stay_restricted_until(&shop, "the revert", || is_rejected() && is_serving() && !has_bad_page()).await;
+
+    let disabled = || haptic.worker("show stat").is_ok_and(|rows| rows.contains(",MAINT,"));
+    let servers = haptic.worker("show servers state")?;
+    let row = servers.lines().find(|row| row.contains(" api-1 ")).context("server api-1 not found")?;
+    let printed = haptic.lines().len();
+    haptic.worker(&format!("disable server {}/api-1", row.split(' ').nth(1).context("the row has no backend")?))?;
+    haptic.wait_for_message(printed, &["differs from its plan", "api-1"]).await;
+    stay_restricted_until(&shop, "the repair of drift", || !disabled()).await;
+    Ok(())
+}
+
+on_haproxy!(rejections:
+    rejections_undo_no_restriction_and_stop_no_other_change_on_3_0 = "3.0",
+    rejections_undo_no_restriction_and_stop_no_other_change_on_3_4 = "3.4",
+);
