@@ -6,7 +6,7 @@
 {{- $ports := include "haptic.trafficPorts" . | fromYamlArray }}
 {{- include "haptic.checkPortMerge" (list . $ports) }}
 {{- $limits := ($haproxy.resources).limits | default dict }}
-# HAProxy and its agent share one container. The agent is HAProxy's parent process: it restores the last known good
+# HAProxy and its agent share one container. The agent is HAProxy's parent process: it restores the last applied
 # configuration, starts HAProxy, and applies updates from the controller.
 apiVersion: apps/v1
 kind: {{ $haproxy.kind }}
@@ -142,7 +142,7 @@ spec:
             {{- end }}
             - {name: agent, containerPort: 5555}
             - {name: probes, containerPort: 5557}
-          # After a container restart, the agent loads the last known good configuration before it serves probes.
+          # After a container restart, the agent loads the last applied configuration before it serves probes.
           startupProbe:
             httpGet: {path: /healthz, port: probes}
             periodSeconds: 1
@@ -173,7 +173,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
-        # Survives container restarts, so a restarted agent resumes with the last known good configuration.
+        # Survives container restarts, so a restarted agent resumes with the last applied configuration.
         - name: data
           emptyDir: {}
         - name: run

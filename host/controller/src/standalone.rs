@@ -250,7 +250,7 @@ pub async fn run_standalone(
     }
 }
 
-/// Waits for the first configuration to pass the load gate, before any stage runs. HAProxy runs its last known good
+/// Waits for the first configuration to pass the load gate, before any stage runs. HAProxy runs its last applied
 /// configuration meanwhile. Returns `None` if stopped.
 async fn first_load(
     loading: impl Future<Output = Result<Result<FirstLoad, Vec<Finding>>, FeedError>>,
