@@ -10,9 +10,6 @@ use super::{
 };
 use crate::report::{Table, Target, print_ratio, ratio, thousands};
 
-/// The target against the previous release, with a margin for noise.
-const NO_REGRESSION: Target = Target::AtMost(1.1);
-
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) creations: Vec<(Scenario, Duration)>,
@@ -94,13 +91,13 @@ impl Results {
         }
         let cpu = |name| find(&self.changes, name)?.cpu;
         let value = ratio(cpu("tls"), cpu("tls-baseline"));
-        print_ratio("controller CPU per change: tls against tls-baseline", value, NO_REGRESSION);
+        print_ratio("controller CPU per change: tls against tls-baseline", value, Target::AtMost(1.0));
         let creation = |name| find(&self.creations, name).copied();
         let value = ratio(creation("create"), creation("create-no-webhook"));
         print_ratio("creating the routes: with the webhook against without", value, Target::AtMost(1.5));
         let memory = |name| find(&self.changes, name)?.memory_kib[0].map(f64::from);
         let value = memory("large").zip(memory("large-baseline")).map(|(large, baseline)| large / baseline);
-        print_ratio("controller memory: large against large-baseline", value, NO_REGRESSION);
+        print_ratio("controller memory: large against large-baseline", value, Target::AtMost(0.73));
         for kind in ChangeKind::ALL {
             let value = ratio(latency("traefik", kind), latency("tls", kind));
             print_ratio(&format!("{}: traefik against tls", kind.label()), value, Target::None);
