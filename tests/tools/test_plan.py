@@ -34,13 +34,16 @@ TIERS = [
     # These take a minute or more, and shorter tests cover their parts.
     (r"e2e/charts (quickstart::|gateway::gateway_keeps_its_address)", Tier.LONG),
     (r"e2e/tools authors::((javascript|python|rust)_guide|rust_builds_are_reproducible)", Tier.LONG),
-    (r"e2e/cluster migrate::serves_the_ingresses", Tier.LONG),
+    (r"e2e/cluster migrate::serves_the_ingresses|e2e/charts (install::rejected|ports::rollout)", Tier.LONG),
+    (r"e2e/standalone compatibility::overrides::third_release_works_with_all_libraries", Tier.LONG),
+    # The model test of a large installation has the same libraries.
+    (r"e2e/standalone model::annotations_and_gateway_routes", Tier.LONG),
     # These need root, Go, plugin toolchains or a browser.
     (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
     (r"e2e/standalone request_checks::oidc::", Tier.TEST),
     # These take too long for every edit.
-    (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|latency|model|properties)", Tier.TEST),
+    (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|large|latency|model|properties)", Tier.TEST),
     (r"e2e/standalone (fetch|gateway|plugin_commands|recovery|tenants::limits|traffic)::", Tier.TEST),
     (r"agent/it (crash|load::thousands)|haproxy/plan_worker (tls|limits)|haproxy/check_jail memory", Tier.TEST),
     (r"plugin-testing/conformance (first_party|fallible|outputs::bench)|plugin-host/host haproxy_verdicts", Tier.TEST),

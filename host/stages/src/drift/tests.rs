@@ -13,8 +13,9 @@ async fn count_triggers(interval: Duration) -> usize {
     compiled.settings.drift_prevention_interval = interval;
     let monitor = DriftPreventionMonitor::new(&bus, ActiveConfig::new(Arc::new(compiled)));
     tokio::spawn(async move {
+        let mut ticks = tokio::time::interval(Duration::from_secs(5));
         loop {
-            tokio::time::sleep(Duration::from_secs(5)).await;
+            ticks.tick().await;
             bus.publish(Event::ConfigValidated { correlation: bus.correlate(), name: "a".into(), warnings: [].into() });
         }
     });
