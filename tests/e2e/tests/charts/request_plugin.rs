@@ -1,4 +1,6 @@
-//! A request plugin that the chart installs, on an Ingress and an HTTPRoute.
+//! A request plugin that the chart installs, on an Ingress and an HTTPRoute, and the keys of a JWT check.
+
+mod outage;
 
 use std::{fs, time::Duration};
 
@@ -37,10 +39,12 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
         "controller": { "replicas": 1, "haproxyVersions": [haproxy] },
         "haproxy": { "replicas": 1, "preStopSeconds": 0, "version": haproxy, "image": { "tag": haproxy } },
         "gateway": { "enabled": true, "service": { "type": "ClusterIP" } },
+        "requestChecks": { "allowedUrls": [outage::issuer(&release.env)] },
         "plugins": { "guest": { "enabled": true, "spec": plugin.spec } },
     }));
     release.deploy(&chart("haptic"), &json!({}))?;
     let env = &release.env;
+    outage::protect_route(env).await?;
     add_routes(env, &plugin.select(&json!({ "secret": "own/token", "fetch": url }))).await?;
 
     let name = |all: &[&Value]| Some(all.first()?["metadata"]["name"].as_str()?.to_owned());
@@ -57,6 +61,7 @@ async fn plugin_runs(haproxy: &str) -> Result<()> {
     let published = "haproxycfgs,haproxygeneralfiles,haproxymapfiles,haproxytemplateconfigs,haproxyplugins,events";
     let published = env.cluster().kubectl(&["get", published, "--all-namespaces", "--output=json"]).await?;
     assert!(!published.contains("hunter2"));
+    outage::replace_pods_without_the_provider(env).await?;
     release.env.close().await
 }
 

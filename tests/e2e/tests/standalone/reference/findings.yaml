@@ -19,7 +19,7 @@
     FetchFailed:
       cause: >-
         A URL of [`http.fetch`](../external-content.md) could not be fetched, or its content was rejected. The last good content, if any,
-        stays active.
+        stays active. It also reports a check that has no [keys](../authentication.md#keys) of its identity provider.
       fix: Check the server and its content. The fetch is retried.
     FetchPending:
       cause: The first fetch of a URL has not finished.
@@ -120,7 +120,7 @@
       fix: Replace it with an annotation or with [directives that are translated](../annotations.md#nginx-snippets).
     UnusedPolicy:
       cause: A RoutePolicy has no target, and no served route refers to it.
-      fix: Set `spec.targetRefs`, or add an `ExtensionRef` filter to a rule. See [Attaching a policy](../route-policies.md#attaching-a-policy).
+      fix: Name it in an `ExtensionRef` filter or in `haptic.rs/route-policy`, or set `spec.targetRefs`. See [Attaching a policy](../route-policies.md#attaching-a-policy).
 
 - text: |
     ## Gateway API
@@ -132,7 +132,7 @@
       fix: Create it, or correct the reference. The port must be a TCP port of the Service.
     Conflicted:
       cause: >-
-        An older BackendTLSPolicy applies to the same Service. Or two RoutePolicies of one target set the same field, or the target has more
+        An older BackendTLSPolicy applies to the same Service. Or two RoutePolicies of one target or Ingress set the same field, or the target has more
         than 16 and is closed.
       fix: Remove or combine the policies, so that each field is set once.
     HostnameConflict:
