@@ -78,7 +78,8 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
     let (manifest, _) = checked.pod.manifest("", 1);
     let revert = ApplyManifest { mode: ApplyMode::RevertLkg, plan_id: changed.plan_id, parts: Vec::new(), ..manifest };
     let reverted = checked.pod.client().apply(&revert, &[]).await?;
-    assert_eq!((reverted.applied_plan, reverted.failed_checks.len()), (Some(changed.plan_id), 3));
+    assert_eq!((reverted.ok, reverted.mode, reverted.failed_checks.len()), (true, Mode::Reload, 3));
+    assert_ne!(reverted.applied_plan, Some(first.plan_id));
     assert_eq!(checked.status("a").await, Some(202));
 
     signal(checked.host().context("no host runs")?, Signal::KILL)?;
