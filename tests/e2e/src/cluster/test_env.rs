@@ -300,7 +300,7 @@ impl TestEnv {
         let _ = fs::remove_dir_all(&destination);
         fs::create_dir_all(&destination)?;
         copy(&self.cluster.directory().join("logs"), &destination.join("logs"))?;
-        fs::copy(self.cluster.directory().join("stderr.log"), destination.join("logs/cluster.log"))?;
+        fs::copy(self.cluster.directory().with_file_name("stderr.log"), destination.join("logs/cluster.log"))?;
         for pod in fs::read_dir(self.cluster.directory().join("pods"))?.flatten() {
             let name = pod.file_name().to_string_lossy().into_owned();
             if [self.system(), self.shop()].iter().any(|namespace| name.starts_with(&format!("{namespace}_"))) {
