@@ -111,7 +111,9 @@ async fn stay_restricted_until(shop: &Shop, description: &str, condition: impl F
 }
 
 async fn kill_worker(shop: &Shop, haptic: &Haptic) -> Result<()> {
-    let worker = haptic.processes()?.worker;
+    // After a failed reload, the master lists the worker among the old ones.
+    let info = haptic.worker("show info")?;
+    let worker = info.lines().find_map(|line| line.strip_prefix("Pid: ")).context("no PID")?.parse()?;
     kill_process(Pid::from_raw(worker).context("invalid PID")?, Signal::KILL)?;
     stay_restricted_until(shop, "a new worker", || !is_alive(worker)).await;
     Ok(())
