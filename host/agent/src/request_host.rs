@@ -66,7 +66,7 @@ impl RequestHost {
         tasks.spawn(keys.clone().write_changes());
         match &config.request_host {
             Some(command) => {
-                drop(tasks.spawn(Supervisor::new(config, command, &socket, &modules, &keys, &table).run()))
+                drop(tasks.spawn(Supervisor::new(config, command, &socket, &modules, &keys, &table).run()));
             }
             None => table.send_modify(Table::disable),
         }

@@ -233,7 +233,7 @@ impl Deployer {
             self.upload_pause.clone(),
         );
         let left = CancellationToken::new();
-        let run = left.clone().run_until_cancelled_owned(actor.run());
+        let run = left.clone().run_until_cancelled_owned(Box::pin(actor.run()));
         self.tasks.spawn(async move { run.await.unwrap_or(ActorExit::Retired) });
         self.actors.insert(pod.name.clone(), Actor { pod: pod.clone(), inbox: inbox.clone(), left });
         inbox

@@ -2,4 +2,5 @@
 
 pub(super) mod feed;
 pub(super) mod on_demand;
+pub(super) mod retained_objects;
 pub(super) mod versions;

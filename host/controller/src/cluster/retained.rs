@@ -11,13 +11,11 @@
 
 mod archive;
 mod head;
-mod objects;
 mod recovery;
 mod report;
 mod writer;
 
 use haptic_store::RawKey;
-pub(super) use objects::RetainedObjects;
 pub(super) use recovery::Recovery;
 pub(super) use writer::Writer;
 
@@ -50,7 +48,8 @@ fn part_name(config: &str, index: usize) -> String {
     format!("{}-{index}", head_name(config))
 }
 
-fn objects_name(config: &str) -> String {
+/// Returns the name of the Secret with the retained objects.
+pub(super) fn objects_name(config: &str) -> String {
     format!("{}-objects", head_name(config))
 }
 

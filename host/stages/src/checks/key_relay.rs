@@ -45,7 +45,8 @@ impl KeyRelay {
                 _ = ticks.tick() => {}
             }
             exchanges.shutdown().await;
-            for agent in self.agents.values().cloned() {
+            for agent in self.agents.values() {
+                let agent = agent.clone();
                 exchanges.spawn(async move {
                     // The Deployer reports a pod that is unreachable.
                     if let Err(error) = agent.exchange_keys().await {

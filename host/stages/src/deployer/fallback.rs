@@ -32,7 +32,7 @@ impl Fallback {
         }
         match &outcome.verdict {
             GateVerdict::Passed => {
-                (self.verified, self.is_rejected, self.reverted_since) = (Some(render.clone()), false, None)
+                (self.verified, self.is_rejected, self.reverted_since) = (Some(render.clone()), false, None);
             }
             GateVerdict::Unknown { .. } => (self.is_rejected, self.reverted_since) = (false, None),
             GateVerdict::Unfinished { .. } => {}

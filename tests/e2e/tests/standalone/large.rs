@@ -169,11 +169,18 @@ async fn rejections(haproxy: HaproxyBuild) -> Result<()> {
     stay_restricted_until(&shop, "the revert", || is_rejected() && is_serving() && !has_bad_page()).await;
 
     let disabled = || haptic.worker("show stat").is_ok_and(|rows| rows.contains(",MAINT,"));
-    let servers = haptic.worker("show servers state")?;
-    let row = servers.lines().find(|row| row.contains(" api-1 ")).context("server api-1 not found")?;
     let printed = haptic.lines().len();
-    haptic.worker(&format!("disable server {}/api-1", row.split(' ').nth(1).context("the row has no backend")?))?;
-    haptic.wait_for_message(printed, &["differs from its plan", "api-1"]).await;
+    // The reload of the revert may still be running, and would undo the command before a drift check.
+    eventually("a drift check to find the disabled server", async || {
+        if !haptic.lines_with(printed, &["differs from its plan", "api-1"]).is_empty() {
+            return Some(());
+        }
+        let servers = haptic.worker("show servers state").ok().filter(|_| !disabled())?;
+        let backend = servers.lines().find(|row| row.contains(" api-1 "))?.split(' ').nth(1)?;
+        haptic.worker(&format!("disable server {backend}/api-1")).ok()?;
+        None
+    })
+    .await;
     stay_restricted_until(&shop, "the repair of drift", || !disabled()).await;
     Ok(())
 }

@@ -45,9 +45,10 @@ use crate::cluster::{
     resources::{
         feed::{ResourceFeed, announce_initial_sync},
         on_demand::OnDemandReader,
+        retained_objects::RetainedObjects,
         versions::Resolution,
     },
-    retained::{self, RetainedObjects},
+    retained,
     term::TermSettings,
     webhook,
 };
@@ -119,7 +120,12 @@ impl Iteration {
             &resources,
             &resolution,
             retained::secret_keys(&self.shared.config).collect(),
-            RetainedObjects::new(&self.shared.api, &self.shared.config, &resources),
+            RetainedObjects::new(
+                &self.shared.api,
+                &self.shared.config.namespace,
+                retained::objects_name(&self.shared.config.name),
+                &resources,
+            ),
             SourceSettings::new(Jitter::random()),
         );
         let reader = OnDemandReader::new(self.shared.api.clone(), resolution.clone());

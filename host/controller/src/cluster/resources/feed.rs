@@ -18,7 +18,7 @@ use haptic_store::{Changed, RawChange, RawKey, Store, WatchedResource};
 use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{resources::versions::Resolution, retained::RetainedObjects};
+use crate::cluster::resources::{retained_objects::RetainedObjects, versions::Resolution};
 
 pub(crate) struct ResourceFeed {
     source: Source,

@@ -8,7 +8,6 @@ use haptic_stages::events::EventKind;
 use serde_json::json;
 
 use super::*;
-use crate::cluster::config::watch::ConfigName;
 
 #[tokio::test]
 async fn own_write_does_not_hide_a_change_in_a_list() {
@@ -20,7 +19,7 @@ async fn own_write_does_not_hide_a_change_in_a_list() {
     };
     let access = Access::Plain { url: "http://127.0.0.1:1".to_owned() };
     let api = Api::new(connect(&access, Duration::from_secs(1)).await.unwrap(), Limits::default());
-    let retained = RetainedObjects::new(&api, &ConfigName { namespace: "edge".into(), name: "main".into() }, &[]);
+    let retained = RetainedObjects::new(&api, "edge", "main-retained-objects".to_owned(), &[]);
     let source = Source::start(api, [], SourceSettings::new(Jitter::new(|| 0.0)));
     let mut feed = ResourceFeed {
         source,

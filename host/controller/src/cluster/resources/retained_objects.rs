@@ -20,7 +20,6 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
 use self::record::{Record, RecordError, RecordSecret};
-use crate::cluster::config::watch::ConfigName;
 
 /// The intervals between reads of the Secret: after an error, while objects are retained, and otherwise.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,13 +70,13 @@ struct RoundOutcome {
 // === impl RetainedObjects ===
 
 impl RetainedObjects {
-    pub(crate) fn new(api: &Api, config: &ConfigName, resources: &[WatchedResource]) -> Self {
+    pub(crate) fn new(api: &Api, namespace: &str, secret: String, resources: &[WatchedResource]) -> Self {
         let tracked = resources.iter().filter(|spec| spec.retain_on_crd_deletion).map(|spec| {
             (spec.name.clone(), Tracked { spec: spec.clone(), live: BTreeMap::new(), deleted: BTreeMap::new() })
         });
         Self {
             api: api.clone(),
-            secret: RecordSecret::new(api, &config.namespace, super::objects_name(&config.name)),
+            secret: RecordSecret::new(api, namespace, secret),
             resources: tracked.collect(),
             replaced: BTreeSet::new(),
             round: None,
