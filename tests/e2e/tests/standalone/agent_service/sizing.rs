@@ -1,6 +1,7 @@
 //! HAProxy's default size, and the limits on old workers.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path, PathBuf},
     time::Duration,
@@ -94,13 +95,23 @@ fn processes(directory: &Path) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// Returns the proportional set size of the pod's processes.
-fn pss_bytes(directory: &Path) -> u64 {
-    let kibibytes = |process: PathBuf| {
-        let rollup = fs::read_to_string(process.join("smaps_rollup")).ok()?;
-        rollup.lines().find_map(|line| line.strip_prefix("Pss:")?.split_whitespace().next()?.parse::<u64>().ok())
-    };
-    processes(directory).filter_map(kibibytes).sum::<u64>() * 1024
+/// Returns the memory that the pod's processes would use in a container of their own.
+///
+/// The mapped files of each program count once and in full. Their proportional size would shrink with every other test
+/// that runs the same program.
+fn used_bytes(directory: &Path) -> u64 {
+    let (mut anonymous, mut programs) = (0, BTreeMap::new());
+    for process in processes(directory) {
+        let kibibytes = |file: &str, field: &str| {
+            let text = fs::read_to_string(process.join(file)).unwrap_or_default();
+            let value = |line: &str| line.strip_prefix(field)?.split_whitespace().next()?.parse::<u64>().ok();
+            text.lines().find_map(value).unwrap_or(0)
+        };
+        anonymous += kibibytes("smaps_rollup", "Pss_Anon:") + kibibytes("smaps_rollup", "Pss_Shmem:");
+        let mapped = programs.entry(fs::read_link(process.join("exe")).ok()).or_insert(0);
+        *mapped = kibibytes("status", "RssFile:").max(*mapped);
+    }
+    (anonymous + programs.values().sum::<u64>()) * 1024
 }
 
 async fn wait_for_info(pod: &Pod, lines: [&str; 2]) {
@@ -177,7 +188,7 @@ async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
         loop {
             ticks.tick().await;
             let directory = directory.clone();
-            peak = peak.max(tokio::task::spawn_blocking(move || pss_bytes(&directory)).await?);
+            peak = peak.max(tokio::task::spawn_blocking(move || used_bytes(&directory)).await?);
         }
     };
     let reload = async {
@@ -192,14 +203,14 @@ async fn memory_limit(haproxy: HaproxyBuild) -> Result<()> {
 
     let open = which_are_open(&mut streams).await?;
     let closed = u32::try_from(open.iter().filter(|open| !**open).count())?;
-    let peak = peak.max(pss_bytes(&directory));
+    let peak = peak.max(used_bytes(&directory));
     ensure!(peak < limit, "the processes used {peak} of {limit} bytes");
     ensure!(peak > limit / 2, "workers were stopped although the processes used only {peak} of {limit} bytes");
     ensure!(closed > 0 && open.is_sorted() && open.ends_with(&[true, true]), "the oldest streams must close: {open:?}");
     pod.wait_for_metric(STOPPED, &[("reason", "memory")], closed).await;
     #[allow(clippy::print_stderr, reason = "the source of the figures in the sizing guide")]
     {
-        eprintln!("{}: peak PSS {} MiB, {} workers", pod.haproxy.path.display(), peak >> 20, reloads + 1 - closed);
+        eprintln!("{}: peak {} MiB, {} workers", pod.haproxy.path.display(), peak >> 20, reloads + 1 - closed);
     }
     Ok(())
 }
