@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use haptic_e2e::{
     cluster::{SERVICE, TestEnv, tool},
-    get, ingress, is_long_run,
+    get, ingress,
     request_plugin::RequestPlugin,
     within,
 };
@@ -26,7 +26,7 @@ async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_4() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plugin_runs_on_an_ingress_and_an_http_route_on_3_0() -> Result<()> {
-    if is_long_run() { plugin_runs("3.0").await } else { Ok(()) }
+    plugin_runs("3.0").await
 }
 
 async fn plugin_runs(haproxy: &str) -> Result<()> {
