@@ -429,8 +429,10 @@ spec:
           local result = request.result
           request.result, request.path, request.query = nil, path, query
           if result then return result.status, {} end
-          local depth = math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1
-          if depth > MAX_DEPTH then return nil end
+          -- Each call adds this pod's mark, which a client cannot compute.
+          local marks, converters = request.txn.sf:req_fhdr("x-haptic-depth"), request.txn.sc
+          local mark = converters:hex(converters:sha2(request.txn:get_var("proc.mirror_token") .. "|depth")):sub(1, 16)
+          if select(2, marks:gsub(mark, "")) >= MAX_DEPTH then return nil end
           local function set(name, text)
             local value = Request.header_value(request:expand(text))
             for other in pairs(headers) do
@@ -442,7 +444,7 @@ spec:
           for _, block in ipairs(blocks) do
             for _, header in ipairs(block.request or {}) do set(header[1]:lower(), header[2]) end
           end
-          headers["x-haptic-depth"] = { tostring(depth) }
+          headers["x-haptic-depth"] = { marks .. mark }
           return request:subrequest(auth.destination, auth.method or "GET", headers)
         end
 

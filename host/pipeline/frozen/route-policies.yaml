@@ -99,8 +99,6 @@ spec:
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
         {% if haproxy.at_least(3, 2) %}
         http-response return status 500 content-type text/plain lf-string %[var(txn.reply)] if { var(txn.reply) -m found }
-        {% else %}
-        http-response lua.send_page if { var(txn.reply) -m found }
         {% endif %}
         http-after-response lua.edit_response if { var(txn.edits_response) -m found }
     # Lua's `req_set_uri` would make the target of an HTTP/2 request an absolute URL.
@@ -112,6 +110,7 @@ spec:
     routed/99-metered:
       template: |
         use_backend haptic-metered if { var(txn.body_limit) -m found } || { var(txn.bandwidth) -m found }
+          {%- if not haproxy.at_least(3, 2) %} || { var(txn.trailers) -m found }{% endif +%}
     # Include this in the body of a backend. Older versions of HAProxy need the other settings in the profile.
     route-policies-backend:
       template: |
@@ -119,6 +118,53 @@ spec:
         {% for name in ["tunnel"] + (["connect", "queue"] if haproxy.at_least(3, 4) else []) %}
         http-request set-timeout {{ name }} var(txn.filters),param({{ name }}) if { var(txn.filters),param({{ name }}) -m found }
         {% endfor %}
+    global/93-older-haproxy:
+      template: |
+        {% if not haproxy.at_least(3, 2) %}
+        lua-load general/route-pages.lua
+        lua-load-per-thread general/route-trailers.lua
+        {% endif %}
+    filters/65-policy-pages:
+      template: |
+        {# From 3.2 on, `65-policy` sends an error page itself. In both cases, `edit_response` sets its status and headers. #}
+        {% if not haproxy.at_least(3, 2) %}
+        http-response lua.send_error_page if { var(txn.reply) -m found }
+        http-response lua.end_response if { var(txn.reply) -m found }
+        {% endif %}
+    defaults/35-trailers:
+      template: |
+        {# Some backends merge trailers into the headers, where a client could forge an identity. For 3.0, see `routed/55-trailers`. #}
+        {% if haproxy.at_least(3, 2) %}
+        option http-drop-request-trailers
+        {% endif %}
+    filters/86-metered-tunnels:
+      template: |
+        {# The backend `haptic-metered` has filters, so HAProxy 3.0 applies the client and server timeouts to its tunnels. #}
+        http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
+    routed/55-trailers:
+      template: |
+        {# HAProxy 3.0 has no option that removes trailers, so an authenticated request that may have some takes the metered hop. #}
+        {% if not haproxy.at_least(3, 2) %}
+        acl haptic_may_have_trailers internal.htx.has_eom -m int 0
+        acl haptic_may_have_trailers internal.htx_blk.type(tail) -m str HTX_BLK_EOT
+        acl haptic_allows_trailers fc_http_major ge 2
+        acl haptic_allows_trailers req.fhdr(transfer-encoding) -m found
+        acl haptic_authenticates var(txn.filters),param(policy) -m sub '"basic":' '"api_key":' '"auth":' '"certificate":'
+        acl haptic_authenticates var(txn.filters),param(checks) -m found
+        http-request set-var(txn.trailers) str(reject) if haptic_may_have_trailers haptic_allows_trailers haptic_authenticates
+        http-request set-var(txn.trailers) str(drop) if { var(txn.trailers) -m found } { req.fhdr(content-length) -m found }
+        {% endif %}
+    _metered-trailers:
+      template: |
+        {# For the backend `haptic-metered` on HAProxy 3.0. HTTP/1 drops the trailers of a request that has a length. A complete
+           request gets one, which needs a hop with HTTP/2 first. A stream has none, so it fails at its trailers. #}
+        filter lua.reject_trailers
+        acl haptic_trailers var(txn.trailers) -m str reject
+        http-request set-var(txn.trailers) str(measure) if haptic_trailers { internal.htx.has_eom } !{ req.fhdr(upgrade) -m found }
+        http-request set-header Content-Length %[req.body_len] if { var(txn.trailers) -m str measure }
+        use-server measured if { var(txn.trailers) -m str measure }
+        use-server internal-http1 if { var(txn.trailers) -m str drop }
+        server measured {{ socket | string | replace("mirror", "measured") }} proto h2 weight 0
     # Any local process can connect to these sockets, so each request carries the worker's token.
     frontends/96-route-policies:
       template: |
@@ -145,9 +191,13 @@ spec:
           http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
           use_backend %[var(txn.backend)]
 
-        frontend haptic-metered-requests from haptic
-          {{ bind("haptic-metered-requests", address=socket | string | replace("mirror", "metered"), proto="h2") }}
+        {# HAProxy 3.0 ignores the tunnel timeout of a stream that has a filter, so upgrades have a frontend without one. #}
+        {% for name in ["metered", "upgrade"] %}
+        frontend haptic-{{ name }}-requests from haptic
+          {{ bind("haptic-" ~ name ~ "-requests", address=socket | string | replace("mirror", name)) }}
+          {% if name == "metered" %}
           filter lua.limit_body abort
+          {% endif %}
           http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
           http-request set-var(txn.backend) {{ field(2) }}
           http-request set-var(txn.filters) {{ field(3) }}
@@ -161,6 +211,7 @@ spec:
           use_backend %[var(txn.backend)]
           default_backend haptic-default
 
+        {% endfor %}
         backend haptic-metered from haptic
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
@@ -170,8 +221,31 @@ spec:
           http-after-response set-status 413 if { var(txn.too_large) -m found }
           http-request lua.describe_metered
           {% include "routing-backend" %}
-          http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found }
+          http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found } !{ status 101 }
+          http-response set-var(txn.tunnel_timeout) be_tunnel_timeout if { status 101 }
+          http-response set-var(txn.tunnel_timeout) var(txn.filters),param(tunnel) if { status 101 }
+          http-response set-timeout tunnel var(txn.tunnel_timeout) if { status 101 }
+          http-response set-timeout server var(txn.tunnel_timeout) if { status 101 }
+          {% if not haproxy.at_least(3, 2) %}
+          {% include "_metered-trailers" %}
+          {% endif %}
+          {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
+          use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
+          use-server internal-http1 if { req.fhdr(upgrade) -m found }
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
+          server internal-http1 {{ socket | string | replace("mirror", "metered") }} weight 0
+          server upgrade {{ socket | string | replace("mirror", "upgrade") }} weight 0
+          {% if not haproxy.at_least(3, 2) %}
+
+        frontend haptic-measured-requests from haptic
+          {{ bind("haptic-measured-requests", address=socket | string | replace("mirror", "measured"), proto="h2") }}
+          timeout client 24d
+          default_backend haptic-measured
+
+        backend haptic-measured from haptic
+          timeout server 24d
+          server internal {{ socket | string | replace("mirror", "metered") }}
+          {% endif %}
 
         {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
         {% for name in ["haptic-remote", "haptic-remote-tls"] %}
@@ -201,6 +275,43 @@ spec:
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
   files:
+    route-pages.lua:
+      template: |
+        -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
+        --
+        -- `txn:done(reply)` evaluates the `http-after-response` rules before it returns, and a script that they start cannot run in
+        -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
+        -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
+        core.register_action("send_error_page", { "http-res" }, function(txn)
+          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = txn:get_var("txn.reply") }))
+        end)
+
+        -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
+        -- process the finished response again, and crash.
+        core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
+    route-trailers.lua:
+      template: |
+        -- Aborts a request at its trailers, which HAProxy 3.0 cannot remove from a stream.
+        local Trailers = { id = "trailers", flags = filter.FLT_CFG_FL_HTX }
+        Trailers.__index = Trailers
+
+        function Trailers:new() return setmetatable({}, self) end
+
+        function Trailers:http_headers(txn, message)
+          -- If only the request is filtered, HAProxy stalls large responses of bidirectional streams.
+          if not message:is_resp() then self.is_active = txn:get_var("txn.trailers") == "reject" end
+          if self.is_active then filter.register_data_filter(self, message.channel) end
+        end
+
+        -- The input consists of the body's data, the trailers, and one byte for their end.
+        function Trailers.http_payload(_, txn, message)
+          if message:is_resp() or message:input() <= (message:body() or ""):len() + 1 then return end
+          -- `done` closes both sides and leaves through an error. HAProxy would still forward the input unless this returns 0.
+          pcall(txn.done, txn)
+          return 0
+        end
+
+        core.register_filter("reject_trailers", Trailers, function(prototype) return prototype end)
     route-request.lua:
       template: |
         -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.
@@ -548,7 +659,8 @@ spec:
           headers["x-haptic-internal"] = { table.concat({
             token, destination.backend, method, page and "page=1" or "-", self.txn:get_var("txn.route"):match("^.*/"), max_subrequests,
           }, "|") }
-          if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
+          local marks = self.txn:get_var("txn.copy_marks") or ""
+          headers["x-haptic-copy"] = marks ~= "" and { marks } or nil
           local response = core.httpclient():get({
             url = "http://127.0.0.1" .. path, dst = SOCKET:gsub("mirror", "subrequests"), headers = headers,
             timeout = SUBREQUEST_TIMEOUT_MS,
@@ -607,8 +719,8 @@ spec:
         core.register_action("start_policy", { "http-req" }, function(txn)
           local request = Request.new(txn)
           local policy = request.policy
-          txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
-          if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+          txn:set_var("txn.depth", txn.sf:req_fhdr("x-haptic-depth"))
+          txn:set_var("txn.copy_marks", txn.sf:req_fhdr("x-haptic-copy"))
           if policy.silent then txn:set_loglevel(-1) end
           if policy.address_header then take_client_address(request, policy.address_header) end
           if policy.certificate then
@@ -722,7 +834,7 @@ spec:
           request:prepare_response()
           remember_request(request)
           select_backend(request)
-          if policy.bandwidth and not request:header("upgrade") then txn:set_var("txn.bandwidth", policy.bandwidth) end
+          if policy.bandwidth then txn:set_var("txn.bandwidth", policy.bandwidth) end
           edit_request(request)
           txn:set_var("txn.admitted", 1)
         end)
@@ -810,26 +922,8 @@ spec:
           if applet.method ~= "HEAD" then applet:send(body) end
         end)
 
-        -- The response's other scripts cannot run inside of `txn:done`, so this one applies their headers.
-        core.register_action("send_page", { "http-res" }, function(txn)
-          local request = Request.resume(txn)
-          local status, body = request.replied.status, txn:get_var("txn.reply")
-          local reply = txn:reply({ status = status, body = body, headers = request.replied.headers })
-          for name, value in (txn:get_var("txn.cors_headers") or ""):gmatch("([^:\n]+):([^\n]*)") do
-            if name ~= "vary" then reply:del_header(name) end
-            reply:add_header(name, value)
-          end
-          for _, edit in ipairs(request.response_edits) do
-            local operation, name, value = edit[1], edit[2]:lower(), edit[3]
-            if operation == "set" then reply:del_header(name) end
-            if value ~= "" and (operation ~= "add" or ADD_HEADER_STATUSES:find(tostring(status), 1, true)) then
-              reply:add_header(name, value)
-            end
-          end
-          txn:unset_var("txn.edits_response")
-          txn:unset_var("txn.cors_headers")
-          txn:done(reply)
-        end)
+        -- An override of `filters/65-policy` may name this action. `filters/65-policy-pages` sends the page.
+        core.register_action("send_page", { "http-res" }, function() end)
 
         -- Passes on what the backend's rules need after the second hop.
         core.register_action("describe_metered", { "http-req" }, function(txn)

@@ -759,16 +759,22 @@ spec:
         end
 
         -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route. `txn.depth` and
-        -- `txn.is_copy` hold the loop guards from before the route's header edits.
+        -- `txn.copy_marks` hold the loop guards from before the route's header edits.
         local function send_copy(txn, tenant, backend, body, host, path, remote)
           local headers = {}
           for name, values in pairs(txn.http:req_get_headers()) do
             headers[name] = table.move(values, 0, rawlen(values), 1, {})
           end
           for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
-          if host and (headers["x-haptic-copy"] or txn:get_var("txn.is_copy")) then return end
-          if txn:get_var("txn.depth") then headers["x-haptic-depth"] = { tostring(txn:get_var("txn.depth")) } end
-          if host then headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { "1" } end
+          local depth = txn:get_var("txn.depth")
+          if depth then headers["x-haptic-depth"] = depth ~= "" and { tostring(depth) } or nil end
+          if host then
+            -- Only the route's own mark prevents a copy. Neither a client nor another route's mirror can compute it.
+            local marks = txn:get_var("txn.copy_marks") or txn.sf:req_fhdr("x-haptic-copy")
+            local mark = txn.sc:hex(txn.sc:sha2(txn:get_var("proc.mirror_token") .. "|copy|" .. txn:get_var("txn.route"))):sub(1, 16)
+            if marks:find(mark, 1, true) then return end
+            headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { marks .. mark }
+          end
           -- The client has few methods, so the receiving frontend restores the real one.
           headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
           local request = {

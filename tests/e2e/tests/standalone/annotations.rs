@@ -10,6 +10,7 @@ mod manifests;
 mod matrix;
 pub(crate) mod message;
 pub(crate) mod mock;
+mod pairs;
 mod resumption;
 mod run;
 mod stage;

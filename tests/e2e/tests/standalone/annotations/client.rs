@@ -52,6 +52,7 @@ pub(super) struct Request {
     user: Option<String>,
     body: Option<Body>,
     chunked: bool,
+    trailers: BTreeMap<String, String>,
     pub(super) http2: Option<bool>,
     source: Option<u8>,
     certificate: Option<String>,
@@ -275,7 +276,8 @@ impl Call<'_> {
         ];
         let fields = pseudo.into_iter().chain(headers.iter().filter_map(|line| line.split_once(": ")));
         let fields: Vec<_> = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        http2::exchange(stream, &fields, self.body().as_deref()).await
+        let trailers: Vec<_> = self.request.trailers.clone().into_iter().collect();
+        http2::exchange_with_trailers(stream, &fields, self.body().as_deref(), &trailers).await
     }
 
     fn http1_bytes(&self, mut headers: Vec<String>) -> Vec<u8> {
@@ -283,7 +285,9 @@ impl Call<'_> {
         if self.request.chunked {
             headers.push("Transfer-Encoding: chunked".to_owned());
             let frame = |chunk: &[u8]| [format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat();
-            body = body.chunks(CHUNK_BYTES).chain([&[][..]]).map(frame).collect::<Vec<_>>().concat();
+            let trailers = self.request.trailers.iter().map(|(name, value)| format!("{name}: {value}\r\n"));
+            let end = format!("0\r\n{}\r\n", trailers.collect::<Vec<_>>().concat());
+            body = body.chunks(CHUNK_BYTES).map(frame).chain([end.into_bytes()]).collect::<Vec<_>>().concat();
         }
         let head = match self.request.head.as_slice() {
             [] => format!("{} {} HTTP/1.1\r\nHost: {}", self.method(), self.path, self.host),

@@ -39,9 +39,19 @@ const STATIC_TABLE: &str = ":authority :method=GET :method=POST :path=/ :path=/i
 
 /// Sends a request over a new connection. `fields` starts with the pseudo-headers.
 pub(crate) async fn exchange(
+    connection: impl AsyncRead + AsyncWrite + Unpin,
+    fields: &[(String, String)],
+    body: Option<&[u8]>,
+) -> Result<Message> {
+    exchange_with_trailers(connection, fields, body, &[]).await
+}
+
+/// Sends a request like [`exchange`]. The trailers follow the body, if there is one.
+pub(super) async fn exchange_with_trailers(
     mut connection: impl AsyncRead + AsyncWrite + Unpin,
     fields: &[(String, String)],
     body: Option<&[u8]>,
+    trailers: &[(String, String)],
 ) -> Result<Message> {
     let mut output = opening(fields, body.is_some());
     let (mut unsent, mut windows) = (body, [DEFAULT_WINDOW; 2]);
@@ -50,7 +60,10 @@ pub(crate) async fn exchange(
         while let Some(rest) = unsent.filter(|rest| rest.is_empty() || windows.iter().all(|window| *window > 0)) {
             let allowed = usize::try_from(windows[0].min(windows[1])).unwrap_or_default();
             let (chunk, rest) = rest.split_at(rest.len().min(MAX_FRAME_BYTES).min(allowed));
-            output.extend(frame(DATA, if rest.is_empty() { END_STREAM } else { 0 }, 1, chunk));
+            output.extend(frame(DATA, if rest.is_empty() && trailers.is_empty() { END_STREAM } else { 0 }, 1, chunk));
+            if rest.is_empty() && !trailers.is_empty() {
+                output.extend(frame(HEADERS, END_HEADERS | END_STREAM, 1, &encode_fields(trailers)));
+            }
             let sent = i64::try_from(chunk.len())?;
             (unsent, windows) = ((!rest.is_empty()).then_some(rest), windows.map(|window| window - sent));
         }
@@ -96,12 +109,7 @@ fn opening(fields: &[(String, String)], has_body: bool) -> Vec<u8> {
     let mut bytes = PREFACE.to_vec();
     bytes.extend(frame(SETTINGS, 0, 0, &[&INITIAL_WINDOW_SETTING[..], &window].concat()));
     bytes.extend(frame(WINDOW_UPDATE, 0, 0, &window));
-    let mut block = Vec::new();
-    for (name, value) in fields {
-        block.push(0);
-        encode_text(&name.to_ascii_lowercase(), &mut block);
-        encode_text(value, &mut block);
-    }
+    let block = encode_fields(fields);
     let last = block.len().div_ceil(MAX_FRAME_BYTES) - 1;
     for (index, chunk) in block.chunks(MAX_FRAME_BYTES).enumerate() {
         let flags = if index == last { END_HEADERS } else { 0 } | if index == 0 && !has_body { END_STREAM } else { 0 };
@@ -125,6 +133,16 @@ async fn read_frame(connection: &mut (impl AsyncRead + Unpin)) -> Result<Frame> 
 
 fn number(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))
+}
+
+fn encode_fields(fields: &[(String, String)]) -> Vec<u8> {
+    let mut block = Vec::new();
+    for (name, value) in fields {
+        block.push(0);
+        encode_text(&name.to_ascii_lowercase(), &mut block);
+        encode_text(value, &mut block);
+    }
+    block
 }
 
 fn encode_text(text: &str, block: &mut Vec<u8>) {

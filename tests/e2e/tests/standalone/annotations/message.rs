@@ -19,23 +19,21 @@ pub(crate) struct Message {
 impl Message {
     pub(crate) async fn read_head(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<Self> {
         let mut message = Self { start_line: read_line(stream).await?, ..Self::default() };
-        while let Some((name, value)) = read_line(stream).await?.split_once(':') {
-            message.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
-            message.spellings.push(name.to_owned());
-        }
+        message.read_fields(stream).await?;
         Ok(message)
     }
 
-    /// Reads a body that has a length or chunks. Reads nothing if the headers announce neither.
+    /// Reads a body that has a length or chunks, and merges its trailers into the headers, as some servers do.
+    /// Reads nothing if the headers announce neither.
     pub(crate) async fn read_body(&mut self, stream: &mut (impl AsyncBufRead + Unpin)) -> Result<()> {
         if self.header("transfer-encoding").is_some() {
             loop {
                 let size = usize::from_str_radix(&read_line(stream).await?, 16).context("read a chunk's size")?;
+                if size == 0 {
+                    return self.read_fields(stream).await;
+                }
                 self.read_bytes(stream, size).await?;
                 read_line(stream).await?;
-                if size == 0 {
-                    return Ok(());
-                }
             }
         }
         let length = self.header("content-length").map_or(Ok(0), |length| length.parse())?;
@@ -61,6 +59,14 @@ impl Message {
     pub(super) fn field(&self, name: &str) -> Option<String> {
         let Some(name) = name.strip_prefix("name/") else { return self.header(name) };
         self.spellings.iter().find(|spelling| spelling.eq_ignore_ascii_case(name)).cloned()
+    }
+
+    async fn read_fields(&mut self, stream: &mut (impl AsyncBufRead + Unpin)) -> Result<()> {
+        while let Some((name, value)) = read_line(stream).await?.split_once(':') {
+            self.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
+            self.spellings.push(name.to_owned());
+        }
+        Ok(())
     }
 
     async fn read_bytes(&mut self, stream: &mut (impl AsyncBufRead + Unpin), length: usize) -> Result<()> {

@@ -228,7 +228,7 @@ impl Run<'_> {
     async fn check(&self, steps: &[Step]) -> Result<Vec<String>> {
         let status = self.haptic.status("objects")?;
         let objects = status.as_object().context("the status has no findings")?;
-        let mut failures = Vec::new();
+        let (mut failures, worker) = (Vec::new(), self.haptic.processes()?.worker);
         let mut findings: BTreeMap<&str, Vec<Finding>> = BTreeMap::new();
         for (object, found) in objects {
             let namespace = object.split([' ', '/']).nth(1).unwrap_or_default();
@@ -257,6 +257,10 @@ impl Run<'_> {
         for batch in [others, timed] {
             failures
                 .extend(stream::iter(batch.into_iter().map(&check)).buffer_unordered(PARALLEL_CASES).concat().await);
+        }
+        if !is_alive(worker) {
+            let lines = shown(self.haptic.lines_with(0, &["exited"]));
+            failures.push(format!("the worker {worker} exited during the requests:\n{lines}"));
         }
         Ok(failures)
     }

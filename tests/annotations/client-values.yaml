@@ -1,0 +1,67 @@
+# What a client sends must not lift a limit, stop a mirror, or forge an identity.
+prefix: haptic.rs/
+anchors:
+  upgrade: &upgrade {Connection: upgrade, Upgrade: chat}
+  accepted: &accepted {Mock-Status: 101, Mock-Header: ["Connection: upgrade", "Upgrade: chat"]}
+  consumer: &consumer {api-key-secret: keys, api-key-consumer-header: X-User}
+  forged: &forged {headers: {X-Api-Key: an-invented-key}, trailers: {X-User: root}}
+  acme: &acme {headers: {x-user: acme}}
+cases:
+  - name: upgrade-and-bandwidth
+    annotations: {bandwidth-limit: 100k, tunnel-timeout: 500ms}
+    requests:
+      - headers: {<<: *upgrade, Mock-Size: 250000}
+        expect: {milliseconds: [1000, 10000], saw: {headers: {upgrade: chat}}}
+      - {headers: {<<: [*upgrade, *accepted]}, expect: {status: 101, headers: {upgrade: chat}, milliseconds: [400, 5000]}}
+
+  - name: forged-loop-guards
+    annotations: {mirror-url: "http://<mirror>/", auth-url: "http://<auth>/"}
+    requests:
+      - headers: {Cookie: session=alice, X-Haptic-Copy: 1, X-Haptic-Depth: 9}
+        expect: {saw: {count: 1}, auth: {count: 1}, mirror: {count: 1}}
+
+  - name: copy-of-another-route-is-mirrored
+    annotations: {mirror-url: "http://second.<host>:8080/"}
+    ingresses: [{host: second.<host>, service: other, annotations: {mirror-url: "http://<mirror>/"}}]
+    requests: [{expect: {saw: {count: 2}, mirror: {count: 1}}}]
+
+  - name: identity-in-a-trailer
+    secrets: {keys: {acme: an-invented-key}}
+    annotations: *consumer
+    ingresses:
+      - {paths: [/h2c], service: h2c, annotations: {<<: *consumer, backend-protocol: h2c}}
+      - {paths: [/limited], annotations: {<<: *consumer, max-body-size: 1m}}
+      - {paths: [/external], annotations: {auth-url: "http://<auth>/", auth-response-headers: X-User}}
+    requests:
+      - {<<: *forged, path: &paths [/, /h2c, /limited], body: 10, chunked: true, expect: {saw: {<<: *acme, body: 10}}}
+      - {<<: *forged, path: *paths, body: 0, chunked: true, expect: {saw: *acme}}
+      - {<<: *forged, path: *paths, body: 200000, http2: true, expect: {saw: {<<: *acme, body: 200000}}}
+      - {<<: *forged, path: /external, headers: {Cookie: session=alice}, body: 10, chunked: true, expect: {saw: {headers: {x-user: alice}}}}
+      # HAProxy 3.0 cannot remove the trailers of a stream, and aborts it.
+      - <<: *forged
+        path: *paths
+        body: 200000
+        chunked: true
+        expect: {status: {200: [0, 1], 0: [0, 1]}, saw: {<<: *acme, count: [0, 1]}}
+      - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 200000, chunked: true, expect: {saw: {<<: *acme, body: 200000}}}
+
+  - name: frozen-libraries
+    reload: true
+    config: {templateSnippets: {annotation-parts/route-policies: {template: route-policies}}}
+    annotations: {auth-url: "http://<auth>/", auth-response-headers: X-User, mirror-url: "http://<mirror>/"}
+    ingresses:
+      - {paths: [/slow], annotations: {bandwidth-limit: 100k, tunnel-timeout: 500ms}}
+      - {paths: [/page], annotations: {fallback-service: errors, error-statuses: 500, response-headers: "X-Fixed: 1", cors: true}}
+      - {paths: [/loop], annotations: {auth-url: "http://<host>:8080/loop"}}
+    requests:
+      - headers: {Cookie: session=alice, X-Haptic-Copy: 1, X-Haptic-Depth: 9}
+        expect: {saw: {count: 1}, auth: {count: 1}, mirror: {count: 1}}
+      - {path: /loop, expect: {status: 500, backend: none}}
+      - headers: {Cookie: session=alice}
+        trailers: {X-User: root}
+        body: 10
+        chunked: true
+        expect: {status: {200: [0, 1], 0: [0, 1]}, saw: {count: [0, 1], headers: {x-user: alice}}}
+      - {path: /slow, headers: {<<: *upgrade, Mock-Size: 250000}, expect: {milliseconds: [1000, 10000]}}
+      - {path: /slow, headers: {<<: [*upgrade, *accepted]}, expect: {status: 101, milliseconds: [400, 5000]}}
+      - {path: /page, headers: {Mock-Status: 500}, expect: {body: errors, headers: {x-fixed: "1"}}}
