@@ -23,7 +23,15 @@ cases:
       - {path: /beginner, scheme: both, expect: {backend: app}}
       - path: [/exact, /exact/, /exactly, /EXACT, /exact?a=b, /prefix, /prefix/, /prefix/a, /prefixes, /begin, /begin/a, /BEGIN, /begi,
           /begin/longer, /begin/longerx, /prefix/beginner, /begin/prefix/a, /begin/prefixes, /]
-      - {path: [//exact, /a/../exact, /%65xact, /prefix/../begin/longer, /begin//longer, /./prefix]}
+      - {path: [//exact, /%65xact, /begin//longer, /./prefix]}
+      - path: /a/../exact
+        differs: An operator's own rules have tested only the normalised path.
+        general: dot-segments
+        expect: {backend: app, saw: {path: /exact}}
+      - path: /prefix/../begin/longer
+        differs: An operator's own rules have tested only the normalised path.
+        general: dot-segments
+        expect: {backend: other, saw: {path: /begin/longer}}
 
   - name: regex
     annotations: {use-regex: true}
@@ -47,7 +55,11 @@ cases:
       - {path: /API/v2/Admin, scheme: both, expect: {backend: other}}
       - path: [/api/v1/, /api/v12/a?b=c, /api/vx/, /x/api/v1/, /api/v1/admin/, /api/v1/administrator, /files/a/b.PNG, /files/a.png?b=c,
           /files/a.pngx, /files/apng, /id/1, /id/12, /id/1234, /plain, /PLAINer, /shop/a, /shop/internal, /shop/INTERNAL/a, /]
-      - {path: [//api//v1//admin, /api/v1/a/../admin, /api/v1/%61dmin, /shop/%69nternal, /shop/a/../internal, /files/a%2Epng]}
+      - {path: [/api//v1//admin, /api/v1/%61dmin, /shop/%69nternal, /shop/a/../internal, /files/a%2Epng]}
+      - path: [//api//v1//admin, /api/v1/a/../admin]
+        differs: An operator's own rules have tested only the normalised path.
+        general: dot-segments
+        expect: {backend: other, saw: {path: /api/v1/admin}}
 
   - name: regex-isolation
     annotations: {use-regex: true}

@@ -11,7 +11,11 @@ cases:
     requests:
       - {path: /img/https://cdn.test/a.png, scheme: both, expect: {saw: {path: /img/https://cdn.test/a.png}}}
       - {path: /bucket/a//b%7E?c=%7e//, expect: {saw: {path: /bucket/a//b%7E?c=%7e//}}}
-      - {path: [//a, /a/./b, /a/../b, /a/%2e%2e/b, /%61%2fb, /a%c3%a4, /a;b//c, "/a?", /a//], expect: 200}
+      - {path: [//a, /a/./b, /%61%2fb, /a%c3%a4, /a;b//c, "/a?", /a//], expect: 200}
+      - path: [/a/../b, /a/%2e%2e/b]
+        differs: An operator's own rules have tested only the normalised path.
+        general: dot-segments
+        expect: {saw: {path: /b}}
       - {path: /a//b, body: 100000, chunked: true, expect: {saw: {path: /a//b}}}
 
   - name: other-libraries-keep-their-defaults
@@ -44,14 +48,14 @@ cases:
       - path: &spellings [//admin, /%61dmin, /%2Fadmin, /a/..%2Fadmin, /admin/é, /admin?é, /%40me, /v1//users%3Aexport, /café, /caf%C3%A9,
           /caf%c3%a9/a, //café]
         expect: 403
-      - {path: &dots [/./admin, /a/../admin, /a/%2E%2e/admin, /é/../admin], expect: 403}
+      - {path: [/./admin, /a/../admin, /a/%2E%2e/admin, /é/../admin], expect: 403}
       - {path: /a//../admin, expect: 403}
       - {path: [/café, /é/../admin], http2: true, expect: 403}
       - {path: *spellings, source: 7, expect: 200}
-      - {path: *dots, source: 7, expect: 200}
-      - path: /a//../admin
+      - {path: /./admin, source: 7, expect: 200}
+      - path: [/a/../admin, /a/%2E%2e/admin, /é/../admin, /a//../admin]
         source: 7
-        differs: Backends disagree on whether `..` removes an empty segment, so they get the resolved path.
+        differs: A backend may not resolve `..`, so it gets the resolved path.
         general: dot-segments
         expect: {saw: {path: /admin}}
 

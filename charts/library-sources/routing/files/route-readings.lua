@@ -88,8 +88,8 @@ core.register_action("check_readings", { "http-req" }, function(txn)
 end)
 
 -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
--- control than the route, or leaves the root. Snippets, checks and authentication services get the normalised path,
--- so they allow no dot segments.
+-- control than the route, or lies elsewhere than the normalised path, which is all that a user's own rules have tested.
+-- Snippets, checks and authentication services get the normalised path too, so they allow no `.` segments either.
 core.register_action("check_sent_target", { "http-req" }, function(txn)
   local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
   if sent == normal then return end
@@ -97,9 +97,8 @@ core.register_action("check_sent_target", { "http-req" }, function(txn)
   local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
   local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":')
     or guard:find("checks=") or guard:find("firewall="))
-  -- Backends disagree on whether `..` removes an empty segment.
-  if segments:find("//.") and segments:find("/%.%./") then return end
-  if reads_path and segments:find("/%.%.?/") or not resolve_dots("/\0" .. segments):find("^/\0") then return end
+  -- A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
+  if segments:find("/%.%./") or segments:find("^//+[^/]+/+[^/]") or reads_path and segments:find("/%./") then return end
   for _, reading in ipairs(other_readings(path, txn:get_var("txn.path"))) do
     local other = guard_of(readings.ingress(txn, reading) or "")
     if other and other ~= guard then return end

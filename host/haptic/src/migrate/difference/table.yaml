@@ -82,9 +82,9 @@
   libraries: *nginx
   when: {}
   harm: detail
-  request: GET http://<host>/a/../b, if /a/ has other access control than /b, /b has auth-url or a snippet, or the path has //
-  old: the backend of /b gets the path as it was sent
-  new: it gets /b, and an authentication service always gets the normalised path
+  request: GET http://<host>/a/../b, or a path that starts like //a/b
+  old: the backend gets the path as it was sent
+  new: it gets /b or /a/b, and an authentication service always gets the normalised path
 - id: retry-after-timeout
   libraries: *nginx
   when: {global:proxy-next-upstream: ^$}
