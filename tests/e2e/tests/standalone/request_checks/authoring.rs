@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{CommandOutput, Echo, Guide, Network, binary, builds, is_long_run, stop_processes_of};
+use haptic_e2e::{CommandOutput, Echo, Guide, Network, binary, builds, stop_processes_of};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -57,9 +57,6 @@ fn rust_handler_runs_on_an_ingress_and_an_http_route() -> Result<()> {
 
 #[test]
 fn templates_pass_unmodified() -> Result<()> {
-    if !is_long_run() {
-        return Ok(());
-    }
     let languages: [(&str, &[&str]); 3] = [
         ("rust", &["cargo", "test"]),
         ("python", &["python3", "-m", "unittest", "discover", "-s", "tests"]),
@@ -88,9 +85,6 @@ async fn javascript_handler_runs_on_an_ingress_and_an_http_route() -> Result<()>
 }
 
 async fn interpreted_handler(heading: &str, source: &str, fetch: &str) -> Result<()> {
-    if !is_long_run() {
-        return Ok(());
-    }
     let author = Author::new()?;
     author.follow("", &[heading], "3.4")?;
     let source = author.at(PROJECT).join(source);
