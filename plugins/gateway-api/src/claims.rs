@@ -8,8 +8,9 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use crate::{
     certificates::check_key_pair,
     conditions::{Problem, report_failure},
-    objects::{GatewaySpec, Input, Reference, read},
+    objects::{GatewaySpec, Input, Listener, Reference, read},
     permissions::{Referrer, admits},
+    tenants,
 };
 
 /// A value of the collection `gateways`.
@@ -31,6 +32,9 @@ pub(crate) struct Gateway {
 pub(crate) struct ListenerSet {
     pub(crate) gateway: String,
     pub(crate) problem: Option<Problem>,
+    /// With `untrusted_tenants`, why each listener of a tenant cannot have its host name, or the empty text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) verdicts: Option<Vec<String>>,
 }
 
 /// The rank, namespace and name of an object with listeners. A Gateway's rank 0 wins over its ListenerSets' rank 1.
@@ -60,7 +64,9 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
         translation.warn(&Finding::warning(Reason::UnsupportedValue, "spec.defaultScope has no effect", hint));
     }
     if gateway.problem.is_none() {
-        gateway.claim(translation, &metadata.id(), &Owner::of_gateway(&metadata), metadata.created(), &spec);
+        let owner = Owner::of_gateway(&metadata);
+        gateway.claim_ports(translation, &metadata.id(), &owner, metadata.created(), &spec);
+        claim_hosts(translation, &metadata.id(), &owner, spec.listeners.iter());
     }
     let client = &spec.tls["backend"]["clientCertificateRef"];
     if let Some(client) = read::<Option<Reference>>("spec.tls.backend.clientCertificateRef", client)? {
@@ -82,6 +88,7 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
     let is_gateway = parent.is_gateway_api() && parent.kind_or("Gateway") == "Gateway";
     let Some(gateway) = Gateway::find(translation, &id)?.filter(|_| is_gateway) else { return Ok(()) };
     report_failure(translation);
+    let mut verdicts = None;
     let problem = if !admits(translation, &gateway.allowed_sets, &gateway.namespace, &metadata.namespace) {
         let message =
             format!("Gateway {id} does not allow ListenerSets of this namespace; see its spec.allowedListeners");
@@ -89,15 +96,29 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
     } else if gateway.problem.is_some() {
         Some(Problem(Reason::ParentNotAccepted, format!("Gateway {id} is not accepted; see its status")))
     } else {
-        gateway.claim(translation, &id, &Owner::of_set(&metadata), metadata.created(), &input.spec()?);
+        let (owner, spec): (_, GatewaySpec) = (Owner::of_set(&metadata), input.spec()?);
+        if input.settings.untrusted_tenants && tenants::is_tenant(&id, &metadata.namespace) {
+            verdicts = tenants::sets::verdicts(translation, &id, &metadata.namespace, &spec.listeners)?;
+        }
+        gateway.claim_ports(translation, &id, &owner, metadata.created(), &spec);
+        let has_host = |index: usize| verdicts.as_ref().is_none_or(|all| all[index].is_empty());
+        let listeners = spec.listeners.iter().enumerate().filter(|(index, _)| has_host(*index));
+        claim_hosts(translation, &id, &owner, listeners.map(|(_, listener)| listener));
         None
     };
     translation.emit(
         "gateway-sets",
         json!([metadata.namespace, metadata.name]),
-        json!(ListenerSet { gateway: id, problem }),
+        json!(ListenerSet { gateway: id, problem, verdicts }),
     );
     Ok(())
+}
+
+fn claim_hosts<'a>(translation: &mut Translation, id: &str, owner: &Owner, all: impl Iterator<Item = &'a Listener>) {
+    for listener in all {
+        let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
+        translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, owner.0]), json!(owner));
+    }
 }
 
 /// Returns the first of the requested addresses, and the second if it is of the other IP family.
@@ -129,12 +150,11 @@ impl Gateway {
         }
     }
 
-    fn claim(&self, translation: &mut Translation, id: &str, owner: &Owner, created: &str, spec: &GatewaySpec) {
+    fn claim_ports(&self, translation: &mut Translation, id: &str, owner: &Owner, created: &str, spec: &GatewaySpec) {
         let rank = owner.0;
         for (index, listener) in spec.listeners.iter().enumerate() {
             let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
             translation.emit("gateway-port-claims", json!([id, port, rank]), json!([family, owner]));
-            translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, rank]), json!(owner));
             let request = json!([id, port, usable_addresses(&self.addresses)]);
             if owner.is_set() {
                 let age = json!([created, owner.1, owner.2, index]);

@@ -18,6 +18,7 @@ mod rule;
 mod services;
 mod sharing;
 mod statuses;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
@@ -39,9 +40,15 @@ impl TemplateFilters for GatewayApi {
         "haptic_gateway_listeners" => translating(listeners::of_gateway): "Validates the listeners of a Gateway.",
         "haptic_gateway_set_listeners" => translating(listeners::of_set): "Validates those of a ListenerSet.",
         "haptic_gateway_policy" => translating(policies::offer): "Validates a BackendTLSPolicy.",
-        "haptic_gateway_host_claims" => translating(route::parents::claim_hosts): "Claims the host names of a route.",
+        "haptic_gateway_host_claims" => translating(tenants::claim_hosts): "Claims the host names of a route.",
+        "haptic_gateway_host_guard" => translating(tenants::wildcards::guard): "Keeps a host from others' wildcards.",
+        "haptic_gateway_early_offer" => translating(tenants::sets::offer): "Offers listeners for early claims.",
+        "haptic_gateway_early_claims" => translating(tenants::sets::claim): "Claims hosts before listeners exist.",
+        "haptic_gateway_early_name" => translating(tenants::sets::defend): "Rejects ListenerSets that cover a host.",
         "haptic_gateway_route" => translating(route::translate): "Translates a route of any kind.",
-        "haptic_gateway_patterns" => translating(route::patterns::report): "Compares its patterns with prefixes.",
+        "haptic_gateway_closed_route" => translating(route::closed::close): "Closes a protected route that has failed.",
+        "haptic_gateway_neighbours" => translating(route::neighbours::compare): "Compares a route with others.",
+        "haptic_gateway_patterns" => translating(route::neighbours::report): "Reports the result on the route.",
         "haptic_gateway_shared_tenant" => translating(sharing::claims::of_tenant): "Claims hosts for a namespace.",
         "haptic_gateway_shared_route" => translating(sharing::claims::of_route): "Claims hosts on the shared ports.",
         "haptic_gateway_shared_ingress" => translating(sharing::claims::of_ingress): "Claims those of an Ingress.",

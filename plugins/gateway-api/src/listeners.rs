@@ -14,9 +14,10 @@ pub(crate) use self::certificates::{KeyPair, MAX_EXCLUSIONS, closest_certificate
 use crate::{
     claims::{Gateway, ListenerSet, Owner},
     conditions::{Problem, report_failure},
-    objects::{Family, GatewaySpec, Input, Listener, Mode},
+    objects::{Family, GatewaySpec, Input, Listener, Mode, Reference, Settings, or_default},
+    permissions::{covers, is_name},
     ports::Port,
-    sharing::Sharing,
+    tenants,
 };
 
 /// A value of the collection `gateway-listeners`: what routes can attach to.
@@ -42,6 +43,9 @@ pub(crate) struct Section {
     /// Whether it is meant for a port of the Ingresses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shared: bool,
+    /// Whether it gets no requests, because it has no port or another listener has its host name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unused: bool,
 }
 
 /// An item of a value of the collection `gateway-listener-reports`.
@@ -73,7 +77,9 @@ struct Listeners<'a> {
     gateway: &'a Gateway,
     owner: Owner,
     all: &'a [Listener],
-    sharing: &'a Sharing,
+    settings: &'a Settings,
+    /// See [`ListenerSet::verdicts`].
+    verdicts: Option<Vec<String>>,
 }
 
 pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
@@ -81,8 +87,8 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
     let Some(gateway) = Gateway::find(translation, &metadata.id())? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec: GatewaySpec = input.spec()?;
-    let (owner, sharing) = (Owner::of_gateway(&metadata), &input.settings.sharing);
-    Listeners { id: &metadata.id(), gateway: &gateway, owner, all: &spec.listeners, sharing }.program(translation)
+    let (id, owner, settings) = (&metadata.id(), Owner::of_gateway(&metadata), &input.settings);
+    Listeners { id, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts: None }.program(translation)
 }
 
 pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<HostEntry>> {
@@ -91,9 +97,57 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<Vec<
     let Some(gateway) = Gateway::find(translation, &set.gateway)? else { return Ok(Vec::new()) };
     report_failure(translation);
     let spec = if set.problem.is_none() { input.spec()? } else { GatewaySpec::default() };
-    let (owner, sharing) = (Owner::of_set(&metadata), &input.settings.sharing);
-    Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, sharing }.program(translation)
+    let (owner, settings, verdicts) = (Owner::of_set(&metadata), &input.settings, set.verdicts);
+    Listeners { id: &set.gateway, gateway: &gateway, owner, all: &spec.listeners, settings, verdicts }
+        .program(translation)
 }
+
+// === impl Section ===
+
+impl Section {
+    /// Returns what a listener's own fields determine.
+    pub(crate) fn of(listener: &Listener) -> Self {
+        let mut report = Report::default();
+        report.read_kinds(listener);
+        Self {
+            name: listener.name.clone(),
+            id: String::new(),
+            port: listener.port.clone(),
+            host: listener.hostname.clone(),
+            mode: listener.mode(),
+            kinds: report.kinds,
+            namespaces: listener.allowed_routes.namespaces("Same"),
+            valid: false,
+            shared: false,
+            is_unused: false,
+        }
+    }
+
+    /// Returns whether the listener has the section name and the port of a reference.
+    pub(crate) fn has_section(&self, reference: &Reference) -> bool {
+        or_default(&reference.section_name, &self.name) == self.name
+            && (reference.port.is_null() || reference.port == 0 || reference.port == self.port)
+    }
+
+    /// Returns whether it also takes routes of this kind.
+    pub(crate) fn is_selected(&self, reference: &Reference, kind: &str) -> bool {
+        self.has_section(reference) && self.kinds.iter().any(|it| it == kind)
+    }
+
+    /// Returns the intersections of a route's host names with that of the listener.
+    pub(crate) fn names<'a>(&'a self, hostnames: &'a [String]) -> Vec<&'a str> {
+        let narrower = |host: &'a String| {
+            if covers(&self.host, host) { Some(&**host) } else { covers(host, &self.host).then_some(&*self.host) }
+        };
+        if hostnames.is_empty() {
+            vec![&self.host]
+        } else {
+            hostnames.iter().filter(|it| is_name(it)).filter_map(narrower).collect()
+        }
+    }
+}
+
+// === impl Listeners ===
 
 impl Listeners<'_> {
     fn program(&self, translation: &mut Translation) -> Result<Vec<HostEntry>> {
@@ -113,8 +167,9 @@ impl Listeners<'_> {
         let (mut entries, mut sections, mut reports) = (Vec::new(), Vec::new(), Vec::new());
         for (listener, port, mut report) in checked {
             let is_malformed = matches!(report.rejected, Some(Problem(Reason::Invalid, _)));
-            if let Some(port) = port.filter(|port| port.problem.is_none() && report.conflict.is_none() && !is_malformed)
-            {
+            let port = port.filter(|port| port.problem.is_none() && report.conflict.is_none() && !is_malformed);
+            let is_unused = port.is_none();
+            if let Some(port) = port {
                 entries.extend(host_entries(listener, &port, &report.id));
                 if report.valid && port.shared.is_none() {
                     self.request_socket(translation, listener, &port);
@@ -124,18 +179,14 @@ impl Listeners<'_> {
                     translation.emit("_gateway-http3-ports", json!([self.id, listener.port]), true.into());
                 }
             }
-            let shared_mode = listener.port.as_u64().and_then(|port| self.sharing.mode_of(self.id, port));
-            sections.push(Section {
-                name: listener.name.clone(),
-                id: report.id.clone(),
-                port: listener.port.clone(),
-                host: listener.hostname.clone(),
-                mode: listener.mode(),
-                kinds: report.kinds.clone(),
-                namespaces: listener.allowed_routes.namespaces("Same"),
-                valid: report.valid,
-                shared: shared_mode == Some(listener.mode()),
-            });
+            let shared_mode = listener.port.as_u64().and_then(|port| self.settings.sharing.mode_of(self.id, port));
+            let (id, shared) = (report.id.clone(), shared_mode == Some(listener.mode()));
+            let section = Section { id, valid: report.valid, shared, is_unused, ..Section::of(listener) };
+            let may_claim = self.verdicts.is_some() || !tenants::is_tenant(self.id, &self.owner.1);
+            if self.settings.untrusted_tenants && may_claim && !is_unused {
+                tenants::add_listener(translation, self.id, &self.owner.1, &section);
+            }
+            sections.push(section);
             reports.push(report);
         }
         let parent = Parent { gateway: self.id.to_owned(), client: self.gateway.client.clone(), listeners: sections };

@@ -1,5 +1,6 @@
 //! ReferenceGrants, namespace selectors and the scope of host names.
 
+use route_model::regex;
 use serde_json::Value;
 use translation::{Query, Reason, Translation};
 
@@ -62,6 +63,11 @@ pub(crate) fn admits(translation: &mut Translation, policy: &Value, own: &str, n
         }
         _ => false,
     }
+}
+
+/// Returns whether a text is a lower-case DNS name or a wildcard.
+pub(crate) fn is_name(host: &str) -> bool {
+    host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host)
 }
 
 /// Returns whether a host name, which may be empty or a wildcard, matches everything that `other` matches.

@@ -13,6 +13,7 @@ use crate::{
     permissions::{Referrer, with_wildcards},
     ports::Port,
     sharing::offer_certificates,
+    tenants,
 };
 
 /// The number of names that one entry of a crt-list can exclude.
@@ -115,7 +116,12 @@ impl Listeners<'_> {
         for (index, (KeyPair { path, .. }, names)) in loaded.iter().zip(&served).enumerate() {
             // HAProxy prefers a wildcard's ECDSA certificate to a host's own RSA one.
             let is_covered = |name: &&String| with_wildcards(name).nth(1).is_some_and(|it| names.contains(&it));
-            let others = served.iter().flatten().filter(|name| !names.contains(name)).filter(is_covered);
+            let mut of_gateway = Vec::new();
+            for wildcard in names.iter().filter(|name| self.verdicts.is_some() && name.starts_with('*')) {
+                of_gateway.extend(tenants::sets::own_hosts(translation, self.id, &listener.port, wildcard)?);
+            }
+            let own = served.iter().flatten().filter(|name| !names.contains(name)).filter(is_covered);
+            let others = of_gateway.iter().chain(own);
             let exclusions = others.take(MAX_EXCLUSIONS).map(|name| format!("!{name}"));
             if !names.is_empty() {
                 let filters: Vec<_> = names.iter().cloned().chain(exclusions).collect();

@@ -1,13 +1,12 @@
 //! The checks of one listener, apart from its certificates.
 
-use route_model::regex;
 use translation::{Finding, Reason, Result, Translation};
 
 use super::{Listeners, Report};
 use crate::{
     conditions::Problem,
     objects::{Family, Listener},
-    permissions::covers,
+    permissions::{covers, is_name},
     ports::Port,
 };
 
@@ -25,7 +24,6 @@ impl Listeners<'_> {
             self.find_conflicts(translation, index, port, report)?;
         }
         let host = &listener.hostname;
-        let is_name = host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host);
         report.rejected = match (listener.family(), port) {
             (None, _) => {
                 let message =
@@ -34,7 +32,7 @@ impl Listeners<'_> {
             }
             _ if self.gateway.problem.is_some() => Some(Problem::new(Reason::Invalid, "the Gateway is not accepted")),
             (_, None) => Some(Problem::new(Reason::PortUnavailable, "the port must be a number from 1 to 65535")),
-            (Some(family), _) if !host.is_empty() && (!is_name || family == Family::Tcp) => {
+            (Some(family), _) if !host.is_empty() && (!is_name(host) || family == Family::Tcp) => {
                 let message = "the host name must be a lower-case DNS name, and a TCP listener has none";
                 Some(Problem::new(Reason::Invalid, message))
             }
@@ -92,6 +90,8 @@ impl Listeners<'_> {
             let message =
                 format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
             report.conflict = Some(Problem(Reason::ProtocolConflict, message));
+        } else if let Some(verdict) = self.verdicts.iter().flatten().nth(index).filter(|it| !it.is_empty()) {
+            report.conflict = Some(Problem::new(Reason::HostnameConflict, verdict));
         } else if self.owner_of(translation, listener, host)?.as_ref() != Some(&self.owner) {
             let message =
                 format!("an earlier listener of Gateway {id} has this port and host name; change one of them");
@@ -126,7 +126,7 @@ impl Listeners<'_> {
 }
 
 impl Report {
-    fn read_kinds(&mut self, listener: &Listener) {
+    pub(super) fn read_kinds(&mut self, listener: &Listener) {
         let supported: &[&str] = match listener.protocol.as_str() {
             "HTTP" | "HTTPS" => &["HTTPRoute", "GRPCRoute"],
             "TLS" => &["TLSRoute"],

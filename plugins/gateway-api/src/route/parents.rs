@@ -1,20 +1,19 @@
 //! The listeners that a route attaches to.
 
-use route_model::regex;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{
-    Finding, Phase, Query, Reason, Result, Stop, Translation, distinct,
+    Phase, Query, Reason, Result, Stop, Translation, distinct,
     policies::{Level, attached},
 };
 
-use super::Route;
+use super::{Route, policies::level_of_gateway};
 use crate::{
     conditions::{ACCEPTED, Problem},
     listeners::{Parent, Section},
-    objects::{Family, GROUP, Input, Mode, Reference, or_default, read},
-    permissions::{admits, covers, with_wildcards},
+    objects::{Family, GROUP, Mode, Reference, read},
+    permissions::{admits, covers, is_name, with_wildcards},
     rule::{ListenerPort, RouteKind},
+    tenants,
 };
 
 /// A listener that admits the route.
@@ -62,32 +61,6 @@ enum Progress {
     Attached,
 }
 
-/// A value of the collection `gateway-route-hosts`.
-#[derive(Deserialize)]
-struct HostClaim {
-    namespace: String,
-    age: String,
-}
-
-/// Claims a route's host names on each Gateway that admits its namespace.
-pub(crate) fn claim_hosts(translation: &mut Translation, input: Input) -> Result<()> {
-    let route = Route::new(&input)?;
-    let (own, hostnames): (_, Vec<String>) =
-        (&route.metadata.namespace, read("spec.hostnames", &route.spec["hostnames"])?);
-    for reference in read::<Vec<Reference>>("spec.parentRefs", &route.spec["parentRefs"])? {
-        let Some(parent) = route.parent(translation, &reference)? else { continue };
-        for listener in parent.listeners.iter().filter(|it| or_default(&reference.section_name, &it.name) == it.name) {
-            if admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
-                for host in if hostnames.is_empty() { std::slice::from_ref(&listener.host) } else { &hostnames } {
-                    let claim = json!({ "namespace": own, "age": route.metadata.age() });
-                    translation.emit("gateway-route-hosts", json!([parent.gateway, host]), claim);
-                }
-            }
-        }
-    }
-    Ok(())
-}
-
 // === impl Route ===
 
 impl Route<'_> {
@@ -115,11 +88,11 @@ impl Route<'_> {
             let mut of_gateway = None;
             if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| reference.kind == "ListenerSet")
             {
-                of_gateway = Some(Level::new(namespace, &attached(translation, namespace, "Gateway", name)?, ""));
+                of_gateway = Some(level_of_gateway(translation, namespace, name)?);
             }
             self.hostnames = distinct(read("spec.hostnames", &self.spec["hostnames"])?);
             let (own, mut progress) = (&self.metadata.namespace, Progress::Unselected);
-            for listener in parent.listeners.iter().filter(|listener| selects(&reference, listener)) {
+            for listener in parent.listeners.iter().filter(|listener| listener.has_section(&reference)) {
                 progress = progress.max(Progress::Selected);
                 let has_kind = listener.kinds.iter().any(|kind| kind == self.kind);
                 if !has_kind || !admits(translation, &listener.namespaces, reference.namespace_or(own), own) {
@@ -130,8 +103,8 @@ impl Route<'_> {
                 if let Some(known) = attachments.iter_mut().find(|attachment| attachment.listener == listener.id) {
                     known.parents.push(parents.len());
                 } else if !hosts.is_empty() {
-                    let level = Level::new(reference.namespace_or(own), &policies, &listener.name);
-                    let levels = of_gateway.iter().cloned().chain([level]).filter(|level| !level.scopes.is_empty());
+                    let level = parent.level(reference.namespace_or(own), &policies, &listener.name);
+                    let levels = of_gateway.iter().cloned().chain([level]).filter(|level| !level.is_empty());
                     attachments.push(Attachment {
                         listener: listener.id.clone(),
                         gateway: parent.gateway.clone(),
@@ -171,21 +144,9 @@ impl Route<'_> {
         }
         let mut owned = Vec::new();
         for host in hosts {
-            let name = or_default(&host, &listener.host);
-            let claim = |name| {
-                translation.get::<Option<HostClaim>>(Query::first("gateway-route-hosts", json!([parent.gateway, name])))
-            };
-            let claims: Vec<_> = with_wildcards(name).map(claim).collect::<Result<_>>()?;
-            match claims.into_iter().flatten().min_by(|one, other| one.age.cmp(&other.age)) {
-                Some(HostClaim { namespace, .. }) if namespace != self.metadata.namespace => {
-                    let message = format!(
-                        "host {} is skipped, because the older namespace {namespace} has that name",
-                        or_default(name, "*")
-                    );
-                    let hint = "use another host; the setting untrusted_tenants gives each host to one namespace";
-                    translation.warn(&Finding::error(Reason::RouteConflict, message, hint));
-                }
-                _ => owned.push(host),
+            let name = if covers(&listener.host, &host) { &host } else { &listener.host };
+            if tenants::may_serve(translation, &parent.gateway, listener, name, &self.metadata.namespace)? {
+                owned.push(host);
             }
         }
         Ok(owned)
@@ -205,15 +166,6 @@ impl Route<'_> {
         let client = if protocol == "tcp" { String::new() } else { parent.client.clone() };
         Context { protocol, client, port: ListenerPort { default_port, port }, policies }
     }
-}
-
-fn is_name(host: &str) -> bool {
-    host.len() <= 253 && regex!(r"^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$").is_match(host)
-}
-
-fn selects(reference: &Reference, listener: &Section) -> bool {
-    or_default(&reference.section_name, &listener.name) == listener.name
-        && (reference.port.is_null() || reference.port == 0 || reference.port == listener.port)
 }
 
 /// Marks the parents whose listeners do not pass the requests for a host to the route.

@@ -8,15 +8,20 @@ use std::collections::BTreeSet;
 use route_model::regex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation, policies::attached};
 
 use crate::{
     listeners::{Parent, Section},
-    objects::{GROUP, Input, Reference, Settings, items, or_default, read},
-    permissions::{admits, covers, with_wildcards},
+    objects::{GROUP, Input, Reference, Settings, items, read},
+    permissions::{admits, with_wildcards},
+    tenants,
 };
 
 pub(super) const ROUTE_CLAIMS: &str = "_gateway-route-claims";
+/// The same claims, by name and namespace.
+pub(super) const TENANT_CLAIMS: &str = "_gateway-tenant-claims";
+/// Those on listeners whose RoutePolicies restrict access.
+pub(super) const PROTECTED_CLAIMS: &str = "_gateway-protected-claims";
 /// The keys are a name, and `any`, `protected` or `protected/NAMESPACE`.
 pub(super) const INGRESS_CLAIMS: &str = "_gateway-ingress-claims";
 /// The keys are the names for which an Ingress has a certificate.
@@ -40,6 +45,9 @@ pub(super) struct ParentNames {
     pub(super) entry: Value,
     pub(super) gateway: String,
     pub(super) names: BTreeSet<String>,
+    /// The names on listeners whose RoutePolicies restrict access.
+    #[serde(skip)]
+    protected: BTreeSet<String>,
 }
 
 #[derive(Deserialize)]
@@ -68,7 +76,7 @@ pub(crate) fn of_tenant(translation: &mut Translation, input: Input) -> Result<(
 pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()> {
     let (metadata, mut parents) = (input.metadata()?, parent_names(translation, &input)?);
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
-    for ParentNames { gateway, names, .. } in &mut parents {
+    for ParentNames { gateway, names, protected, .. } in &mut parents {
         if names.remove("") && names.is_empty() {
             let message = format!(
                 "the route has no host name, so on the shared ports of Gateway {gateway} it serves only the hosts of other \
@@ -82,6 +90,10 @@ pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<()
         for name in &*names {
             if foreign_owner(translation, input.settings.untrusted_tenants, &metadata, name).is_none() {
                 translation.emit(ROUTE_CLAIMS, json!([name]), claim.clone());
+                translation.emit(TENANT_CLAIMS, json!([name, metadata.namespace]), claim.clone());
+                if protected.contains(name) {
+                    translation.emit(PROTECTED_CLAIMS, json!([name]), claim.clone());
+                }
             }
         }
     }
@@ -146,36 +158,51 @@ fn parent_names(translation: &mut Translation, input: &Input) -> Result<Vec<Pare
         };
         let key = json!([reference.kind_or("Gateway"), reference.namespace_or(&own), reference.name]);
         let Some(parent) = translation.get::<Option<Parent>>(Query::first("gateway-listeners", key))? else { continue };
-        let mut names = BTreeSet::new();
-        // An invalid listener keeps its hosts, so that their requests reach no wider Ingress.
-        for listener in parent.listeners.iter().filter(|it| it.shared && is_selected(&reference, input, it)) {
-            if admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
-                names.extend(hosts_on(listener, &hostnames).iter().flat_map(|host| names_of(host, &challenges)));
+        let (mut names, mut protected) = (BTreeSet::new(), BTreeSet::new());
+        let kind = input.kind.as_deref().unwrap_or_default();
+        for listener in parent.listeners.iter().filter(|it| it.shared && it.is_selected(&reference, kind)) {
+            if !admits(translation, &listener.namespaces, reference.namespace_or(&own), &own) {
+                continue;
+            }
+            // An invalid listener keeps its hosts, so that their requests reach no wider Ingress.
+            let is_checked =
+                input.settings.untrusted_tenants && (!listener.is_unused || reference.kind == "ListenerSet");
+            let is_protected = has_access_control(translation, &parent, &reference, &own, listener)?;
+            for host in listener.names(&hostnames) {
+                if !is_checked || tenants::competes(translation, &parent.gateway, listener, host, &own)? {
+                    names.extend(names_of(host, &challenges));
+                    protected.extend(names_of(host, &challenges).into_iter().filter(|_| is_protected));
+                }
             }
         }
         if !names.is_empty() {
-            parents.push(ParentNames { entry: status_entry(given, &input.settings), gateway: parent.gateway, names });
+            let entry = status_entry(given, &input.settings);
+            parents.push(ParentNames { entry, gateway: parent.gateway, names, protected });
         }
     }
     Ok(parents)
 }
 
-fn is_selected(reference: &Reference, input: &Input, listener: &Section) -> bool {
-    or_default(&reference.section_name, &listener.name) == listener.name
-        && (reference.port.is_null() || reference.port == 0 || reference.port == listener.port)
-        && listener.kinds.iter().any(|kind| Some(kind) == input.kind.as_ref())
-}
-
-/// Returns the intersections of a route's host names with that of a listener.
-fn hosts_on<'a>(listener: &'a Section, hostnames: &'a [String]) -> Vec<&'a str> {
-    let narrower = |host: &'a String| {
-        if covers(&listener.host, host) {
-            Some(&**host)
-        } else {
-            covers(host, &listener.host).then_some(&*listener.host)
-        }
-    };
-    if hostnames.is_empty() { vec![&listener.host] } else { hostnames.iter().filter_map(narrower).collect() }
+/// Returns whether a RoutePolicy of a listener, its ListenerSet or its Gateway restricts access.
+fn has_access_control(
+    translation: &mut Translation,
+    parent: &Parent,
+    reference: &Reference,
+    own: &str,
+    listener: &Section,
+) -> Result<bool> {
+    let (namespace, kind) = (reference.namespace_or(own), reference.kind_or("Gateway"));
+    // A policy for a section that does not exist closes all listeners.
+    let applies = |section: &str| section == listener.name || parent.listeners.iter().all(|it| it.name != section);
+    let policies = attached(translation, namespace, kind, &reference.name)?;
+    let mut keys: Vec<_> =
+        policies.iter().filter(|it| applies(&it.section)).map(|it| json!([namespace, it.name])).collect();
+    if let Some((namespace, name)) = parent.gateway.split_once('/').filter(|_| kind == "ListenerSet") {
+        let policies = attached(translation, namespace, "Gateway", name)?;
+        keys.extend(policies.iter().filter(|it| it.section.is_empty()).map(|it| json!([namespace, it.name])));
+    }
+    // A policy whose unit has failed emits nothing, and closes its routes.
+    Ok(keys.into_iter().any(|key| translation.value(Query::first("_route-policy-restricts", key)) != false))
 }
 
 fn status_entry(given: &Value, settings: &Settings) -> Value {
@@ -224,7 +251,7 @@ fn challenge_paths<'a>(paths: impl Iterator<Item = &'a Value>) -> Vec<&'a str> {
     paths.map(|path| path.as_str().filter(|path| syntax.is_match(path))).collect::<Option<_>>().unwrap_or_default()
 }
 
-fn names_of(host: &str, challenges: &[&str]) -> Vec<String> {
+pub(super) fn names_of(host: &str, challenges: &[&str]) -> Vec<String> {
     if host.len() > 253 || !regex!(r"^(?:(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)?$").is_match(host) {
         Vec::new()
     } else if challenges.is_empty() || host.is_empty() || host.starts_with('*') {

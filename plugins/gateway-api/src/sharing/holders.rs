@@ -1,16 +1,19 @@
 //! Decides who holds each name on the shared ports, and reports the decision to the objects that claim it.
 
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use translation::{Finding, Metadata, Phase, Query, Reason, Result, Translation, parse};
 
 use super::{
     certificates::{keep_certificate, keep_listener_certificate, serve_certificates},
-    claims::{Claim, INGRESS_CLAIMS, ParentNames, ROUTE_CLAIMS, foreign_owner},
+    claims::{
+        Claim, INGRESS_CLAIMS, PROTECTED_CLAIMS, ParentNames, ROUTE_CLAIMS, TENANT_CLAIMS, foreign_owner, names_of,
+    },
 };
 use crate::{
     conditions::{Conditions, PROGRAMMED, Problem},
     objects::Input,
+    permissions::with_wildcards,
 };
 
 const HOLDERS: &str = "_gateway-holders";
@@ -21,15 +24,19 @@ const INGRESSES: &str = "-";
 #[derive(Serialize)]
 pub(crate) struct HolderEntry(&'static str, String, String);
 
-/// Decides a name that a route claims. The older object keeps it, but a route never ends the access control of an
-/// Ingress of its own namespace that has the same name, or of an older one that has its wildcard.
+/// Decides a name that a route claims. The older object keeps it, but a route does not end the access control of an
+/// older Ingress that has its wildcard. Nor does it end that of a newer one with the same name and namespace, unless that
+/// would cost another namespace its routes or a Gateway its access control.
 pub(crate) fn decide(translation: &mut Translation, input: Input) -> Result<()> {
     let (name,): (String,) = parse(&input.item)?;
     let route: Option<Claim> = translation.get(Query::first(ROUTE_CLAIMS, json!([name])))?;
     let same = ingress(translation, &name, "any")?;
     let wider = wildcard_of(&name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "protected"))?;
     let Some(route) = route else { return Ok(()) };
-    let protected = ingress(translation, &name, &format!("protected/{}", route.namespace))?;
+    let protected = match ingress(translation, &name, &format!("protected/{}", route.namespace))? {
+        Some(claim) if !affects_others(translation, &name, &claim)? => Some(claim),
+        _ => None,
+    };
     let is_older = |claim: &Claim| claim.created <= route.created;
     let holder = protected.or(same.filter(is_older)).or(wider.filter(is_older));
     let holder = holder.unwrap_or(route);
@@ -40,10 +47,23 @@ pub(crate) fn decide(translation: &mut Translation, input: Input) -> Result<()> 
     Ok(())
 }
 
+/// Returns whether an Ingress would take a name from older routes that its namespace cannot change on its own.
+fn affects_others(translation: &mut Translation, name: &str, ingress: &Claim) -> Result<bool> {
+    let mut claims = Vec::from_iter(translation.get::<Option<Claim>>(Query::first(PROTECTED_CLAIMS, json!([name])))?);
+    let keys: Vec<Value> = translation.get(Query::keys(TENANT_CLAIMS, json!([name])))?;
+    for key in keys.into_iter().filter(|key| key[1] != *ingress.namespace) {
+        claims.extend(translation.get::<Option<Claim>>(Query::first(TENANT_CLAIMS, key))?);
+    }
+    Ok(claims.iter().any(|claim| claim.created < ingress.created))
+}
+
 /// Returns the entries for the names that stay with an Ingress, and reports the others.
 pub(crate) fn of_ingress(translation: &mut Translation, input: Input) -> Result<Vec<HolderEntry>> {
-    let names: Vec<String> =
-        translation.get(Query::first("_gateway-ingress-names", json!([input.metadata()?.id()])))?;
+    let metadata = input.metadata()?;
+    let mut names: Vec<String> = translation.get(Query::first("_gateway-ingress-names", json!([metadata.id()])))?;
+    if input.settings.untrusted_tenants {
+        names.extend(exposed_names(translation, &metadata, &names)?);
+    }
     let mut entries = Vec::new();
     for name in names {
         if let Some(Claim { object, gateway: Some(gateway), .. }) = holder(translation, &name)? {
@@ -58,13 +78,28 @@ pub(crate) fn of_ingress(translation: &mut Translation, input: Input) -> Result<
     Ok(entries)
 }
 
+/// Returns the names that an Ingress owns without serving them, and that the wildcard of another namespace's route covers.
+fn exposed_names(translation: &mut Translation, metadata: &Metadata, served: &[String]) -> Result<Vec<String>> {
+    let claimed: Vec<String> =
+        translation.get(Query::first("ingress-claimed-hosts", json!([metadata.namespace, metadata.name])))?;
+    let mut exposed = Vec::new();
+    for name in claimed.iter().filter(|it| !it.is_empty() && !served.contains(it)).flat_map(|it| names_of(it, &[])) {
+        let is_foreign =
+            gateway_holders(translation, &name)?.first().is_some_and(|(_, it)| it.namespace != metadata.namespace);
+        if is_foreign && foreign_owner(translation, true, metadata, &name).is_none() {
+            exposed.push(name);
+        }
+    }
+    Ok(exposed)
+}
+
 /// Returns the entries for the names that a route's Gateway holds, and reports the others.
 pub(crate) fn of_route(translation: &mut Translation, input: Input) -> Result<Vec<HolderEntry>> {
     let metadata = input.metadata()?;
     let object = format!("{} {}", input.kind.as_deref().unwrap_or_default(), metadata.id());
     let parents: Vec<ParentNames> = translation.get(Query::first("_gateway-shared-routes", json!([object])))?;
     let mut held = Vec::new();
-    for ParentNames { mut entry, gateway, names } in parents {
+    for ParentNames { mut entry, gateway, names, .. } in parents {
         let mut conflicts = Vec::new();
         for name in names {
             match conflict(translation, &input, &metadata, &gateway, &name)? {
@@ -144,8 +179,32 @@ fn report_overlaps(translation: &mut Translation, name: &str) -> Result<()> {
     Ok(())
 }
 
+/// Returns who holds a name. A newer Ingress takes no host from the wildcard of a route under a Gateway's access control.
 fn holder(translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
-    translation.get(Query::first(HOLDERS, json!([name])))
+    let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
+    if name.contains('/') || holder.as_ref().is_some_and(|it| it.gateway.is_some()) {
+        return Ok(holder);
+    }
+    let mut routes = Vec::new();
+    for (wildcard, _) in gateway_holders(translation, name)? {
+        routes.extend(translation.get::<Option<Claim>>(Query::first(PROTECTED_CLAIMS, json!([wildcard])))?);
+    }
+    let Some(route) = routes.into_iter().min_by(|one, other| one.created.cmp(&other.created)) else {
+        return Ok(holder);
+    };
+    let wider = wildcard_of(name).map_or(Ok(None), |wildcard| ingress(translation, &wildcard, "any"))?;
+    let oldest = ingress(translation, name, "any")?.into_iter().chain(wider).map(|it| it.created).min();
+    Ok(if oldest.is_some_and(|oldest| route.created < oldest) { Some(route) } else { holder })
+}
+
+/// Returns those of a name and its wildcards that Gateways hold, the narrowest first.
+fn gateway_holders(translation: &mut Translation, name: &str) -> Result<Vec<(String, Claim)>> {
+    let mut holders = Vec::new();
+    for name in with_wildcards(name) {
+        let holder: Option<Claim> = translation.get(Query::first(HOLDERS, json!([name])))?;
+        holders.extend(holder.filter(|it| it.gateway.is_some()).map(|holder| (name, holder)));
+    }
+    Ok(holders)
 }
 
 /// Returns the oldest Ingress that has a name.

@@ -75,7 +75,7 @@ pub(super) fn gateway(
         json!({ "name": "https", "protocol": "HTTPS", "port": stage.shop.https().port(), "tls": tls }),
     ];
     listeners.extend(written.get("listeners").and_then(Value::as_array).into_iter().flatten().cloned());
-    for listener in &mut listeners {
+    for listener in listeners.iter_mut().filter(|it| it["allowedRoutes"].is_null()) {
         listener["allowedRoutes"] = json!({ "namespaces": { "from": "All" } });
     }
     let mut spec = json!({ "gatewayClassName": "haptic", "addresses": [{ "value": address.ip() }] });

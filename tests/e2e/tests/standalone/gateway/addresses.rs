@@ -211,10 +211,15 @@ async fn routes_take_no_host_by_accident() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
+async fn untrusted_tenants_keep_their_hosts_across_both_kinds(haproxy: HaproxyBuild) -> Result<()> {
     let (shop, wide) = open_shared(&json!({ "untrusted_tenants": true, "tls_passthrough": true })).await?;
     let passthrough = [("haptic.rs/tls-passthrough", "true")];
+    let mut partial = shared_route("partial", &["api.open.test"]);
+    partial["spec"]["rules"][0]["matches"] = json!([{ "path": { "value": "/v1" } }]);
+    let mut certified = site("certified", "served.open.test", "/v1", &[])?;
+    certified["spec"]["tls"] = json!([{ "hosts": ["certified.open.test"] }]);
+    let mut moving = shared_route("moving", &["b.wild.test"]);
+    moving["metadata"]["creationTimestamp"] = "2026-04-01T00:00:00Z".into();
     shop.apply(
         "tenants",
         &[
@@ -225,10 +230,15 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
             foreign(site("diverted", "moved.test", "/", &passthrough)?),
             foreign(site("deep", "a.b.own.test", "/", &[])?),
             foreign(site("deep-wild", "*.c.own.test", "/", &[])?),
-            foreign(shared_route("below", &["a.wild.test"])),
+            foreign(shared_route("below", &["a.wild.test", "b.wild.test"])),
+            moving,
+            partial,
+            certified,
+            foreign(shared_route("wide", &["*.open.test"])),
+            foreign(shared_route("hostless", &[])),
         ],
     )?;
-    let haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
     apply(&shop, "ready", &[]).await?;
     for (host, expected) in [("moved.test", "new-1"), ("a.through.test", "new-1"), ("a.wild.test", "web-1")] {
         assert_eq!(result(&shop, host, "/").await?, expected, "{host}");
@@ -236,11 +246,95 @@ async fn untrusted_tenants_keep_their_hosts_across_both_kinds() -> Result<()> {
     for host in ["a.b.own.test", "a.c.own.test"] {
         assert_eq!(result(&shop, host, "/").await?, "new-1", "{host}");
     }
+    assert_eq!(result(&shop, "b.wild.test", "/").await?, "new-1");
+    assert_eq!(result(&shop, "api.open.test", "/v1").await?, "new-1");
+    // The routes of the other namespace have no Service, so their requests get 500.
+    for (host, expected) in [("api", "404"), ("served", "404"), ("certified", "404"), ("free", "500")] {
+        assert_eq!(result(&shop, &format!("{host}.open.test"), "/login").await?, expected, "{host}");
+    }
     assert_eq!(certificate_of(&shop, "moved.test").await?, *wide.der);
     expect_condition(&haptic, "httproutes/other/below", "/parents/0", "Programmed=False/HostnameConflict").await;
     haptic.wait_for_message(0, &["Ingress other/guarded", "RouteConflict"]).await;
     Ok(())
 }
+
+on_haproxy!(untrusted_tenants_keep_their_hosts_across_both_kinds:
+    untrusted_tenants_keep_their_hosts_on_3_0 = "3.0",
+    untrusted_tenants_keep_their_hosts_on_3_4 = "3.4",
+);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_listener_set_of_a_tenant_replaces_no_certificate() -> Result<()> {
+    let listeners = json!([listener("own", "HTTPS", PORT, Some("own.wide.test"), &["rsa"])]);
+    let shop = open(listeners.clone()).await?;
+    shop.configure(&json!({ "untrusted_tenants": true }))?;
+    let wide = shop.issue("wide", "*.wide.test")?;
+    let mut edge = gateway("second", listeners);
+    edge["spec"]["listeners"][0]["port"] = (PORT + 1).into();
+    edge["spec"]["allowedListeners"] = json!({ "namespaces": { "from": "All" } });
+    let mut tenant = listener("wide", "HTTPS", PORT + 1, Some("*.wide.test"), &["wide"]);
+    tenant["tls"]["certificateRefs"][0]["namespace"] = "shop".into();
+    let object = |kind: &str, namespace: &str, spec: Value| {
+        let metadata = json!({ "name": "tenant", "namespace": namespace });
+        json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec })
+    };
+    let set = json!({ "parentRef": { "namespace": "shop", "name": "second" }, "listeners": [tenant] });
+    let from = json!({ "group": "gateway.networking.k8s.io", "kind": "ListenerSet", "namespace": "other" });
+    let grant = json!({ "from": [from], "to": [{ "group": "", "kind": "Secret" }] });
+    let [secret, _] = site_with_rsa("own.wide.test")?;
+    shop.apply(
+        "tenant",
+        &[edge, secret, object("ListenerSet", "other", set), object("ReferenceGrant", "shop", grant)],
+    )?;
+    let _haptic = Haptic::serve(&shop, &builds(&["3.4"])[0]).await?;
+    let served = async |port, host| anyhow::Ok(tls::get(address(&shop, port), Sni::Name(host), host).await?.1.to_vec());
+    assert_eq!(served(PORT + 1, "free.wide.test").await?, *wide.der);
+    assert_eq!(served(PORT + 1, "own.wide.test").await?, served(PORT, "own.wide.test").await?);
+    Ok(())
+}
+
+async fn newer_ingresses_leave_policies_and_routes(haproxy: HaproxyBuild) -> Result<()> {
+    let (shop, _) = open_shared(&json!({})).await?;
+    shop.add_libraries(&["annotations"])?;
+    let policy = |gateway: &str, mut spec: Value| {
+        spec["targetRefs"] = json!([{ "group": "gateway.networking.k8s.io", "kind": "Gateway", "name": gateway }]);
+        let metadata = json!({ "name": gateway, "namespace": "shop" });
+        json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata, "spec": spec })
+    };
+    let mut office = shared_route("office", &["office.test", "*.office.test"]);
+    office["spec"]["parentRefs"][0]["name"] = "strict".into();
+    let mut docs = shared_route("docs", &["team.test"]);
+    docs["metadata"]["namespace"] = "team".into();
+    docs["metadata"]["creationTimestamp"] = "2026-02-01T00:00:00Z".into();
+    docs["spec"]["rules"][0]["matches"] = json!([{ "path": { "value": "/docs" } }]);
+    let mut objects = vec![
+        gateway("strict", json!([{ "name": "http", "protocol": "HTTP", "port": 80 }])),
+        policy("strict", json!({ "allowList": [shop.address(7)] })),
+        policy("shared", json!({ "responseHeaders": [{ "name": "X-Edge", "value": "1" }] })),
+        shared_route("open", &["team.test", "own.test"]),
+        office,
+        docs,
+    ];
+    for host in ["office.test", "a.office.test", "team.test", "own.test"] {
+        objects.push(newer(site(host, host, "/", &[("haptic.rs/deny-list", "192.0.2.1")])?));
+    }
+    shop.apply("objects", &objects)?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    for host in ["office.test", "a.office.test"] {
+        assert_eq!(shop.curl(host, "/").send().await?.status, 403, "{host}");
+        assert_eq!(shop.curl(host, "/").source(&shop.address(7)).send().await?.served_by(), Some("new-1"), "{host}");
+        haptic.wait_for_message(0, &[&format!("Ingress shop/{host}"), "RouteConflict"]).await;
+    }
+    assert_eq!(result(&shop, "team.test", "/").await?, "new-1");
+    assert_eq!(result(&shop, "team.test", "/docs").await?, "500", "the team's route, which has no Service");
+    assert_eq!(result(&shop, "own.test", "/").await?, "web-1", "nobody else loses anything");
+    Ok(())
+}
+
+on_haproxy!(newer_ingresses_leave_policies_and_routes:
+    newer_ingresses_leave_policies_and_routes_on_3_0 = "3.0",
+    newer_ingresses_leave_policies_and_routes_on_3_4 = "3.4",
+);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn defaults_and_overrides_give_no_request_to_the_ingresses() -> Result<()> {

@@ -1,0 +1,282 @@
+//! Gives each host name of a Gateway to one namespace, for the setting `untrusted_tenants`.
+//!
+//! A name is a host, a wildcard, or empty for routes without one. The best claim of a name or of a wildcard for it wins.
+//! A namespace that the name's most specific listener admits precedes the others, and then the older object wins.
+
+pub(crate) mod sets;
+pub(crate) mod wildcards;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Query, Reason, Result, Translation};
+
+use crate::{
+    listeners::{Parent, Section},
+    objects::{Input, Reference, items, read},
+    permissions::{admits, with_wildcards},
+};
+
+const NEXT_STEP: &str = "use another host; the setting untrusted_tenants gives each host to one namespace";
+/// Sorts after the age of any object.
+const NEWEST: &str = "~~";
+
+/// The collections in which names are claimed.
+pub(crate) struct Round {
+    /// The values are each a [`Parent`].
+    parents: &'static str,
+    /// For a Gateway and a host name, each [`NamedListener`].
+    listeners: &'static str,
+    claims: &'static str,
+    /// The keys are a Gateway and a name, for the units that need each one once.
+    names: &'static str,
+}
+
+/// The names of one Gateway.
+#[derive(Clone, Copy)]
+pub(crate) struct Names<'a> {
+    round: &'a Round,
+    gateway: &'a str,
+}
+
+/// The better claim sorts first.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Claim {
+    /// Whether the most specific listener for the name does not admit the namespace.
+    #[serde(default)]
+    is_outsider: bool,
+    age: String,
+    namespace: String,
+}
+
+/// A listener with a host name.
+#[derive(Serialize, Deserialize)]
+struct NamedListener {
+    namespace: String,
+    port: Value,
+    allowed: Value,
+    is_tenant: bool,
+}
+
+/// Claims a route's names on the listeners that are programmed.
+pub(crate) fn claim_hosts(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    Round::FINAL.each_name(translation, &input, |translation, names, listener, name| {
+        names.claim(translation, &metadata, name)?;
+        wildcards::offer(translation, names.gateway, listener, name, &metadata.namespace);
+        Ok(())
+    })
+}
+
+/// Records a listener that gets requests. That of a tenant also holds its name while it has no routes.
+pub(crate) fn add_listener(translation: &mut Translation, gateway: &str, namespace: &str, listener: &Section) {
+    let names = Round::FINAL.of(gateway);
+    names.add_listener(translation, namespace, listener);
+    if is_tenant(gateway, namespace) && !listener.host.is_empty() {
+        let claim = Claim { is_outsider: false, age: NEWEST.to_owned(), namespace: namespace.to_owned() };
+        names.emit(translation, &listener.host, 1, &claim);
+    }
+}
+
+/// Returns whether a route of a namespace may serve a name on a listener, and reports what it loses.
+pub(crate) fn may_serve(
+    translation: &mut Translation,
+    gateway: &str,
+    listener: &Section,
+    name: &str,
+    namespace: &str,
+) -> Result<bool> {
+    let Some(owner) = owner(translation, gateway, name, listener.shared)?.filter(|owner| owner != namespace) else {
+        return wildcards::review(translation, gateway, listener, name, namespace);
+    };
+    let subject = if name.is_empty() { "a route without a host name".to_owned() } else { format!("host {name}") };
+    let message = format!("{subject} is skipped, because the namespace {owner} has that name");
+    translation.warn(&Finding::error(Reason::RouteConflict, message, NEXT_STEP));
+    Ok(false)
+}
+
+/// Returns whether a route's name on a shared listener competes with the Ingresses. It does not if its requests go to
+/// another listener, or if that name's listener is meant for a namespace that uses it.
+pub(crate) fn competes(
+    translation: &mut Translation,
+    gateway: &str,
+    listener: &Section,
+    name: &str,
+    namespace: &str,
+) -> Result<bool> {
+    let names = Round::FINAL.of(gateway);
+    if !names.reaches(translation, listener, name)? {
+        return Ok(false);
+    }
+    if !names.is_outsider(translation, name, namespace)? {
+        return Ok(true);
+    }
+    let is_of_tenant = names.closest(translation, name)?.iter().any(|it| it.is_tenant);
+    Ok(!is_of_tenant && Round::EARLY.of(gateway).best(translation, name)?.is_none_or(|best| best.is_outsider))
+}
+
+/// Returns the namespace that has a name. On the shared ports, the Ingresses and other Gateways count too.
+fn owner(translation: &mut Translation, gateway: &str, name: &str, is_shared: bool) -> Result<Option<String>> {
+    let mut owner = None;
+    if is_shared && !name.is_empty() {
+        owner = translation.get(Query::first("ingress-host-owners", json!([name])))?;
+    }
+    Ok(owner.or(Round::FINAL.of(gateway).best(translation, name)?.map(|claim| claim.namespace)))
+}
+
+/// Returns whether a namespace is not that of the Gateway, whose owner is trusted with all its requests.
+pub(crate) fn is_tenant(gateway: &str, namespace: &str) -> bool {
+    gateway.split_once('/').is_none_or(|(own, _)| own != namespace)
+}
+
+/// Returns the wildcards that cover a name, apart from the name itself, and the narrowest first.
+fn wider(name: &str) -> impl Iterator<Item = String> {
+    with_wildcards(name).filter(move |wildcard| wildcard != name)
+}
+
+// === impl Round ===
+
+impl Round {
+    /// Decides which listeners of tenants are programmed. It knows only those of the Gateway's namespace.
+    const EARLY: Self = Self {
+        parents: "_gateway-early-parents",
+        listeners: "_gateway-early-listeners",
+        claims: "_gateway-early-claims",
+        names: "_gateway-early-names",
+    };
+    /// Decides which routes are served.
+    const FINAL: Self = Self {
+        parents: "gateway-listeners",
+        listeners: "_gateway-named-listeners",
+        claims: "gateway-route-hosts",
+        names: "_gateway-claimed-names",
+    };
+
+    fn of<'a>(&'a self, gateway: &'a str) -> Names<'a> {
+        Names { round: self, gateway }
+    }
+
+    /// Visits each name for which a listener passes requests to a route.
+    fn each_name(
+        &self,
+        translation: &mut Translation,
+        input: &Input,
+        mut visit: impl FnMut(&mut Translation, Names<'_>, &Section, &str) -> Result<()>,
+    ) -> Result<()> {
+        let (own, spec) = (input.metadata()?.namespace, &input.item["spec"]);
+        let kind = input.item["kind"].as_str().unwrap_or_default();
+        // The route's own unit reports fields of the wrong type.
+        let Ok(hostnames) = read::<Vec<String>>("spec.hostnames", &spec["hostnames"]) else { return Ok(()) };
+        let references = items(&spec["parentRefs"]).iter().filter_map(|it| read("spec.parentRefs", it).ok());
+        for reference in references.filter(Reference::is_gateway_api) {
+            let namespace = reference.namespace_or(&own);
+            let query = Query::first(self.parents, json!([reference.kind_or("Gateway"), namespace, reference.name]));
+            let Some(parent) = translation.get::<Option<Parent>>(query)? else { continue };
+            let names = self.of(&parent.gateway);
+            for listener in parent.listeners.iter().filter(|it| it.is_selected(&reference, kind)) {
+                if !admits(translation, &listener.namespaces, namespace, &own) {
+                    continue;
+                }
+                for name in listener.names(&hostnames) {
+                    if names.reaches(translation, listener, name)? {
+                        visit(translation, names, listener, name)?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+// === impl Names ===
+
+impl Names<'_> {
+    fn add_listener(self, translation: &mut Translation, namespace: &str, listener: &Section) {
+        if !listener.host.is_empty() {
+            let (port, allowed) = (listener.port.clone(), listener.namespaces.clone());
+            let is_tenant = is_tenant(self.gateway, namespace);
+            let named = NamedListener { namespace: namespace.to_owned(), port, allowed, is_tenant };
+            translation.emit(self.round.listeners, json!([self.gateway, listener.host]), json!(named));
+        }
+    }
+
+    fn claim(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<()> {
+        let claim = self.claim_of(translation, metadata, name)?;
+        self.emit(translation, name, if claim.is_outsider { 2 } else { 0 }, &claim);
+        Ok(())
+    }
+
+    fn claim_of(self, translation: &mut Translation, metadata: &Metadata, name: &str) -> Result<Claim> {
+        let is_outsider = self.is_outsider(translation, name, &metadata.namespace)?;
+        Ok(Claim { is_outsider, age: metadata.age(), namespace: metadata.namespace.clone() })
+    }
+
+    /// Adds a claim. The first of a name is the oldest of the lowest rank.
+    fn emit(self, translation: &mut Translation, name: &str, rank: u8, claim: &Claim) {
+        translation.emit(self.round.claims, json!([self.gateway, name, rank]), json!(claim));
+        translation.emit(self.round.names, json!([self.gateway, name]), true.into());
+    }
+
+    fn first(self, translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
+        translation.get(Query::first(self.round.claims, json!([self.gateway, name])))
+    }
+
+    /// Returns the claim that wins a name.
+    fn best(self, translation: &mut Translation, name: &str) -> Result<Option<Claim>> {
+        let mut claims = Vec::new();
+        for wildcard in with_wildcards(name) {
+            claims.extend(self.first(translation, &wildcard)?);
+        }
+        self.best_of(translation, name, claims)
+    }
+
+    /// Compares claims for a name. The listener for it may admit other namespaces than that for its wildcard.
+    fn best_of(self, translation: &mut Translation, name: &str, mut claims: Vec<Claim>) -> Result<Option<Claim>> {
+        let closest = self.closest(translation, name)?;
+        for claim in &mut claims {
+            claim.is_outsider = excludes(translation, &closest, &claim.namespace);
+        }
+        Ok(claims.into_iter().min())
+    }
+
+    fn is_outsider(self, translation: &mut Translation, name: &str, namespace: &str) -> Result<bool> {
+        let closest = self.closest(translation, name)?;
+        Ok(excludes(translation, &closest, namespace))
+    }
+
+    /// Returns the listeners of all ports that have the most specific host name for a name. Those of a tenant replace
+    /// the others, because they have won the name.
+    fn closest(self, translation: &mut Translation, name: &str) -> Result<Vec<NamedListener>> {
+        for host in with_wildcards(name) {
+            let mut listeners = self.listeners(translation, &host)?;
+            if listeners.iter().any(|it| it.is_tenant) {
+                listeners.retain(|it| it.is_tenant);
+            }
+            if !listeners.is_empty() {
+                return Ok(listeners);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Returns whether a listener gets the requests for a name, and not a more specific one of its port.
+    fn reaches(self, translation: &mut Translation, listener: &Section, name: &str) -> Result<bool> {
+        for host in with_wildcards(name).take_while(|host| *host != listener.host) {
+            if self.listeners(translation, &host)?.iter().any(|it| it.port == listener.port) {
+                return Ok(false);
+            }
+        }
+        Ok(!listener.is_unused)
+    }
+
+    fn listeners(self, translation: &mut Translation, host: &str) -> Result<Vec<NamedListener>> {
+        translation.get(Query::collected(self.round.listeners, json!([self.gateway, host])))
+    }
+}
+
+/// Returns whether there are listeners, and none of them is meant for a namespace.
+fn excludes(translation: &mut Translation, listeners: &[NamedListener], namespace: &str) -> bool {
+    let is_for = |it: &NamedListener| {
+        (it.is_tenant && it.namespace == namespace) || admits(translation, &it.allowed, &it.namespace, namespace)
+    };
+    !listeners.is_empty() && !listeners.iter().any(is_for)
+}

@@ -1,0 +1,182 @@
+//! Decides which listeners of tenants' ListenerSets keep their host names.
+//!
+//! A listener takes all requests and handshakes for its name from the wider ones, so this precedes the programming of
+//! any listener. A wildcard that covers a better claim of another namespace is rejected as a whole.
+
+use serde_json::{Value, json};
+use translation::{Metadata, Query, Result, Translation, parse};
+
+use super::{Claim, NEXT_STEP, Names, Round, is_tenant, wider};
+use crate::{
+    claims::Owner,
+    listeners::{Parent, Section},
+    objects::{Family, GatewaySpec, Input, Listener},
+    permissions::{admits, with_wildcards},
+};
+
+/// For each Gateway that takes part, the namespaces that can add ListenerSets.
+const GATEWAYS: &str = "_gateway-early-gateways";
+/// The claims of tenants' listeners, by Gateway, wildcard and namespace.
+const WILDCARDS: &str = "_gateway-set-wildcards";
+/// For the same keys, the names that the wildcard would take, each with its owner.
+const TAKEN: &str = "_gateway-set-takings";
+/// For a Gateway, a port and a wildcard, the hosts directly below it that listeners of the Gateway's namespace have.
+const OWN_HOSTS: &str = "_gateway-own-hosts";
+
+/// Offers the listeners of a Gateway, or of a ListenerSet in its namespace, for the claims of routes.
+pub(crate) fn offer(translation: &mut Translation, input: Input) -> Result<()> {
+    let (metadata, spec) = (input.metadata()?, input.spec::<GatewaySpec>().unwrap_or_default());
+    let (gateway, owner) = if input.kind.as_deref() == Some("ListenerSet") {
+        let gateway = parent(translation, &metadata, &spec).filter(|it| !is_tenant(it, &metadata.namespace));
+        let Some(gateway) = gateway else { return Ok(()) };
+        (gateway, Owner::of_set(&metadata))
+    } else {
+        let allowed = spec.allowed_listeners.namespaces("None");
+        if allowed["from"] == "None" && !input.settings.sharing.includes(&metadata.id()) {
+            return Ok(());
+        }
+        translation.emit(GATEWAYS, json!([metadata.id()]), allowed);
+        (metadata.id(), Owner::of_gateway(&metadata))
+    };
+    let listeners: Vec<_> = spec.listeners.iter().filter(|it| has_hosts(it)).map(Section::of).collect();
+    for listener in &listeners {
+        Round::EARLY.of(&gateway).add_listener(translation, &metadata.namespace, listener);
+        if let Some(wildcard) = wider(&listener.host).next().filter(|_| !listener.host.starts_with('*')) {
+            translation.emit(OWN_HOSTS, json!([gateway, listener.port.to_string(), wildcard]), json!(listener.host));
+        }
+    }
+    translation.emit(Round::EARLY.parents, owner.key(), json!(Parent { gateway, client: String::new(), listeners }));
+    Ok(())
+}
+
+/// Claims the names of a tenant's ListenerSet, or those of a route on the offered listeners.
+pub(crate) fn claim(translation: &mut Translation, input: Input) -> Result<()> {
+    let metadata = input.metadata()?;
+    if input.kind.as_deref() != Some("ListenerSet") {
+        return Round::EARLY
+            .each_name(translation, &input, |translation, names, _, name| names.claim(translation, &metadata, name));
+    }
+    let spec = input.spec::<GatewaySpec>().unwrap_or_default();
+    let gateway = parent(translation, &metadata, &spec).filter(|it| is_tenant(it, &metadata.namespace));
+    let Some(gateway) = gateway else { return Ok(()) };
+    let names = Round::EARLY.of(&gateway);
+    for Listener { hostname, port, .. } in spec.listeners.iter().filter(|it| has_hosts(it) && !it.hostname.is_empty()) {
+        if names.listeners(translation, hostname)?.iter().any(|it| it.port == *port) {
+            continue;
+        }
+        if hostname.starts_with('*') {
+            let claim = names.claim_of(translation, &metadata, hostname)?;
+            translation.emit(WILDCARDS, json!([gateway, hostname, metadata.namespace]), json!(claim));
+            translation.emit(Round::EARLY.names, json!([gateway, hostname]), true.into());
+        } else {
+            names.claim(translation, &metadata, hostname)?;
+        }
+    }
+    Ok(())
+}
+
+/// Rejects the wildcards of ListenerSets that would take a name from its namespace.
+pub(crate) fn defend(translation: &mut Translation, input: Input) -> Result<()> {
+    let (gateway, name): (String, String) = parse(&input.item)?;
+    let (names, mut rivals) = (Round::EARLY.of(&gateway), Vec::new());
+    for wildcard in wider(&name) {
+        rivals.extend(wildcard_claims(translation, names, &wildcard)?.into_iter().map(|it| (wildcard.clone(), it)));
+    }
+    if rivals.is_empty() {
+        return Ok(());
+    }
+    let mut claims = Vec::from_iter(names.best(translation, &name)?);
+    if name.starts_with('*') {
+        claims.extend(wildcard_claims(translation, names, &name)?);
+    }
+    let Some(holder) = names.best_of(translation, &name, claims)? else { return Ok(()) };
+    for (wildcard, Claim { namespace, .. }) in rivals.iter().filter(|(_, it)| it.namespace != holder.namespace) {
+        // A listener for the name itself may prefer the holder. It also keeps the requests, so it does not count here.
+        let oldest = rivals.iter().map(|(_, it)| it).filter(|it| it.namespace == *namespace).min();
+        if oldest.is_some_and(|oldest| holder < *oldest) {
+            translation.emit(TAKEN, json!([gateway, wildcard, namespace, name]), json!([name, holder.namespace]));
+        }
+    }
+    Ok(())
+}
+
+/// Returns why each listener of a tenant's ListenerSet cannot have its host name, or `None` if no names are claimed.
+pub(crate) fn verdicts(
+    translation: &mut Translation,
+    gateway: &str,
+    namespace: &str,
+    listeners: &[Listener],
+) -> Result<Option<Vec<String>>> {
+    if translation.value(Query::first(GATEWAYS, json!([gateway]))).is_null() {
+        return Ok(None);
+    }
+    let names = Round::EARLY.of(gateway);
+    let verdict = |it: &Listener| {
+        if has_hosts(it) { verdict(translation, names, namespace, &it.hostname) } else { Ok(String::new()) }
+    };
+    listeners.iter().map(verdict).collect::<Result<_>>().map(Some)
+}
+
+/// Returns the hosts below a wildcard whose certificates a tenant's certificate must not replace.
+pub(crate) fn own_hosts(
+    translation: &mut Translation,
+    gateway: &str,
+    port: &Value,
+    wildcard: &str,
+) -> Result<Vec<String>> {
+    translation.get(Query::collected(OWN_HOSTS, json!([gateway, port.to_string(), wildcard])))
+}
+
+/// Returns why a namespace cannot have a listener for a host name, or nothing.
+fn verdict(translation: &mut Translation, names: Names<'_>, namespace: &str, host: &str) -> Result<String> {
+    if host.is_empty() {
+        return Ok("the setting untrusted_tenants requires a host name outside the Gateway's namespace".to_owned());
+    }
+    if let Some((name, owner)) = taken(translation, names, host, namespace)? {
+        return Ok(format!("{host} covers {name} of the namespace {owner}; {NEXT_STEP}"));
+    }
+    let mut claims = Vec::from_iter(names.best(translation, host)?);
+    for wildcard in with_wildcards(host).filter(|it| it.starts_with('*')) {
+        for claim in wildcard_claims(translation, names, &wildcard)? {
+            if taken(translation, names, &wildcard, &claim.namespace)?.is_none() {
+                claims.push(claim);
+            }
+        }
+    }
+    Ok(match names.best_of(translation, host, claims)? {
+        Some(best) if best.namespace == namespace => String::new(),
+        Some(best) => format!("the namespace {} has the name {host}; {NEXT_STEP}", best.namespace),
+        None => format!("an earlier listener of Gateway {} has this port and host name; change it", names.gateway),
+    })
+}
+
+fn taken(
+    translation: &mut Translation,
+    names: Names<'_>,
+    wildcard: &str,
+    namespace: &str,
+) -> Result<Option<(String, String)>> {
+    translation.get(Query::first(TAKEN, json!([names.gateway, wildcard, namespace])))
+}
+
+/// Returns the oldest claim of each namespace whose ListenerSets have a wildcard.
+fn wildcard_claims(translation: &mut Translation, names: Names<'_>, wildcard: &str) -> Result<Vec<Claim>> {
+    let mut claims = Vec::new();
+    for key in translation.get::<Vec<Value>>(Query::keys(WILDCARDS, json!([names.gateway, wildcard])))? {
+        claims.extend(translation.get::<Option<Claim>>(Query::first(WILDCARDS, key))?);
+    }
+    Ok(claims)
+}
+
+/// Returns the Gateway of a ListenerSet, if it allows the set.
+fn parent(translation: &mut Translation, metadata: &Metadata, spec: &GatewaySpec) -> Option<String> {
+    let (reference, own) = (&spec.parent_ref, &metadata.namespace);
+    let gateway = format!("{}/{}", reference.namespace_or(own), reference.name);
+    let allowed = translation.value(Query::first(GATEWAYS, json!([gateway])));
+    let is_gateway = reference.is_gateway_api() && reference.kind_or("Gateway") == "Gateway";
+    (is_gateway && admits(translation, &allowed, reference.namespace_or(own), own)).then_some(gateway)
+}
+
+fn has_hosts(listener: &Listener) -> bool {
+    matches!(listener.family(), Some(Family::Http | Family::Tls))
+}

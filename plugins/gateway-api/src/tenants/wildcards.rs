@@ -1,0 +1,84 @@
+//! Keeps the requests that no route of a name's owner matches from another namespace's wider routes.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::json;
+use translation::{Finding, Query, Reason, Result, Translation, parse};
+
+use super::{Round, is_tenant, owner, wider};
+use crate::{
+    listeners::Section,
+    objects::{Input, Mode, or_default},
+};
+
+/// The keys are a Gateway, a wildcard or the empty name, a namespace, a listener, its mode, and 1 if it is shared.
+const WIDE_ROUTES: &str = "_gateway-wide-routes";
+/// For a Gateway and such a name, the narrower names of other namespaces, each with its owner.
+const WITHHELD: &str = "_gateway-withheld-names";
+
+/// A listener, and the target that ends the search for a name's route there.
+#[derive(Serialize)]
+pub(crate) struct LastCandidate(String, &'static str);
+
+pub(super) fn offer(translation: &mut Translation, gateway: &str, listener: &Section, name: &str, namespace: &str) {
+    if is_wide(name) {
+        let key = json!([gateway, name, namespace, listener.id, listener.mode, u8::from(listener.shared)]);
+        translation.emit(WIDE_ROUTES, key, true.into());
+    }
+}
+
+/// Returns a candidate for each listener on which the next wider routes of a name are those of another tenant.
+pub(crate) fn guard(translation: &mut Translation, input: Input) -> Result<Vec<LastCandidate>> {
+    let (gateway, name): (String, String) = parse(&input.item)?;
+    let (mut seen, mut candidates) = (BTreeSet::new(), Vec::new());
+    for wildcard in wider(&name).chain((!name.is_empty()).then(String::new)) {
+        if Round::FINAL.of(&gateway).first(translation, &wildcard)?.is_none() {
+            continue;
+        }
+        for is_shared in [false, true].into_iter().filter(|it| !it || input.settings.sharing.includes(&gateway)) {
+            let own = owner(translation, &gateway, &name, is_shared)?;
+            let Some((own, other)) = own.zip(owner(translation, &gateway, &wildcard, is_shared)?) else { continue };
+            let routes: Vec<(String, String, String, String, Mode, u8)> =
+                translation.get(Query::keys(WIDE_ROUTES, json!([gateway, wildcard, other])))?;
+            for (.., listener, mode, _) in routes.into_iter().filter(|route| route.5 == u8::from(is_shared)) {
+                if seen.insert(listener.clone()) && other != own && is_tenant(&gateway, &other) {
+                    let is_http = matches!(mode, Mode::Http | Mode::Https);
+                    candidates.push(LastCandidate(listener, if is_http { "haptic-default||" } else { "none||" }));
+                    translation.emit(WITHHELD, json!([gateway, wildcard, name]), json!([name, own]));
+                }
+            }
+        }
+    }
+    Ok(candidates)
+}
+
+/// Returns whether a route may serve a name that its namespace owns, and warns if that covers those of others.
+pub(super) fn review(
+    translation: &mut Translation,
+    gateway: &str,
+    listener: &Section,
+    name: &str,
+    namespace: &str,
+) -> Result<bool> {
+    if !is_wide(name) || !Round::FINAL.of(gateway).reaches(translation, listener, name)? {
+        return Ok(true);
+    }
+    // If the unit that claims the route's names has failed, nothing keeps the hosts of others from the route.
+    if translation.value(Query::first(WIDE_ROUTES, json!([gateway, name, namespace, listener.id]))).is_null() {
+        let message = format!("host {} is skipped, because the route's names cannot be claimed", or_default(name, "*"));
+        translation.warn(&Finding::error(Reason::RouteConflict, message, "use fewer host names and parents"));
+        return Ok(false);
+    }
+    let withheld: Option<(String, String)> = translation.get(Query::first(WITHHELD, json!([gateway, name])))?;
+    if let Some((host, owner)) = withheld {
+        let message =
+            format!("the route gets no requests for the hosts of other namespaces, such as {host} of {owner}");
+        translation.warn(&Finding::warning(Reason::RouteConflict, message, "list the route's own hosts"));
+    }
+    Ok(true)
+}
+
+fn is_wide(name: &str) -> bool {
+    name.is_empty() || name.starts_with('*')
+}
