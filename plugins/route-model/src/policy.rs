@@ -1,6 +1,7 @@
 //! The policy of a target, which the scripts of the library `route-policies` read as JSON.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::{Block, Header, Rule, text};
 
@@ -20,18 +21,57 @@ macro_rules! sparse {
     )*};
 }
 
-sparse! {
-    Policy {
-        ;
-        guards: Vec<Guard>,
-        addresses: Vec<(Access, String)>,
+/// Defines [`Policy`] and [`Guard`] from the fields that both have and those of a policy alone. A [`Condition`] after
+/// the type marks a field that can deny a client.
+macro_rules! levels {
+    (both { $($field:ident: $type:ty $(=> $condition:ident)?,)* } policy { $($own:tt)* }) => {
+        sparse! {
+            Policy { ; guards: Vec<Guard>, $($field: $type,)* $($own)* }
+            /// Access control and limits that a request must pass first, and that the rest of its policy cannot weaken.
+            Guard { ; $($field: $type,)* }
+        }
+
+        impl Policy {
+            fn has_condition(&self) -> bool {
+                [$($((Condition::$condition, is_default(&self.$field)),)?)*].iter().any(|(_, is_unset)| !is_unset)
+            }
+        }
+
+        impl Guard {
+            /// Returns the marked fields that are set, with their names.
+            pub(crate) fn conditions(&self) -> impl Iterator<Item = (Condition, &'static str, Value)> {
+                [$($((!is_default(&self.$field)).then(|| (Condition::$condition, stringify!($field), json!(self.$field))),)?)*]
+                    .into_iter()
+                    .flatten()
+            }
+        }
+
+        impl From<Guard> for Policy {
+            fn from(Guard { $($field),* }: Guard) -> Self {
+                Self { $($field,)* ..Self::default() }
+            }
+        }
+
+        impl From<Policy> for Guard {
+            fn from(Policy { $($field,)* .. }: Policy) -> Self {
+                Self { $($field),* }
+            }
+        }
+    };
+}
+
+levels! {
+    both {
+        addresses: Vec<(Access, String)> => Alternative,
         address_header: Option<String>,
-        basic: Option<BasicAuth>,
-        api_key: Option<ApiKey>,
-        auth: Option<ExternalAuth>,
-        certificate: Option<ClientCertificate>,
+        basic: Option<BasicAuth> => Alternative,
+        api_key: Option<ApiKey> => Alternative,
+        auth: Option<ExternalAuth> => Alternative,
+        certificate: Option<ClientCertificate> => Required,
         satisfy_any: bool,
         limits: Option<Limits>,
+    }
+    policy {
         bandwidth: u64,
         server: Block,
         location: Block,
@@ -51,18 +91,9 @@ sparse! {
         silent: bool,
         variables: Vec<[String; 2]>,
     }
-    /// Access control and limits that a request must pass first, and that the rest of its policy cannot weaken.
-    Guard {
-        ;
-        addresses: Vec<(Access, String)>,
-        address_header: Option<String>,
-        basic: Option<BasicAuth>,
-        api_key: Option<ApiKey>,
-        auth: Option<ExternalAuth>,
-        certificate: Option<ClientCertificate>,
-        satisfy_any: bool,
-        limits: Option<Limits>,
-    }
+}
+
+sparse! {
     BasicAuth { secret: String, realm: String; forward: bool }
     /// `consumer` is the request header that gets the name of the key.
     ApiKey { secret: String, header: String; consumer: Option<String> }
@@ -112,6 +143,13 @@ pub enum Access {
     Deny,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Condition {
+    /// With `satisfy_any`, a request must meet only one of these.
+    Alternative,
+    Required,
+}
+
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -126,11 +164,8 @@ impl Policy {
 
     /// Returns whether the policy can deny a client. Any rule of a block might.
     pub fn restricts_access(&self) -> bool {
-        !(self.addresses.is_empty() && is_default(&self.server) && is_default(&self.location))
-            || self.basic.is_some()
-            || self.api_key.is_some()
-            || self.auth.is_some()
-            || self.certificate.is_some()
+        self.has_condition()
+            || !(is_default(&self.server) && is_default(&self.location))
             || self.guards.iter().any(|guard| Self::from(guard.clone()).restricts_access())
     }
 
@@ -160,21 +195,5 @@ impl Policy {
             return Err("`limits.rates` must list MICROSECONDS:BURST".to_owned());
         }
         Ok(())
-    }
-}
-
-impl From<Guard> for Policy {
-    fn from(
-        Guard { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits }: Guard,
-    ) -> Self {
-        Self { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits, ..Self::default() }
-    }
-}
-
-impl From<Policy> for Guard {
-    fn from(
-        Policy { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits, .. }: Policy,
-    ) -> Self {
-        Self { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, limits }
     }
 }

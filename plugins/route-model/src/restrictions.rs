@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{Guard, Target, policy::is_default, text};
+use crate::{
+    Guard, Target,
+    policy::{Condition, is_default},
+    text,
+};
 
 /// A digest for each condition that a request must meet. Limits are not among them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -24,7 +28,7 @@ impl Restrictions {
     pub fn of(target: &Target) -> Self {
         let policy = &target.policy;
         let levels = policy.guards.iter().cloned().chain([policy.clone().into()]);
-        let mut all: Vec<_> = levels.flat_map(of_level).collect();
+        let mut all: Vec<_> = levels.flat_map(|level| of_level(&level)).collect();
         all.extend([&policy.server, &policy.location].into_iter().filter(|it| !is_default(*it)).map(|it| json!(it)));
         if all.is_empty() && target.checks.is_empty() && target.guard {
             all.push(json!(target.backend));
@@ -45,15 +49,14 @@ impl Restrictions {
     }
 }
 
-fn of_level(
-    Guard { addresses, address_header, basic, api_key, auth, certificate, satisfy_any, .. }: Guard,
-) -> Vec<Value> {
-    let addresses = (!addresses.is_empty()).then_some((addresses, address_header));
-    let mut all = vec![json!(addresses), json!(basic), json!(api_key), json!(auth)];
-    all.retain(|restriction| !restriction.is_null());
-    if satisfy_any && all.len() > 1 {
-        all = vec![all.into()];
+fn of_level(guard: &Guard) -> Vec<Value> {
+    let (mut alternatives, mut required) = (Vec::new(), Vec::new());
+    for (condition, field, value) in guard.conditions() {
+        let value = if field == "addresses" { json!([value, guard.address_header]) } else { value };
+        if condition == Condition::Alternative { &mut alternatives } else { &mut required }.push(value);
     }
-    all.extend(certificate.map(|certificate| json!(certificate)));
-    all
+    if guard.satisfy_any && alternatives.len() > 1 {
+        alternatives = vec![alternatives.into()];
+    }
+    [alternatives, required].concat()
 }

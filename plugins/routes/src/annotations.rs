@@ -13,6 +13,7 @@ mod nginx_snippets;
 mod pending;
 pub(crate) mod precedence;
 mod reader;
+pub(crate) mod restricting;
 mod table;
 pub(crate) mod unhandled;
 
@@ -30,7 +31,7 @@ use self::{
 use crate::{
     checks::{self, Family},
     ingress::Spec,
-    options::{DEFAULT_CHECKS, OptionMap, restricts_access},
+    options::{DEFAULT_CHECKS, OptionMap, Role, restricts, restricts_access},
 };
 
 /// The option to which every table adds. For all others, the table of the lowest rank wins.
@@ -260,9 +261,7 @@ impl Summary {
         if has_hsts && options.contains_key("like-nginx") {
             options.insert("hsts-behind-proxy".to_owned(), true.into());
         }
-        self.protected = options.keys().any(|name| restricts_access(name))
-            || options.get("default-auth") == Some(&json!(true))
-            || options.get("client-certificate").is_some_and(|mode| mode != "off");
+        self.protected = options.iter().any(|(name, value)| restricts(name, value));
         if options.get("canary") == Some(&json!(true)) {
             self.find_protection(&options);
         }
@@ -272,8 +271,7 @@ impl Summary {
 
     fn find_protection(&mut self, options: &OptionMap) {
         self.protection = self.own.clone();
-        self.protection
-            .retain(|name, _| restricts_access(name) || name == "default-auth" || name == "client-certificate");
+        self.protection.retain(|name, _| matches!(Role::of(name), Some(Role::Restriction | Role::Switch)));
         if !self.protection.is_empty() {
             self.protection.insert("satisfy".to_owned(), options.get("satisfy").cloned().unwrap_or(json!("all")));
         }

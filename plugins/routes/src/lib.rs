@@ -26,6 +26,7 @@ impl TemplateFilters for Routes {
         "haptic_annotation_precedence" => direct(annotations::precedence::resolve): "Finds the row of each key.",
         "haptic_basic_annotations" => direct(annotations::basic::read): "Parses the keys of the library ingress.",
         "haptic_unhandled_annotations" => translating(annotations::unhandled::report): "Reports keys without effect.",
+        "haptic_unenforced_keys" => translating(annotations::restricting::unenforced): "Finds ignored restrictions.",
         "haptic_ingress_options" => translating(ingress::summary::read): "Reads all annotations of an Ingress.",
         "haptic_ingress_canary" => translating(ingress::canary::offer): "Offers the paths of a canary.",
         "haptic_ingress_host_claims" => translating(ingress::owners::claim): "Claims the host names of an Ingress.",

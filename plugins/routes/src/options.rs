@@ -3,6 +3,7 @@
 use route_model::{Block, Header, PathType, Replacement};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use translation::text_of;
 
 use crate::checks::Family;
 
@@ -13,8 +14,9 @@ pub(crate) const DEFAULT_CHECKS: &str = "default-checks";
 pub(crate) type OptionMap = Map<String, Value>;
 
 /// Defines a typed view of the options whose names are a prefix and a field's name, with `-` for `_`.
+/// A [`Role`] after the type marks an option as part of access control.
 macro_rules! options {
-    ($name:ident($prefix:literal) { $($field:ident: $type:ty,)* }) => {
+    ($name:ident($prefix:literal) { $($field:ident: $type:ty $(=> $role:ident)?,)* }) => {
         #[derive(Default)]
         pub(crate) struct $name {
             $(pub(crate) $field: Option<$type>,)*
@@ -22,6 +24,7 @@ macro_rules! options {
 
         impl $crate::options::View for $name {
             const PREFIX: &str = $prefix;
+            const ROLES: &[(&str, $crate::options::Role)] = &[$($((stringify!($field), $crate::options::Role::$role),)?)*];
 
             fn fields(&mut self) -> Vec<(&'static str, &mut dyn $crate::options::Field)> {
                 vec![$((stringify!($field), &mut self.$field)),*]
@@ -88,45 +91,45 @@ options!(Options("") {
     // Limits
     max_body_size: u64,
     request_buffering: bool,
-    rate_limit: Vec<Rate>,
-    connection_limit: u64,
-    limit_status: u64,
-    limit_exempt: Vec<String>,
+    rate_limit: Vec<Rate> => Limit,
+    connection_limit: u64 => Limit,
+    limit_status: u64 => Limit,
+    limit_exempt: Vec<String> => Limit,
     bandwidth_limit: u64,
     // Access control
-    client_address_header: String,
-    allow_list: Vec<String>,
-    deny_list: Vec<String>,
-    satisfy: String,
-    server_block: Block,
+    client_address_header: String => Parameter,
+    allow_list: Vec<String> => Restriction,
+    deny_list: Vec<String> => Restriction,
+    satisfy: String => Parameter,
+    server_block: Block => Restriction,
     server_block_closes: bool,
-    location_block: Block,
-    basic_auth_secret: String,
-    basic_auth_format: String,
-    basic_auth_realm: String,
-    basic_auth_forward: bool,
-    api_key_secret: String,
-    api_key_header: String,
-    api_key_consumer_header: String,
-    default_auth: bool,
-    auth_url: String,
-    auth_service: String,
-    auth_method: String,
-    auth_signin: String,
-    auth_signin_parameter: String,
-    auth_request_headers: Vec<Header>,
-    auth_response_headers: Vec<String>,
-    auth_always_set_cookie: bool,
-    auth_redirects: bool,
-    auth_fail_any: bool,
-    auth_relay: bool,
-    auth_exempt_path: String,
-    auth_block: Block,
-    client_ca_secret: String,
-    client_certificate: String,
-    client_subject_pattern: String,
-    client_error_page: String,
-    client_pass_certificate: bool,
+    location_block: Block => Restriction,
+    basic_auth_secret: String => Restriction,
+    basic_auth_format: String => Parameter,
+    basic_auth_realm: String => Parameter,
+    basic_auth_forward: bool => Parameter,
+    api_key_secret: String => Restriction,
+    api_key_header: String => Parameter,
+    api_key_consumer_header: String => Parameter,
+    default_auth: bool => Switch,
+    auth_url: String => Restriction,
+    auth_service: String => Parameter,
+    auth_method: String => Parameter,
+    auth_signin: String => Parameter,
+    auth_signin_parameter: String => Parameter,
+    auth_request_headers: Vec<Header> => Parameter,
+    auth_response_headers: Vec<String> => Parameter,
+    auth_always_set_cookie: bool => Parameter,
+    auth_redirects: bool => Parameter,
+    auth_fail_any: bool => Parameter,
+    auth_relay: bool => Parameter,
+    auth_exempt_path: String => Parameter,
+    auth_block: Block => Restriction,
+    client_ca_secret: String => Restriction,
+    client_certificate: String => Switch,
+    client_subject_pattern: String => Restriction,
+    client_error_page: String => Parameter,
+    client_pass_certificate: bool => Parameter,
     // Backends
     load_balance: String,
     hash_by: String,
@@ -183,6 +186,19 @@ options!(Options("") {
     canary_affinity: bool,
 });
 
+/// The part that an option has in access control. Each object enforces such options on its own.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Role {
+    /// It can deny a client merely by being set.
+    Restriction,
+    /// It can deny a client unless it is `false` or `off`.
+    Switch,
+    /// It changes how a restriction works.
+    Parameter,
+    /// It limits how often a client is served.
+    Limit,
+}
+
 /// A number of requests, their period in milliseconds, and how many more than one may come at once.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Rate(pub(crate) u64, pub(crate) u64, pub(crate) u64);
@@ -198,6 +214,8 @@ pub(crate) enum HttpsRedirect {
 
 pub(crate) trait View: Default {
     const PREFIX: &str;
+    /// The fields that are part of access control.
+    const ROLES: &[(&str, Role)];
 
     fn fields(&mut self) -> Vec<(&'static str, &mut dyn Field)>;
 
@@ -234,11 +252,22 @@ pub(crate) trait Field {
 
 /// Returns whether an option can deny a client merely by being set.
 pub(crate) fn restricts_access(option: &str) -> bool {
-    ["allow-list", "deny-list", "basic-auth-secret", "auth-url", "client-ca-secret", "client-subject-pattern"]
-        .contains(&option)
-        || ["api-key-secret", DEFAULT_CHECKS].contains(&option)
-        || option.ends_with("-block")
-        || Family::of(option).is_some()
+    Role::of(option) == Some(Role::Restriction)
+}
+
+/// Returns whether an option with this value, or with this annotation text, can deny a client.
+pub(crate) fn restricts(option: &str, value: &Value) -> bool {
+    match Role::of(option) {
+        Some(Role::Restriction) => true,
+        Some(Role::Switch) => !["false", "off"].contains(&&*text_of(value).trim().to_lowercase()),
+        _ => false,
+    }
+}
+
+/// Returns the options that can deny a client, apart from those of the checks.
+pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
+    let fields = Options::ROLES.iter().filter(|(_, role)| matches!(role, Role::Restriction | Role::Switch));
+    fields.map(|(field, _)| field.replace('_', "-"))
 }
 
 pub(crate) fn is_on(flag: Option<bool>) -> bool {
@@ -270,6 +299,18 @@ impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
         };
         *self = translation::parse(value).or_else(|error| translation::parse(&other_spelling().ok_or(error)?))?;
         Ok(())
+    }
+}
+
+// === impl Role ===
+
+impl Role {
+    /// Returns the mark of an option. Every option of a check is a restriction.
+    pub(crate) fn of(option: &str) -> Option<Self> {
+        if option == DEFAULT_CHECKS || Family::of(option).is_some() {
+            return Some(Self::Restriction);
+        }
+        Options::ROLES.iter().find(|(field, _)| is_named(field, option)).map(|(_, role)| *role)
     }
 }
 

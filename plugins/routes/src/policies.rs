@@ -17,7 +17,7 @@ use crate::{
     annotations::{self, Origin, Settings, fields},
     checks::{self, Family, Owner},
     ingress::references::{References, Resolved},
-    options::{OptionMap, Options, View, restricts_access},
+    options::{OptionMap, Options, View, restricts},
 };
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
@@ -79,15 +79,10 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<()> {
     let mut reading = Reading { invalid, ..reading? };
     let (resolved, unresolved) = translation.with_findings(|translation| reading.resolve(translation, namespace, name));
     (reading.resolved, reading.unresolved) = (resolved?, unresolved);
+    let restricts = reading.is_closed || reading.restricts();
+    translation.emit("_route-policy-restricts", json!([namespace, name]), restricts.into());
     translation.emit("_route-policies", json!([namespace, name]), json!(reading));
     Ok(())
-}
-
-/// Returns whether an option makes its routes deny some clients.
-fn restricts(option: &str, value: &Value) -> bool {
-    restricts_access(option)
-        || (option == "client-certificate" && value != "off")
-        || (option == "default-auth" && value == true)
 }
 
 // === impl Reading ===

@@ -4,9 +4,7 @@ use route_model::{Access as Verdict, Policy, regex};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use translation::{
-    Finding, Query, Reason, Result, Translation, controller_key_name,
-    policies::{POLICY_ANNOTATION, names_a_check, names_a_policy},
-    text_of,
+    Finding, Query, Reason, Result, Translation, controller_key_name, policies::POLICY_ANNOTATION, text_of,
 };
 
 use super::{Route, parents::Attachment, problems::Problems};
@@ -29,6 +27,19 @@ struct DefaultAccess {
     needs_host: bool,
     has_checks: bool,
     policy: Policy,
+}
+
+/// Returns the keys that restrict access. The plugin `routes` has the options, and therefore decides.
+fn restrictions(translation: &mut Translation, annotations: &Map<String, Value>) -> Result<Vec<String>> {
+    if annotations.is_empty() {
+        return Ok(Vec::new());
+    }
+    translation.get(Query::translation("haptic_unenforced_keys", &json!({ "annotations": annotations })))
+}
+
+/// Returns the name of an annotation of haptic or of another ingress controller.
+fn name_of(key: &str) -> Option<&str> {
+    key.strip_prefix("haptic.rs/").or(controller_key_name(key)).filter(|name| !name.is_empty())
 }
 
 impl Route<'_> {
@@ -99,10 +110,7 @@ impl Route<'_> {
         let Some(default) = found else {
             // The unit that reads the default has failed.
             let given: Map<String, Value> = translation.get(Query::setting("default_annotations"))?;
-            let closed = given.keys().any(|key| {
-                ["list", "auth", "client-ca"].iter().any(|word| key.contains(word))
-                    || key.strip_prefix("haptic.rs/").is_some_and(names_a_check)
-            });
+            let closed = !restrictions(translation, &given)?.is_empty();
             return Ok(DefaultAccess { closed, ..DefaultAccess::default() });
         };
         let is_unsafe = default.needs_host && self.has_unsafe_hosts();
@@ -111,29 +119,22 @@ impl Route<'_> {
 
     /// Returns the annotations that would restrict the access to an Ingress, and reports the other ones for it.
     fn restricting_keys(&self, translation: &mut Translation) -> Result<Vec<String>> {
-        let mut keys = Vec::new();
+        let mut given = Map::new();
         for (key, value) in self.metadata.annotations() {
-            let (name, text) = (key.strip_prefix("haptic.rs/").or(controller_key_name(key)), text_of(value));
-            let Some(name) = name.filter(|name| !name.is_empty() && !text.trim().is_empty()) else { continue };
-            if translation.get::<Vec<String>>(Query::hook("handled-annotations"))?.contains(key) {
-                continue;
+            let is_set = name_of(key).is_some_and(|name| name != "default-auth") && !text_of(value).trim().is_empty();
+            if is_set && !translation.get::<Vec<String>>(Query::hook("handled-annotations"))?.contains(key) {
+                given.insert(key.clone(), value.clone());
             }
-            let names = regex!(
-                "^(?:allow|deny|white|black)-?list|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^client-(?:ca|subject)|^oauth$"
-            );
-            let directives = regex!(r"\b(?:deny|reject|auth\w*|(?:return|status)\s+4\d\d)\b");
+        }
+        let (restricting, mut keys) = (restrictions(translation, &given)?, Vec::new());
+        for key in given.keys() {
             let misspelt = Query::filter(
                 "closest_name",
-                json!([name, ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]]),
+                json!([name_of(key), ["allow-list", "deny-list", "auth-url", "basic-auth-secret", POLICY_ANNOTATION]]),
             );
-            let is_snippet = name.ends_with("snippet") || name.starts_with("config-");
-            if names.is_match(name)
-                || (key.starts_with("haptic.rs/") && (names_a_check(name) || names_a_policy(name)))
-                || (is_snippet && directives.is_match(&text))
-                || !translation.value(misspelt).is_null()
-            {
+            if restricting.contains(key) || !translation.value(misspelt).is_null() {
                 keys.push(key.clone());
-            } else if name != "default-auth" {
+            } else {
                 let message = format!("annotation {key} has no effect on this {}", self.kind);
                 translation.warn(&Finding::warning(
                     Reason::IgnoredAnnotation,

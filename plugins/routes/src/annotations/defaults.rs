@@ -9,24 +9,8 @@ use super::{Input, Origin, Settings, Table};
 use crate::{
     checks::Family,
     ingress::{access, references::References},
-    options::{OptionMap, Options, View},
+    options::{OptionMap, Options, Role, View},
 };
-
-/// The options of the defaults that protect the routes of Gateways, besides those of the authentication.
-const ACCESS_OPTIONS: [&str; 12] = [
-    "allow-list",
-    "deny-list",
-    "server-block",
-    "location-block",
-    "satisfy",
-    "client-address-header",
-    "basic-auth-secret",
-    "basic-auth-format",
-    "basic-auth-realm",
-    "api-key-secret",
-    "api-key-header",
-    "api-key-consumer-header",
-];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -73,17 +57,16 @@ pub(crate) fn access(
     let mut given: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
     let has_client_ca = Options::read(&given)?.client_ca().is_some();
     let has_checks = !Family::all_of(&given).is_empty();
-    given.retain(|name, _| ACCESS_OPTIONS.contains(&name.as_str()) || (default_auth && name.starts_with("auth-")));
-    let restricts =
-        given.keys().any(|name| ["-list", "-block", "-secret", "-url"].iter().any(|end| name.ends_with(end)));
-    let options = Options::read(&given)?;
+    given.retain(|name, _| {
+        matches!(Role::of(name), Some(Role::Restriction | Role::Parameter))
+            && (default_auth || !name.starts_with("auth-"))
+    });
+    let options = Options { client_ca_secret: None, client_subject_pattern: None, ..Options::read(&given)? };
     let resolved = References { namespace: &namespace }.resolve_access(translation, &options, &["route".to_owned()])?;
     let policy = if options.auth_url.is_some() && resolved.auth.is_none() {
         Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }
-    } else if restricts {
-        access::of(&options, resolved.auth.as_ref())?
     } else {
-        Policy::default()
+        Some(access::of(&options, resolved.auth.as_ref())?).filter(Policy::restricts_access).unwrap_or_default()
     };
     let needs_host = resolved.auth.is_some_and(|auth| auth.name.as_deref() == Some("$host"));
     let closed = resolved.is_closed || has_client_ca;

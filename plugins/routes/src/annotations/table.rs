@@ -121,8 +121,12 @@ impl Table {
 
     /// Returns whether a key restricts access, if the table reads it from Services.
     pub(crate) fn service_key_restricts(&self, key: &str) -> Option<bool> {
-        let row = self.keys.get(split(key).1).filter(|_| self.has_prefix_of(key))?;
+        let row = self.row(key)?;
         (!row.service.is_null() && row.service != false).then_some(row.access)
+    }
+
+    pub(super) fn row(&self, key: &str) -> Option<&Key> {
+        self.keys.get(split(key).1).filter(|_| self.has_prefix_of(key))
     }
 
     pub(super) fn is_native(&self) -> bool {

@@ -10,18 +10,8 @@ use translation::{
 };
 
 use super::basic;
-use crate::options::OptionMap;
+use crate::options::{self, OptionMap};
 
-const NATIVE_ACCESS: [&str; 8] = [
-    POLICY_ANNOTATION,
-    "allow-list",
-    "deny-list",
-    "auth-url",
-    "basic-auth-secret",
-    "client-ca-secret",
-    "client-certificate",
-    "client-subject-pattern",
-];
 const ALLOW_LISTS: [&str; 5] =
     ["whitelist-source-range", "allowlist-source-range", "whitelist", "allowlist", "allow-list"];
 /// The other keys of other controllers that restrict access.
@@ -149,7 +139,9 @@ impl Unhandled {
 
     fn add_native(&mut self, translation: &mut Translation, key: &str, name: &str, text: &str) -> Result<()> {
         let loaded = native_names(translation)?;
-        let known: Vec<&str> = basic::names().chain(NATIVE_ACCESS).chain(loaded.iter().map(String::as_str)).collect();
+        let names: Vec<String> = options::restricting_options().chain(loaded).collect();
+        let known: Vec<&str> =
+            basic::names().chain([POLICY_ANNOTATION]).chain(names.iter().map(String::as_str)).collect();
         let by_start = match name {
             _ if regex!("^(?:allow|white)-?list").is_match(name) => Some("allow-list"),
             _ if regex!("^(?:deny|black|block)-?list").is_match(name) => Some("deny-list"),
@@ -162,7 +154,8 @@ impl Unhandled {
             Some(meant) if meant != name => format!("{key} (did you mean haptic.rs/{meant}?)"),
             _ => key.to_owned(),
         };
-        let is_access = |name: &str| NATIVE_ACCESS.contains(&name) || names_a_check(name);
+        let is_access =
+            |name: &str| name == POLICY_ANNOTATION || names_a_check(name) || options::restricts(name, &json!(text));
         let restricts = !text.is_empty() && (names_a_check(name) || meant.as_deref().is_some_and(is_access));
         if restricts { &mut self.access } else { &mut self.unknown }.push(label);
         Ok(())

@@ -1,18 +1,14 @@
 //! Closes the paths of an Ingress without reading its options, so that it works whichever other step has failed.
 
-use route_model::{CLOSED_BACKEND, Match, PathType, pattern, regex, text};
+use route_model::{CLOSED_BACKEND, Match, PathType, pattern, text};
 use serde::Deserialize;
-use translation::{
-    Finding, Reason, Result, Translation, controller_key_name,
-    policies::{names_a_check, names_a_policy},
-    text_of,
-};
+use translation::{Finding, Reason, Result, Translation};
 
 use super::{
     Path, Spec,
     facts::{HostFacts, Hosts},
 };
-use crate::options::OptionMap;
+use crate::{annotations::restricting::suggests_restriction, options::OptionMap};
 
 /// The number of paths that are closed one by one, counted for each name. It keeps the result within the output limit.
 const MAX_PATHS: usize = 20_000;
@@ -111,21 +107,8 @@ pub(crate) fn close_failed(
 
 /// Returns whether the name or the text of an annotation or of a default suggests that it restricts access.
 pub(super) fn has_restriction(annotations: &OptionMap, defaults: &OptionMap) -> bool {
-    let all = annotations.iter().chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
-    all.map(|(key, value)| (key, text_of(value))).filter(|(_, text)| !text.trim().is_empty()).any(|(key, text)| {
-        let name = key.strip_prefix("haptic.rs/").or(controller_key_name(key)).unwrap_or(key);
-        if text::is_lower_word(name, 0..=usize::MAX, "-") && (name.ends_with("snippet") || name.starts_with("config-"))
-        {
-            return regex!(r"\b(?:deny|internal|reject|tarpit|silent-drop|auth\w*|(?:return|status)\s+4\d\d)\b")
-                .is_match(&text);
-        }
-        let list = name.strip_suffix("-source-range").unwrap_or(name).strip_suffix("list");
-        let auth = name.strip_prefix("basic-").unwrap_or(name).strip_prefix("auth-");
-        matches!(list.map(|it| it.strip_suffix('-').unwrap_or(it)), Some("allow" | "deny" | "white" | "black"))
-            || matches!(auth, Some("url" | "type" | "secret" | "tls-secret"))
-            || matches!(name, "client-ca" | "client-ca-secret" | "oauth")
-            || key.strip_prefix("haptic.rs/").is_some_and(|name| names_a_check(name) || names_a_policy(name))
-    })
+    let mut all = annotations.iter().chain(defaults.iter().filter(|(key, _)| !annotations.contains_key(*key)));
+    all.any(|(key, value)| suggests_restriction(key, value))
 }
 
 pub(super) fn closed_routes() -> Finding {

@@ -40,7 +40,7 @@ pub(crate) struct Input {
 pub(crate) struct Summary {
     /// The options with all defaults. `None` for a plain Ingress.
     pub(super) options: Option<OptionMap>,
-    /// The options of a plain Ingress, which it needs if its host has a canary or a client CA.
+    /// The options of a plain Ingress, which it needs if its host has a canary or a client CA, and those of a canary.
     #[serde(skip_serializing_if = "OptionMap::is_empty")]
     pub(super) own: OptionMap,
     /// Whether anything restricts access.
@@ -112,7 +112,7 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summar
         let policy = basic.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect();
         summary.basic = Some(BasicSummary { balance: basic.balance, policy });
     }
-    if summary.options.is_some() {
+    if summary.options.is_some() && !summary.is_canary() {
         summary.own.clear();
     }
     Ok(summary)

@@ -1,0 +1,59 @@
+//! Finds the annotations that restrict access without reading them, for the routes on which nothing enforces them.
+
+use route_model::{regex, text};
+use serde::Deserialize;
+use serde_json::Value;
+use translation::{
+    Result, Translation, controller_key_name,
+    policies::{names_a_check, names_a_policy},
+    text_of,
+};
+
+use super::{Table, basic, fields::PREFIX, table::Class};
+use crate::options::{OptionMap, restricts};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    annotations: OptionMap,
+    /// The tables with which the libraries read an Ingress. `None` for an object whose annotations they do not read.
+    tables: Option<Vec<Table>>,
+}
+
+/// Returns the keys that restrict access and have no effect. It needs no lookups, so that every edition can call it.
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn unenforced(_: &mut Translation, Input { annotations, tables }: Input) -> Result<Vec<String>> {
+    let is_unenforced = |key: &str, value: &Value| {
+        let Some(tables) = &tables else { return suggests_restriction(key, value) };
+        let native = key.strip_prefix(PREFIX);
+        let mut rows = tables.iter().filter_map(|table| table.row(key)).peekable();
+        if rows.peek().is_none() {
+            // The library `ingress` closes the routes for the keys of a controller whose library is not loaded.
+            return native.is_some() && !basic::is_basic(key) && suggests_restriction(key, value);
+        }
+        rows.any(|row| {
+            let is_marked = row.access || row.option.as_deref().or(native).is_some_and(|it| restricts(it, value));
+            row.class == Class::NoEffect && is_marked && !row.harmless.contains(&text_of(value).trim().to_lowercase())
+        })
+    };
+    Ok(annotations.iter().filter(|(key, value)| is_unenforced(key, value)).map(|(key, _)| key.clone()).collect())
+}
+
+/// Returns whether the name or the text of an annotation suggests that it restricts access.
+pub(crate) fn suggests_restriction(key: &str, value: &Value) -> bool {
+    let (native, written) = (key.strip_prefix(PREFIX), text_of(value));
+    if written.trim().is_empty() {
+        return native.is_some_and(names_a_policy);
+    }
+    let name = native.or(controller_key_name(key)).unwrap_or(key);
+    if text::is_lower_word(name, 0..=usize::MAX, "-") && (name.ends_with("snippet") || name.starts_with("config-")) {
+        return regex!(r"\b(?:deny|internal|reject|tarpit|silent-drop|auth\w*|(?:return|status)\s+4\d\d)\b")
+            .is_match(&written);
+    }
+    // Under any prefix, these are the names that other controllers use.
+    let foreign = regex!(
+        "^(?:(?:allow|deny|white|black)-?list|client-(?:ca|subject))[^/]*$|^(?:basic-)?auth-(?:url|type|secret|tls-secret)$|^oauth$"
+    );
+    foreign.is_match(name)
+        || native.is_some_and(|name| restricts(name, value) || names_a_check(name) || names_a_policy(name))
+}
