@@ -33,6 +33,7 @@ spec:
           {% if item.metadata.annotations or default_annotations %}
             {% include "_gateway-route-access" %}
           {% endif %}
+          {% set route.limited = route.limited + collected("_closed-" ~ kind, route.namespace, item.metadata.name) %}
           {% set rules = spec.rules or [{}] %}
           {# Rules are compiled once for each distinct context. Without a listener, they are compiled only for the status. #}
           {% for context in route.attachments | selectattr("valid") | map(attribute="context") | unique | list or [none] %}
@@ -182,7 +183,7 @@ spec:
         {% for rule in rules %}
           {% set field = "spec.rules[" ~ loop.index0 ~ "]" %}
           {% set out = namespace(route=route, context=context, attachments=attachments, field=field, rule=rule,
-              filters={}, retry="", error=none, targets=[], backends=[]) %}
+              filters={}, retry="", error=none, closed=false, targets=[], backends=[]) %}
           {% if rule.timeouts or rule.retry is mapping or rule.sessionPersistence %}
             {% include "gateway-rule-settings" %}
           {% endif %}
@@ -215,7 +216,7 @@ spec:
           {% if out.targets | map("last") | map("length") | sum > 12000 %}
             {% set out.error = "its backends and filters exceed 12,000 bytes; shorten the filters" %}
           {% endif %}
-          {% if route.closed %}
+          {% if route.closed or out.closed %}
             {{ route_target(out, "haptic-closed" if kind in ["HTTPRoute", "GRPCRoute"] else invalid_backend, route.id) }}
             {% set out.targets = [[1, out.target]] %}
           {% elif out.error or not out.targets %}
@@ -473,6 +474,9 @@ spec:
               {{ mirror(out, filter.requestMirror) }}
             {% elif filter.type == "CORS" %}
               {{ cors(out, filter.cors) }}
+            {% elif filter.type == "ExternalAuth" or filter | dig("extensionRef", "kind") == "RoutePolicy" %}
+              {# `_unenforced-route` reports it. #}
+              {% set out.closed = true %}
             {% else %}
               {% set out.error = "the filter " ~ filter.type ~ " is not supported" %}
               {% if filter.type == "ExtensionRef" %}

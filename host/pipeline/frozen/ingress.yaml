@@ -105,15 +105,139 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
-    units/39-route-policies:
+    # The units `*-unenforced-*` close the routes whose protection these libraries cannot enforce. They run before the routes'
+    # own units and claim the same map keys, so that no override of those can open a route. They report no errors, because the
+    # load gate would then reject a configuration that a restart accepts.
+    units/39-unenforced-policies:
       template: |
         {% if resources.haptic_routepolicies is defined %}
-          {{ render_each("_route-policy", resources.haptic_routepolicies.list()) }}
+          {{ render_each("_unenforced-policy", resources.haptic_routepolicies.list()) }}
         {% endif %}
-    _route-policy:
+    _unenforced-policy:
       template: |
-        {{ fail("the policy is not enforced, because the frozen libraries are in use", reason="Invalid",
+        {% set listed = item | dig("spec", "targetRefs") or item | dig("spec", "targetRef") or [] %}
+        {% for target in (listed if listed is sequence and listed is not mapping else [listed]) if target is mapping %}
+          {% set kind = (target.kind or "") | string | lower %}
+          {{ emit("_unenforced-policies", key=[item.metadata.namespace, kind, (target.name or "") | string],
+              value={"name": item.metadata.name, "section": (target.sectionName or "") | string}) }}
+          {{ emit("_unenforced-kinds", key=[kind]) }}
+        {% endfor %}
+        {{ warn("the policy is not enforced and its routes are closed, because the frozen libraries are in use", reason="Invalid",
             hint="update the snippet that the warning about the frozen libraries names") }}
+    _unenforced:
+      template: |
+        {# Returns the policies for a section of an object. One for an unknown section counts for all. #}
+        {% macro policies_on(own, kind, name, section=none, sections=[]) %}
+          {% macro label(policy) %}{{ returns("RoutePolicy " ~ own ~ "/" ~ policy.name) }}{% endmacro %}
+          {{ returns(results_of(label, collected("_unenforced-policies", own, kind | lower, name)
+              | rejectattr("section", "in", sections | select | reject("eq", section) | list) | list)) }}
+        {% endmacro %}
+
+        {# Returns the keys that restrict access and have no effect. Without `are_read`, no key has an effect. #}
+        {% macro ignored_keys(annotations, are_read) %}
+          {% set keys = annotations | reject("in", hook("handled-annotations") | split | list) | reject("startingwith", "kubectl.") | list %}
+          {% macro reduced(table) %}{{ returns(dict(table, finish=none, keys=select_keys(table["keys"], keys | map("basename") | list))) }}{% endmacro %}
+          {% set tables = results_of(reduced, (annotation_vocabularies | default({})).values() | list) if are_read and keys else none %}
+          {% set found = ([{"annotations": select_keys(annotations, keys), "tables": tables}, []] | haptic_unenforced_keys).value if keys else [] %}
+          {{ returns(found | select("eq", "haptic.rs/route-policy") | list if unenforced_access_control == "serve" else found) }}
+        {% endmacro %}
+
+        {% macro report(kind, causes) %}
+          {% set message = "routes are closed, because the frozen libraries cannot enforce " ~ causes | unique | sort | join(", ") %}
+          {{ warn(message, reason="RouteClosed", hint="update the snippet that the warning about the frozen libraries names") }}
+          {{ emit("_closed-" ~ kind, key=[item.metadata.namespace, item.metadata.name], value=message) }}
+        {% endmacro %}
+
+        {% set defaults = default_annotations if annotation_vocabularies is defined and default_annotations is mapping else {} %}
+    units/47-unenforced-ingresses:
+      template: |
+        {% from "ingress-classes" import each_ingress %}
+        {{ each_ingress("_unenforced-ingress", none if default_annotations or collected_keys("_unenforced-kinds", "ingress") else "metadata.annotations") }}
+    _unenforced-ingress:
+      template: |
+        {% set namespace_name, annotations, state = item.metadata.namespace, item.metadata.annotations or {}, namespace(spec=item.spec) %}
+        {% from "_unenforced" import policies_on, ignored_keys, report, defaults %}
+        {% if untrusted_tenants %}
+          {% include "_ingress-owned-hosts" %}
+        {% endif %}
+        {% set spec, policies = state.spec or {}, result_of(policies_on, namespace_name, "Ingress", item.metadata.name) %}
+        {% from "_ingress-guards" import close_paths %}
+        {% if policies or annotations or defaults %}
+          {% call on_failure() %}{{ close_paths(by_prefix=true) }}{% endcall %}
+        {% endif %}
+        {% set causes = policies + result_of(ignored_keys, dict(defaults, **annotations), true) %}
+        {% if causes %}
+          {{ report("Ingress", causes) }}
+          {# The bundled `ingress` closes exactly its own paths. A canary gets its requests through those of another Ingress. #}
+          {% set options = collected("ingress-options", namespace_name, item.metadata.name) | first | default(none) | dig("options") or {} %}
+          {% if options.get("canary") or "ingress" not in find_templates("_closed-Ingress") %}
+            {{ close_paths(by_prefix=options | select("in", ["canary", "use-regex", "rewrite-target", "path-type"]) | list) }}
+            {% for host in (spec | dig("rules") or []) | map("dig", "host") | select if tls_passthrough and host | regex_match("^[a-z0-9*.-]{1,253}$") %}
+              {{ map_entry("tls-hosts.map", key=host, value="haptic-terminate", guard=true) }}
+            {% endfor %}
+          {% endif %}
+        {% endif %}
+    units/60-unenforced-routes:
+      template: |
+        {% for name in ["httproutes", "grpcroutes", "tlsroutes", "tcproutes"]
+            if resources[name] is defined and collected_keys("gateway-classes") and "gateway-route-parents" in find_templates("attachments") %}
+          {{ render_each("_unenforced-route", resources[name].list()) }}
+        {% endfor %}
+    _unenforced-route:
+      template: |
+        {% set kind, own, name, spec = item.kind, item.metadata.namespace, item.metadata.name, item.spec or {} %}
+        {% from "_unenforced" import policies_on, ignored_keys, report, defaults %}
+        {% if item.metadata.annotations or defaults or collected_keys("_unenforced-kinds") or spec | tojson | regex_match('"(?:ExtensionRef|ExternalAuth)"') %}
+          {% set route = namespace(kind=kind, namespace=own, parents=[], attachments=[]) %}
+          {% include "gateway-route-parents" %}
+          {% include "_unenforced-rules" %}
+        {% endif %}
+    _unenforced-rules:
+      template: |
+        {% from "routing-macros" import add_route, route_target %}
+        {% from "gateway-matches" import read_match %}
+        {% macro close_hosts(attachment) %}
+          {{ map_entry("closed-namespaces.map", key=own, value="true", guard=true) }}
+          {% for host in attachment.hosts %}
+            {% set scope = host ~ "/" if host and host is not startingwith("*") else attachment.id ~ "|" %}
+            {{ map_entry("closed-paths.map", key=(own ~ "|" ~ scope) | lower, value="true", guard=true) }}
+          {% endfor %}
+        {% endmacro %}
+
+        {# The ID of a listener is NAMESPACE/NAME/LISTENER, and has `set/` before the last part in a ListenerSet. #}
+        {% macro inherited(attachment) %}
+          {% macro of_parent(parent_kind, parent, section) %}
+            {% set listeners = collected("gateway-listeners", parent_kind, *parent) | first | default(none) | dig("listeners") or [] %}
+            {{ returns(result_of(policies_on, parent[0], parent_kind, parent[1], section, listeners | map(attribute="name") | list)) }}
+          {% endmacro %}
+          {% set id = attachment.id.split("/") %}
+          {{ returns(result_of(of_parent, "Gateway", attachment.gateway.split("/"), id[2] if id | length == 3 else none)
+              + (result_of(of_parent, "ListenerSet", id[:2], id[3]) if id | length > 3 else [])) }}
+        {% endmacro %}
+
+        {% call on_failure() %}{% for attachment in route.attachments %}{{ close_hosts(attachment) }}{% endfor %}{% endcall %}
+        {% set reads_defaults = "gateway-route" in find_templates("_gateway-route-access") and "gateway-route-rules" in find_templates("route\\.access") %}
+        {% set keys = result_of(ignored_keys, item.metadata.annotations or {}, false) | reject("eq", "haptic.rs/default-auth") | list
+            + result_of(ignored_keys, defaults, reads_defaults) %}
+        {% set out, rules = namespace(causes=[]), spec.rules or [{}] %}
+        {{ route_target(out, "haptic-closed" if kind in ["HTTPRoute", "GRPCRoute"] else "none", kind ~ "/" ~ own ~ "/" ~ name, {"guard": 1}) }}
+        {% for rule in rules %}
+          {% set filters = (rule.filters or []) | chain(*(rule.backendRefs or []) | map("dig", "filters") | select | list) | list %}
+          {% set of_rule = keys + result_of(policies_on, own, kind, name, rule | dig("name"), rules | map("dig", "name") | list)
+              + filters | map("dig", "type") | select("in", ["ExtensionRef", "ExternalAuth"]) | list %}
+          {% for attachment in route.attachments if attachment.valid %}
+            {% set causes = of_rule + result_of(inherited, attachment) %}
+            {% if causes %}
+              {% set out.causes = (out.causes + causes) | unique | list %}
+              {% for match in rule.matches or [{}] %}
+                {% set result = namespace(error=none) %}
+                {{ read_match(result, kind, match) }}
+                {{ close_hosts(attachment) if result.error else add_route(attachment.id, attachment.hosts, result.match, [[1, out.target]], []) }}
+              {% endfor %}
+            {% endif %}
+          {% endfor %}
+        {% endfor %}
+        {% if out.causes %}{{ report(kind, out.causes) }}{% endif %}
     # An override of the snippet `ingress` may be older than the annotations that restrict access, and would ignore them.
     units/45-ingress-override:
       template: |
@@ -165,10 +289,10 @@ spec:
           {{ map_entry("closed-namespaces.map", key=namespace_name, value="true", guard=true) }}
         {% endmacro %}
 
-        {% macro close_path(host, path, has_patterns) %}
+        {% macro close_path(host, path, has_patterns, by_prefix) %}
           {% set text = encode_url_path(path | dig("path") or "/") %}
           {% set is_literal = text | length <= 4096 and text | regex_match("^/(?:[A-Za-z0-9._~!&,;=:@/-]|%[0-9A-Fa-f]{2})*$") %}
-          {% if not is_literal or text != "/" and (has_patterns or path | dig("pathType") == "ImplementationSpecific") %}
+          {% if by_prefix or not is_literal or text != "/" and (has_patterns or path | dig("pathType") == "ImplementationSpecific") %}
             {{ close_prefix(host, text) }}
           {% endif %}
           {% set text = normalize_url_path(text) if normalize_paths else text %}
@@ -181,8 +305,8 @@ spec:
           {% endfor %}
         {% endmacro %}
 
-        {# Closes every path, also under the aliases of its host. #}
-        {% macro close_paths() %}
+        {# Closes every path, also under the aliases of its host. `by_prefix` also closes the namespace's longer paths. #}
+        {% macro close_paths(by_prefix=false) %}
           {% set keys = (item | dig("metadata", "annotations") or {}) | list + (default_annotations if default_annotations is mapping else {}) | list %}
           {% set has_patterns = keys | map("regex_match", "(?:use-regex|rewrite-target|path-type)$") | select | list %}
           {% for rule in spec | dig("rules") or ([{}] if spec | dig("defaultBackend") else []) %}
@@ -193,7 +317,7 @@ spec:
                 {{ map_entry("decoded-hosts.map", key=host or "*", value="true", guard=true) }}
               {% endif %}
               {% for path in rule | dig("http", "paths") or [] %}
-                {{ close_path(host, path, has_patterns) }}
+                {{ close_path(host, path, has_patterns, by_prefix) }}
               {% endfor %}
               {% if spec | dig("defaultBackend") %}
                 {{ map_entry("host-default.map", key=host or "*", value="haptic-closed", guard=true) }}
@@ -347,6 +471,8 @@ spec:
         {% set foreign_access = ["whitelist-source-range", "allowlist-source-range", "denylist-source-range", "whitelist", "allowlist", "allow-list",
             "blacklist", "denylist", "deny-list", "auth-url", "auth-type", "auth-secret", "auth-tls-secret", "auth-tls-match-cn", "client-ca"] %}
         {% set native = known + access + ((annotation_vocabularies | default({})) | dig("haptic", "keys") or {}) | list %}
+        {% set newer_access = ((annotation_vocabularies | default({})) | dig("haptic", "keys") or {}) | items | selectattr("1.class", "eq", "no-effect")
+            | selectattr("1.access") | map("first") | list %}
         {% set found = namespace(access=[], foreign=[], unknown=[]) %}
         {% for key, value in annotations | items if key not in handled %}
           {% set name = key | regex_search("^(?:(?:nginx\\.)?ingress\\.kubernetes\\.io|haproxy\\.(?:org|com)|haproxy-ingress\\.github\\.io)/(.*)$") %}
@@ -379,7 +505,7 @@ spec:
                 if name | regex_match("^(?:deny|black|block)-?list") else "basic-auth-secret" if name in ["auth-secret", "basic-auth"]
                 else "route-policy" if name | regex_match("(?i)^(?:route[-_.]?)?polic") else none) %}
             {% set label = key ~ (" (did you mean haptic.rs/" ~ meant ~ "?)" if meant and meant != name else "") %}
-            {% if meant == "route-policy" or value | string | trim and meant in access %}
+            {% if meant == "route-policy" or value | string | trim and (meant in access or meant in newer_access) %}
               {% set found.access = found.access + [label] %}
             {% else %}
               {% set found.unknown = found.unknown + [label] %}
@@ -467,6 +593,10 @@ spec:
           {% if not is_restricted and (state.closed or state | dig("protected")) %}
             {% call on_failure() %}{{ close_paths() }}{% endcall %}
           {% endif %}
+        {% endif %}
+        {% if collected("_closed-Ingress", namespace_name, item.metadata.name) %}
+          {% call on_failure() %}{{ close_paths() }}{% endcall %}
+          {% set state.closed, state.policy, state.handled = true, {}, state.handled + ["haptic.rs/route-policy"] %}
         {% endif %}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}

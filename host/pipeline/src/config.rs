@@ -205,9 +205,10 @@ impl ConfigObjects {
         }
         let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
         let mut libraries = dependencies.libraries(&libraries)?;
-        let required_plugins = dependencies.plugins(&libraries, &plugins);
         let (edition, mut warnings) = frozen::select(raw, &mut libraries);
-        let mut candidate = merge::candidate(raw, config, copies::completed(libraries, edition), plugins)?;
+        let libraries = copies::completed(libraries, edition);
+        let required_plugins = dependencies.plugins(&libraries, &plugins);
+        let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
         Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
     }

@@ -311,17 +311,3 @@ cases:
     requests:
       - {path: [/admin, /named, /missing], expect: 403}
       - {path: /, expect: {backend: other}}
-
-  - name: named-policy-with-the-frozen-libraries
-    # Only the frozen libraries have this snippet.
-    config: {templateSnippets: {annotation-form/unused: {template: "{# none #}"}}}
-    ingresses:
-      - {paths: [/named], annotations: {haptic.rs/route-policy: office}}
-      - {paths: [/empty], annotations: {haptic.rs/route-policy: ""}}
-      - {paths: [/typo], annotations: {haptic.rs/routePolicies: office}}
-      - {service: other}
-    findings: [InvalidValue no loaded library enforces ... haptic.rs/route-policy]
-    reload: true
-    requests:
-      - {path: [/named, /empty, /typo], expect: 403}
-      - {expect: {backend: other}}

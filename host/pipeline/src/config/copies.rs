@@ -13,7 +13,7 @@ struct Foundation {
     signature: &'static str,
     /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
     hooks: &'static [&'static str],
-    /// A snippet that marks a copy as complete. Only the frozen edition's snippets fit a copy without it.
+    /// A snippet that marks a copy as complete for the current edition. Any other copy gets frozen snippets.
     current: Option<&'static str>,
 }
 
@@ -30,8 +30,11 @@ const FOUNDATIONS: [Foundation; 3] = [
         hooks: &[
             "backends/40-ingress-closed",
             "routed/10-closed-paths",
+            "units/39-unenforced-policies",
             "units/45-ingress-override",
             "units/46-ingress-host-owners",
+            "units/47-unenforced-ingresses",
+            "units/60-unenforced-routes",
         ],
         current: Some("_ingress-routes"),
     },
@@ -57,7 +60,7 @@ impl Foundation {
     fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec], edition: Edition) -> Option<Library> {
         let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
         if !has_snippet(self.signature)
-            || self.current.is_some_and(has_snippet)
+            || (edition == Edition::Current && self.current.is_some_and(has_snippet))
             || self.hooks.iter().all(|hook| has_snippet(hook))
         {
             return None;
@@ -72,7 +75,13 @@ impl Foundation {
         files.retain(|name, _| !loaded.iter().any(|spec| spec.files.contains_key(name)));
         // A value for a setting of the copy stays as valid as it was.
         let is_new = |name: &String| !loaded.iter().any(|spec| spec.extra_context.contains_key(name));
+        // The snippets that close what a copy cannot enforce need the current watches and plugins.
+        let current = Edition::Current.find(self.name)?.spec();
+        let mut watched_resources = current.watched_resources.clone();
+        watched_resources.retain(|name, _| !loaded.iter().any(|spec| spec.watched_resources.contains_key(name)));
         library.spec = HAProxyTemplateLibrarySpec {
+            requires: current.requires.clone(),
+            watched_resources,
             template_snippets,
             files,
             extra_context: extra_context.into_iter().filter(|(name, _)| is_new(name)).collect(),

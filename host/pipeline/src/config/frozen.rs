@@ -3,6 +3,9 @@
 //! A snippet keeps its name only while it keeps its variables and macros, or while one of [`INTERFACES`] distinguishes
 //! its versions. That identifies every template that would fail, or silently have no effect, with the current libraries.
 
+mod released;
+mod tables;
+
 use std::collections::BTreeSet;
 
 use haptic_api::{FieldError, yaml::Step};
@@ -10,6 +13,7 @@ use haptic_model::Finding;
 use haptic_store::RawObject;
 use serde_json::Value;
 
+pub(super) use self::tables::limit_tables;
 use super::{
     bundled::{BUNDLED_LIBRARIES, BundledLibrary, Edition, Library},
     unused::warning,
@@ -40,7 +44,8 @@ const WITHOUT_ROUTES: [&str; 3] = ["base", "ssl", "metrics"];
 /// Replaces the unchanged bundled libraries with the frozen ones if another layer needs that. Returns the edition, and
 /// a warning for each such layer and for each replaced private snippet.
 pub(super) fn select(config: &RawObject, libraries: &mut [Library]) -> (Edition, Vec<Finding>) {
-    let unchanged: Vec<_> = libraries.iter().map(|library| Edition::Current.unchanged(library)).collect();
+    let original = |library: &Library| Edition::Current.unchanged(library).or_else(|| released::original_of(library));
+    let unchanged: Vec<_> = libraries.iter().map(original).collect();
     let others = libraries.iter().zip(&unchanged).filter(|(_, bundled)| bundled.is_none());
     let others: Vec<&Library> = others.map(|(library, _)| library).collect();
     let mut retired: BTreeSet<&str> = unchanged.iter().flatten().flat_map(|bundled| bundled.retired()).collect();
@@ -83,10 +88,11 @@ fn freeze((raw, library): &mut Library, current: &BundledLibrary) {
     let (frozen, spec) = (current.frozen(), &mut library.spec);
     *raw = frozen.object().clone();
     spec.template_snippets.clone_from(&frozen.spec().template_snippets);
-    if spec.haproxy_config == current.spec().haproxy_config {
+    let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
+    if has_released_main || spec.haproxy_config == current.spec().haproxy_config {
         spec.haproxy_config.clone_from(&frozen.spec().haproxy_config);
     }
-    spec.files.retain(|name, file| current.spec().files.get(name) != Some(file));
+    spec.files.retain(|name, file| current.spec().files.get(name) != Some(file) && !released::has_text(&file.template));
     for (name, file) in &frozen.spec().files {
         spec.files.entry(name.clone()).or_insert_with(|| file.clone());
     }

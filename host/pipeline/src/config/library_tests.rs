@@ -107,3 +107,27 @@ fn other_overrides_keep_the_current_libraries() {
     // The library that had this snippet is not loaded, so the name is the user's own.
     assert!(!is_frozen(&load("annotations", &[], snippet("gateway-filters", "")).unwrap()));
 }
+
+fn exported(release: &str, name: &str) -> Value {
+    let path = format!("{}/../../tests/compatibility/{release}/libraries/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+    haptic_store::parse_manifest("copy.yaml", &std::fs::read_to_string(path).unwrap()).pop().unwrap().value()
+}
+
+#[test]
+fn the_frozen_libraries_replace_the_copies_of_the_last_release() {
+    let names = BUNDLED_LIBRARIES.each_ref().map(|library| library.name);
+    let texts = |copies: &[Value]| {
+        let templates = load(&names.join(" "), copies, snippet("annotation-form/mine", "")).unwrap().templates;
+        let all = templates.snippets.into_values().chain(templates.files.into_values().map(|file| file.template));
+        all.chain([templates.config]).map(|template| template.source).collect::<Vec<_>>()
+    };
+    let is_replaced = texts(&names.map(|name| exported("b5dcb922", name))) == texts(&[]);
+    assert!(is_replaced, "a copy has kept its templates");
+}
+
+#[test]
+fn an_older_copy_of_ingress_gets_what_closes_unenforced_routes() {
+    let candidate = load("base ingress annotations", &[exported("735fefbb", "ingress")], json!({})).unwrap();
+    assert!(candidate.templates.snippets.contains_key("units/47-unenforced-ingresses"));
+    assert!(candidate.watched.contains_key("haptic_routepolicies"));
+}

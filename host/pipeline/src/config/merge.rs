@@ -15,7 +15,7 @@ use crate::{
     check::CheckBudget,
     config::{
         AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
-        TemplateSources,
+        TemplateSources, frozen,
         layers::{Layers, setting_path, value_at},
         native,
         own_keys::OwnKeys,
@@ -133,6 +133,7 @@ pub(super) fn candidate(
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
     native::remove_if_customized(&mut merged.snippets, &merged.files);
+    frozen::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);
     for error in settings::check(&schemas, &merged.extra_context) {

@@ -55,7 +55,7 @@
     RouteConflict:
       cause: >-
         An older object has the same route, host name, port or map key, and keeps it. It also reports objects that cannot be combined, such
-        as a canary or a path pattern whose access control differs from that of the main route.
+        as a canary or a path pattern whose access control differs from that of the main route, or a pattern that lacks the limits of its prefix.
       fix: Change or remove one of the two objects, or give both the same access control.
     TemplateFailed:
       cause: >-
@@ -105,7 +105,7 @@
     RouteClosed:
       cause: >-
         A route responds with 403, because haptic [cannot enforce](../guards.md#failures) its access control, or because its
-        [declaration](routes.md) is invalid. A closed canary gets no requests.
+        [declaration](routes.md) is invalid. A closed canary gets no requests. A failed route can also close others of its namespace.
       fix: Fix the cause in the message, or the object's other findings. The route then opens by itself.
     TargetNotServed:
       cause: A RoutePolicy has no effect on a target, because that belongs to another controller or is not served.
