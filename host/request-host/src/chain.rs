@@ -6,12 +6,13 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use haptic_request::{Decision, FailureMode, Request, Response};
 use parking_lot::RwLock;
 use prometheus_client::metrics::counter::Counter;
+use serde_json::{Map, Value};
 
 use crate::{
     check::LoadedCheck,
@@ -33,10 +34,15 @@ pub(crate) struct Call {
     pub(crate) check_ids: String,
     pub(crate) request: Request,
     pub(crate) bytes: usize,
+    /// Whether an inner object may have checks, which need the claims that these verify.
+    pub(crate) has_more: bool,
+    /// The outcomes and the time of the checks of outer objects.
+    pub(crate) earlier_log: String,
+    pub(crate) earlier_time: Duration,
 }
 
 pub(crate) enum Verdict {
-    Continue { request: NetEdits, response: NetEdits },
+    Continue { request: NetEdits, response: NetEdits, claims: Option<Arc<Map<String, Value>>> },
     Respond(Response),
 }
 
@@ -75,7 +81,8 @@ impl Checks {
     /// Runs checks until one responds, and appends `NAME=OUTCOME` to `log` for each.
     pub(crate) async fn run(&self, call: Call, log: &mut String) -> Verdict {
         let mut request = Arc::new(call.request);
-        let (mut net_request, mut all_response_edits) = (NetEdits::default(), Vec::new());
+        let mut net_request = NetEdits { lists_absent: call.has_more, ..NetEdits::default() };
+        let mut all_response_edits = Vec::new();
         let mut ids = call.check_ids.split(',');
         let mut note = |name: &str, outcome: Outcome| {
             log.extend([if log.is_empty() { "" } else { "," }, name, "=", outcome.as_str()]);
@@ -83,7 +90,8 @@ impl Checks {
         let mut response = loop {
             let Some(id) = ids.next() else {
                 let response = NetEdits::of_response(Vec::new(), all_response_edits);
-                return Verdict::Continue { request: net_request, response };
+                let claims = request.claims.clone().filter(|_| call.has_more);
+                return Verdict::Continue { request: net_request, response, claims };
             };
             let Some(check) = self.get(id) else {
                 self.missing.inc();

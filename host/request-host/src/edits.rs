@@ -6,6 +6,8 @@ use haptic_request::{HeaderEdit, Headers};
 pub(crate) struct NetEdits {
     pub(crate) removed: Vec<String>,
     pub(crate) added: Headers,
+    /// Whether `removed` also names the headers that a request lacks. HAProxy keeps inner objects from editing them.
+    pub(crate) lists_absent: bool,
 }
 
 // === impl NetEdits ===
@@ -37,7 +39,7 @@ impl NetEdits {
     fn apply(&mut self, headers: &mut Headers, name: String, removes: bool, value: Option<Vec<u8>>) {
         if removes {
             let fields = headers.extract_if(.., |(it, _)| is_same_name(it.as_bytes(), &name));
-            self.remove(&name, fields.map(|(spelling, _)| spelling));
+            self.remove(&name, fields.map(|(spelling, _)| spelling).chain(self.lists_absent.then(|| name.clone())));
         }
         if let Some(value) = value {
             headers.push((name.clone(), value.clone()));

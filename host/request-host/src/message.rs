@@ -1,6 +1,6 @@
 //! The arguments that HAProxy's rules send, and the variables that they expect.
 
-use std::{net::Ipv4Addr, time::Duration};
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
 use haptic_request::Request;
 
@@ -32,16 +32,29 @@ pub(crate) fn read_call(arguments: &[(&[u8], Value<'_>)], frame_bytes: usize) ->
         route: text(bytes("route")),
         body: bytes("body").to_vec(),
         is_body_complete: matches!(value("complete"), Some(Value::Boolean(true) | Value::Integer(1))),
-        claims: None,
+        claims: Some(bytes("claims"))
+            .filter(|it| !it.is_empty())
+            .and_then(|it| serde_json::from_slice(it).ok())
+            .map(Arc::new),
     };
-    Ok(Call { check_ids: text(bytes("checks")), request, bytes: frame_bytes })
+    Ok(Call {
+        check_ids: text(bytes("checks")),
+        request,
+        bytes: frame_bytes,
+        has_more: !bytes("more").is_empty(),
+        earlier_log: text(bytes("log")),
+        earlier_time: Duration::from_micros(if let Some(Value::Integer(time)) = value("time_us") { time } else { 0 }),
+    })
 }
 
 /// Encodes the result of the checks. `log` lists their outcomes.
 pub(crate) fn acknowledge(id: FrameId, verdict: &Verdict, log: &str, time: Duration) -> Ack {
     let mut ack = Ack::new(id);
     match verdict {
-        Verdict::Continue { request, response } => {
+        Verdict::Continue { request, response, claims } => {
+            if let Some(claims) = claims.as_deref().and_then(|claims| serde_json::to_vec(claims).ok()) {
+                ack.set("claims", Value::Binary(&claims));
+            }
             set_edits(&mut ack, ["request_remove", "request_add"], request);
             set_edits(&mut ack, ["response_remove", "response_add"], response);
             ack.set("result", Value::Text(b"continue"));

@@ -50,10 +50,10 @@ pub(crate) async fn serve(listener: UnixListener, checks: Arc<Checks>) {
     .await;
 }
 
-async fn answer(checks: &Checks, id: FrameId, call: Call, max_frame_bytes: usize) -> Vec<u8> {
-    let (started, mut log) = (Instant::now(), String::with_capacity(64));
+async fn answer(checks: &Checks, id: FrameId, mut call: Call, max_frame_bytes: usize) -> Vec<u8> {
+    let (started, mut log, earlier) = (Instant::now(), std::mem::take(&mut call.earlier_log), call.earlier_time);
     let verdict = checks.run(call, &mut log).await;
-    let ack = message::acknowledge(id, &verdict, &log, started.elapsed());
+    let ack = message::acknowledge(id, &verdict, &log, earlier.saturating_add(started.elapsed()));
     if ack.frame_bytes() > max_frame_bytes {
         if let Some(suppressed) = OVERSIZED_RESULTS.admit() {
             tracing::warn!(

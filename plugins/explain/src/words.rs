@@ -1,6 +1,6 @@
 //! Describes filters and policies in words. Header values and query strings are omitted, because they may be credentials.
 
-use route_model::{Access, Block, Check, Destination, Filters, Limits, Policy, Target};
+use route_model::{Access, Block, Check, Destination, Filters, Level, Limits, Policy, Target};
 
 #[derive(Default)]
 struct Sentences(Vec<String>);
@@ -11,22 +11,29 @@ pub(crate) fn describe(target: &Target) -> Vec<String> {
 
 /// Describes the policy and the checks, in the order in which they apply.
 pub(crate) fn of_access(target: &Target) -> Vec<String> {
-    let mut inner = target.policy.clone();
-    let is_outer = target.check_level() <= inner.guards.len();
-    let outer = if is_outer {
-        let guards = inner.guards.drain(..target.check_level()).collect();
-        Policy { guards, ..Policy::default() }
-    } else {
-        std::mem::take(&mut inner)
-    };
-    let mut checks = Sentences::default();
-    let (firewalls, own): (Vec<_>, Vec<_>) = target.checks.iter().partition(|check| check.is_firewall());
-    checks.add(own.iter().zip(1..), |(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
-    checks.add_if(target.checks.iter().any(|check| check.reads_body), "sends the start of the body to the checks");
-    checks.add_if(target.checks.iter().any(|check| check.is_optional), "continues if the checks fail");
-    checks.0.extend(of_policy(&inner));
-    checks.add(firewalls, |firewall| format!("sends the request to the firewall application {}", firewall.id));
-    [of_policy(&outer), checks.0].concat()
+    let (firewalls, checks): (Vec<_>, Vec<_>) = target.checks.iter().partition(|check| check.is_firewall());
+    let mut counts: Vec<_> = target.levels.iter().map(Level::check_count).collect();
+    if counts.is_empty() && target.check_level() <= target.policy.guards.len() {
+        counts = vec![0; target.check_level() - 1];
+        counts.push(checks.len());
+    }
+    let (mut all, mut inner) = (Sentences::default(), target.policy.clone());
+    let mut checks =
+        checks.into_iter().zip(1..).map(|(check, number): (_, u32)| format!("check {number}: {}", of_check(check)));
+    let guards: Vec<_> = inner.guards.drain(..counts.len().min(inner.guards.len())).collect();
+    for (guard, count) in guards.into_iter().zip(counts) {
+        all.0.extend(of_policy(&Policy { guards: vec![guard], ..Policy::default() }));
+        all.0.extend(checks.by_ref().take(count));
+    }
+    let own: Vec<_> = checks.collect();
+    if !own.is_empty() {
+        all.0.extend(of_policy(&std::mem::take(&mut inner)).into_iter().chain(own));
+    }
+    all.add_if(target.checks.iter().any(|check| check.reads_body), "sends the start of the body to the checks");
+    all.add_if(target.checks.iter().any(|check| check.is_optional), "continues if the checks fail");
+    all.0.extend(of_policy(&inner));
+    all.add(firewalls, |firewall| format!("sends the request to the firewall application {}", firewall.id));
+    all.0
 }
 
 fn of_check(Check { id, name, .. }: &Check) -> String {

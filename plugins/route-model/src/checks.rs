@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Guard, Target, policy::is_default, text};
+use crate::{Target, policy::is_default, text};
 
 /// A check that the macro `declare_check` has declared, or the application of a firewall.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -23,6 +23,29 @@ pub struct Check {
     pub headers: Vec<String>,
 }
 
+/// Returns the parameters that describe some checks.
+pub(crate) fn parameters(checks: &[Check]) -> Vec<(&'static str, String)> {
+    let (firewalls, checks): (Vec<_>, Vec<_>) = checks.iter().partition(|check| check.is_firewall());
+    let applications: BTreeSet<_> = firewalls.into_iter().map(|check| check.id.as_str()).collect();
+    let firewall = (!applications.is_empty()).then(|| (Check::FIREWALL, Vec::from_iter(applications).join(",")));
+    if checks.is_empty() {
+        return firewall.into_iter().collect();
+    }
+    let list = |field: fn(&Check) -> &str| {
+        checks.iter().map(|check| text::encode(field(check), ":")).collect::<Vec<_>>().join(",")
+    };
+    let names = checks.iter().flat_map(|check| &check.headers);
+    let headers: BTreeSet<_> = names.map(|name| text::encode(&name.to_ascii_lowercase(), "")).collect();
+    let all = [
+        ("checks", Some(list(|check| &check.id))),
+        ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
+        ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
+        ("check_headers", (!headers.is_empty()).then(|| Vec::from_iter(headers).join(","))),
+        ("check_names", Some(list(|check| &check.name))),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
+}
+
 // === impl Check ===
 
 impl Check {
@@ -37,56 +60,26 @@ impl Check {
 // === impl Target ===
 
 impl Target {
-    /// Sets the guards and the checks of the objects around the route, the outermost first.
-    ///
-    /// If the first level with a check has no guard, it gets an empty one to mark its place.
-    pub fn enclose(&mut self, levels: &[(Option<Guard>, Vec<Check>)]) {
-        let mut outer = Vec::new();
-        for (guard, checks) in levels {
-            let is_first = self.checks_after.is_none() && !checks.iter().all(Check::is_firewall);
-            self.policy.guards.extend(guard.clone().or(is_first.then(Guard::default)));
-            if is_first {
-                self.checks_after = Some(self.policy.guards.len());
-            }
-            outer.extend(checks.iter().cloned());
-        }
-        self.checks.splice(..0, outer);
-        self.update_shortcut();
-    }
-
     /// Sets the filter `plain` if nothing but its filters applies to the target, and removes it otherwise.
     pub fn update_shortcut(&mut self) {
-        let may_skip = self.policy.is_empty() && self.checks.is_empty();
+        let may_skip = !self.has_policy() && self.checks.is_empty();
         self.filters.plain = self.filters.shortcut().filter(|_| may_skip).map(str::to_owned);
     }
 
-    /// Returns the level after which the checks run. The guards count from 1, and the route is the last level.
+    /// Returns the level of the first check. The guards count from 1, and the route is the last level.
     pub fn check_level(&self) -> usize {
         self.checks_after.unwrap_or(self.policy.guards.len() + 1)
     }
 
     pub(crate) fn check_parameters(&self) -> Vec<(&'static str, String)> {
-        let (firewalls, checks): (Vec<_>, Vec<_>) = self.checks.iter().partition(|check| check.is_firewall());
-        let applications: BTreeSet<_> = firewalls.into_iter().map(|check| check.id.as_str()).collect();
-        let firewall = (!applications.is_empty()).then(|| (Check::FIREWALL, Vec::from_iter(applications).join(",")));
-        if checks.is_empty() {
-            return firewall.into_iter().collect();
+        let mut all = parameters(&self.checks);
+        if !self.has_policy() {
+            // Only the scripts of a policy read headers before the checks, or copy them afterwards.
+            all.retain(|(name, _)| *name != "check_headers");
+        } else if let Some(position) = all.iter().position(|(name, _)| name.starts_with("check_")) {
+            all.insert(position, ("checks_after", self.check_level().to_string()));
         }
-        let list = |field: fn(&Check) -> &str| {
-            checks.iter().map(|check| text::encode(field(check), ":")).collect::<Vec<_>>().join(",")
-        };
-        // Only the scripts of a policy read headers before the checks, or copy them afterwards.
-        let names = checks.iter().flat_map(|check| &check.headers).filter(|_| !self.policy.is_empty());
-        let headers: BTreeSet<_> = names.map(|name| text::encode(&name.to_ascii_lowercase(), "")).collect();
-        let all = [
-            ("checks", Some(list(|check| &check.id))),
-            ("checks_body", checks.iter().any(|check| check.reads_body).then(|| "1".to_owned())),
-            ("checks_optional", checks.iter().all(|check| check.is_optional).then(|| "1".to_owned())),
-            ("checks_after", (!self.policy.is_empty()).then(|| self.check_level().to_string())),
-            ("check_headers", (!headers.is_empty()).then(|| Vec::from_iter(headers).join(","))),
-            ("check_names", Some(list(|check| &check.name))),
-        ];
-        all.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(firewall).collect()
+        all
     }
 
     /// Reads a parameter. The text does not record which check has a flag, so all of them get it.

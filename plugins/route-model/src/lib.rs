@@ -8,6 +8,7 @@ mod checks;
 mod filters;
 mod fragments;
 mod headers;
+mod levels;
 mod matching;
 mod native;
 pub mod pattern;
@@ -25,6 +26,7 @@ pub use checks::Check;
 pub use filters::Filters;
 pub use fragments::Fragments;
 pub use headers::{Header, HeaderNames, Headers};
+pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
 pub use native::DERIVED_PARAMETERS;
 pub use policy::{

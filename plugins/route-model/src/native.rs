@@ -25,7 +25,7 @@ type Fields = Vec<(&'static str, String)>;
 pub(crate) fn encode(target: &Target, matching: &Match, lookup: &Lookup) -> Option<String> {
     let Target { filters, policy, .. } = target;
     // A mirror reads the loop guards that the policy's script sets.
-    if target.stored.is_some() || !target.checks.is_empty() || filters.mirror.is_some() {
+    if target.stored.is_some() || !target.checks.is_empty() || filters.mirror.is_some() || target.needs_levels() {
         return None;
     }
     let (addresses, mut fields) =

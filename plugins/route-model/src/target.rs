@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, DERIVED_PARAMETERS, Filters, Fragments, Policy, policy::is_default, text};
+use crate::{Check, DERIVED_PARAMETERS, Filters, Fragments, Level, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -23,6 +23,9 @@ pub struct Target {
     /// The number of the guard that the first check belongs to. `None` if it belongs to the route itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub checks_after: Option<usize>,
+    /// What the objects of the first guards do besides them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub levels: Vec<Level>,
     /// Whether access is restricted by something other than the policy, such as a rule in the backend.
     #[serde(default, skip_serializing_if = "is_default")]
     pub guard: bool,
@@ -77,7 +80,7 @@ impl Target {
             };
             (target.guard, target.stored) = (target.restricts_access(), Some(stored));
             (target.filters, target.policy) = (Filters { prefix, cut, ..Filters::default() }, Policy::default());
-            (target.checks, target.checks_after) = (Vec::new(), None);
+            (target.checks, target.checks_after, target.levels) = (Vec::new(), None, Vec::new());
         }
         fragments
     }
@@ -107,9 +110,12 @@ impl Target {
     fn parameters(&self, shorten: &mut dyn FnMut(String) -> String) -> Vec<String> {
         let mut parameters = self.filters.parameters();
         parameters.extend(self.check_parameters());
-        if !self.policy.is_empty() {
-            let json = serde_json::json!(self.policy).to_string();
-            parameters.push(("policy", text::encode(&json, "{}[]:,\"/$()=?")));
+        let encode = |json: serde_json::Value| text::encode(&json.to_string(), "{}[]:,\"/$()=?");
+        if self.needs_levels() {
+            parameters.push(("levels", encode(serde_json::json!(self.levels))));
+        }
+        if self.has_policy() {
+            parameters.push(("policy", encode(serde_json::json!(self.policy))));
         }
         let own = parameters.into_iter().map(|(name, value)| [name, "=", &shorten(value)].concat());
         own.chain(self.stored.iter().flat_map(|stored| stored.parameters.clone())).collect()
@@ -123,6 +129,7 @@ impl Target {
         for parameter in parts.flat_map(|parameters| parameters.split('&')) {
             match parameter.split_once('=')? {
                 ("policy", json) => target.policy = serde_json::from_str(&text::decode(json)?).ok()?,
+                ("levels", json) => target.levels = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("guard", "1") => target.guard = true,
                 (name, _) if DERIVED_PARAMETERS.contains(&name) => {}
                 (name, value) if name.starts_with("check") || name == Check::FIREWALL => {
@@ -142,7 +149,7 @@ impl Target {
     }
 
     pub(crate) fn needs_policy_rules(&self) -> bool {
-        !self.policy.is_empty()
+        self.has_policy()
             || !self.checks.is_empty()
             || self.filters.needs_policy_rules()
             || self.stored.as_ref().is_some_and(|stored| stored.needs_policy_rules)
@@ -174,8 +181,11 @@ impl Target {
         if self.weight.is_some_and(|weight| !(1..=Self::MAX_WEIGHT).contains(&weight)) {
             return Err(format!("a weight must be a number from 1 to {}", Self::MAX_WEIGHT));
         }
-        if self.filters.plain.is_some() && !self.policy.is_empty() {
+        if self.filters.plain.is_some() && self.has_policy() {
             return Err("the filter `plain` would skip the policy".to_owned());
+        }
+        if self.levels.len() > self.policy.guards.len() {
+            return Err("each of the `levels` needs a guard".to_owned());
         }
         self.validate_checks()?;
         self.filters.validate().and_then(|()| self.policy.validate())

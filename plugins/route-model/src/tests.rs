@@ -222,20 +222,25 @@ fn check(digit: char, name: &str) -> Check {
 }
 
 #[test]
-fn checks_are_plain_filters_and_follow_their_level() {
+fn checks_follow_their_level() {
     let (gateway, own) = (check('a', "jwt"), Check { reads_body: true, is_optional: true, ..check('b', "plugin:x") });
     let ids = format!("checks={},{}&checks_body=1", gateway.id, own.id);
     let encoded = |policy: Value| {
         let mut target = Target { checks: vec![own.clone()], ..Target::new("web") };
         (target.filters.body, target.policy) = (Some(1), serde_json::from_value(policy).unwrap());
-        target.enclose(&[(None, Vec::new()), (None, vec![gateway.clone()])]);
+        let outer = crate::OuterPolicy { checks: vec![gateway.clone()], ..Default::default() };
+        target.enclose(&[crate::OuterPolicy::default(), outer]);
         let text = target.encode("shop/web");
         assert_eq!(Target::decode(&text).unwrap().0.encode("shop/web"), text);
         text
     };
-    assert_eq!(encoded(json!({})), format!("web|shop/web|body=1&{ids}&check_names=jwt,plugin:x&guard=1"));
-    let with_policy = encoded(json!({ "silent": true }));
-    assert!(with_policy.contains("&checks_after=1&") && with_policy.contains(r#""guards":[{}]"#), "{with_policy}");
+    let level = format!(r#"levels=[{{"checks":"checks={}%26check_names=jwt"}}]"#, gateway.id);
+    let parameters = format!(r#"{ids}&checks_after=1&check_names=jwt,plugin:x&{level}&policy={{"guards":[{{}}]}}"#);
+    assert_eq!(encoded(json!({})), format!("web|shop/web|body=1&{parameters}&guard=1"));
+
+    let mut alone = Target::new("web");
+    alone.enclose(&[crate::OuterPolicy { checks: vec![gateway.clone()], ..Default::default() }]);
+    assert_eq!(alone.encode("shop/web"), format!("web|shop/web|checks={}&check_names=jwt&guard=1", gateway.id));
 }
 
 #[test]

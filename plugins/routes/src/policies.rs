@@ -3,6 +3,7 @@
 pub(crate) mod filters;
 pub(crate) mod ingress;
 mod merge;
+pub(crate) mod outer;
 mod ownership;
 pub(crate) mod status;
 pub(crate) mod target;

@@ -41,7 +41,8 @@ cases:
     requests:
       - {path: [/all, /prefix], headers: {<<: *bob, Cookie: session=root}, expect: {saw: {headers: {x-user: bob, x-email: root@example.test}}}}
 
-  - name: a-limit-reads-no-forged-header-of-an-inner-login
+  # The outer limit sees the request as it has arrived, whatever the route does with the header later.
+  - name: a-limit-precedes-an-inner-login
     once: true
     secrets: {consumers: {acme: the-key}}
     routes: [{rules: [{path: /key, policy: key}, {path: /auth, policy: auth}]}]
@@ -53,7 +54,8 @@ cases:
     requests:
       - {path: /key, headers: {X-API-Key: the-key, X-User: a}, expect: {saw: {headers: {x-user: acme}}}}
       - {path: /auth, headers: {Cookie: session=alice, X-User: b}}
-      - {path: [/key, /auth], headers: {X-API-Key: the-key, Cookie: session=alice, X-User: c}, expect: 429}
+      - {path: /auth, headers: {Cookie: session=alice, X-User: a}, expect: {saw: {headers: {x-user: alice}}}}
+      - {path: [/key, /auth], headers: {X-API-Key: the-key, Cookie: session=alice, X-User: a}, expect: 429}
 
   - name: one-policy-of-an-object-sets-a-whole-check
     routes: [{rules: [{name: blog, path: /blog}, {}]}]

@@ -8,6 +8,7 @@ package.loaded["haptic.access"] = access
 
 -- An authentication URL may lead back to a route that needs authentication.
 local MAX_DEPTH = 3
+local CERTIFICATE_HEADERS = { "ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert" }
 local NONE = {}
 
 -- Returns the 4 or 16 bytes of an address, or nil.
@@ -112,7 +113,9 @@ access.restrictions = Request.cached(function(text)
   for _, level in ipairs({ policy, table.unpack(policy.guards or {}) }) do
     local own = {}
     add(own, level.addresses and { level.addresses, level.address_header })
-    for _, field in ipairs({ "basic", "api_key", "auth" }) do add(own, level[field]) end
+    for _, field in ipairs(Request.conditions) do
+      if field ~= "addresses" and field ~= "certificate" then add(own, level[field]) end
+    end
     for _, item in ipairs(level.satisfy_any and own[2] and { table.concat(own) } or own) do table.insert(all, item) end
     add(all, level.certificate)
   end
@@ -130,7 +133,7 @@ function access.check_rewrite(request, path)
   if not has_checks_of(request, target) then request:reply(403) end
   local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
   local own_block, other_block = own.location or {}, other.location or {}
-  for _, field in ipairs({ "guards", "addresses", "basic", "api_key", "auth", "certificate", "access", "locations", "rules" }) do
+  for _, field in ipairs({ "guards", "access", "locations", "rules", table.unpack(Request.conditions) }) do
     local wanted = other_block[field] or field ~= "rules" and other[field]
     if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
   end
@@ -161,21 +164,44 @@ local function take_key(request, header)
 end
 
 -- The map has digests, so the time of the lookup reveals nothing about a key.
+local function find_consumer(request, secret, key)
+  if key == "" then return false end
+  local converters, consumers = request.txn.sc, request.consumers or {}
+  local entry = secret .. "|" .. converters:hex(converters:sha2(key)):lower()
+  if consumers[entry] == nil then consumers[entry] = credentials:lookup(entry) or false end
+  request.consumers = consumers
+  return consumers[entry]
+end
+
+-- Looks up the credentials that a request needs after it may have waited, when the map can belong to a later policy.
+function access.find_credentials(request)
+  local find_hash = package.loaded["haptic.find_hash"]
+  for index, level in ipairs(request.levels) do
+    local basic, key = level.policy.basic, level.policy.api_key
+    if basic and index > 1 and find_hash then find_hash(request, basic.secret) end
+    if key and (index > 1 or basic) then find_consumer(request, key.secret, request:header(key.header) or "") end
+  end
+end
+
 local function check_api_key(request)
-  local wanted, converters = request.policy.api_key, request.txn.sc
+  local wanted = request.policy.api_key
   if not wanted then return nil end
-  local key = take_key(request, wanted.header)
-  local consumer = key ~= "" and credentials:lookup(wanted.secret .. "|" .. converters:hex(converters:sha2(key)):lower())
+  local consumer = find_consumer(request, wanted.secret, take_key(request, wanted.header))
   if not consumer then return 401 end
   if wanted.consumer then request:set_header(wanted.consumer, Request.decode(consumer)) end
   return 200
 end
 
+-- Records the headers that a level decides on: those that `auth` copies, given the `headers` of its response.
+local function reserve(request, auth, headers)
+  request.authentications = request.authentications or {}
+  table.insert(request.authentications, { auth = auth, headers = headers or NONE })
+end
+
 -- Removes the client's own identity header, and keeps later authentication services from setting it.
 local function reserve_header(request, name)
   request:set_header(name)
-  request.authentications = request.authentications or {}
-  table.insert(request.authentications, { auth = { copy = { name } }, headers = {} })
+  reserve(request, { copy = { name } })
 end
 
 -- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
@@ -221,8 +247,10 @@ local function call_auth_service(request, auth)
   local result = request.result
   request.result, request.path, request.query = nil, path, query
   if result then return result.status, {} end
-  local depth = headers["x-haptic-depth"] and math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1 or 1
-  if depth > MAX_DEPTH then return nil end
+  -- Each call adds this pod's mark, which a client cannot compute.
+  local marks, converters = request.txn.sf:req_fhdr("x-haptic-depth"), request.txn.sc
+  local mark = converters:hex(converters:sha2(request.txn:get_var("proc.mirror_token") .. "|depth")):sub(1, 16)
+  if select(2, marks:gsub(mark, "")) >= MAX_DEPTH then return nil end
   local method, may_have_spellings = auth.method or "GET", has_spellings(request)
   if request.hidden_password then headers.authorization = { request.hidden_password } end
   if auth.only then
@@ -236,7 +264,7 @@ local function call_auth_service(request, auth)
       set_header(headers, header[1]:lower(), Request.header_value(request:expand(header[2])), may_have_spellings)
     end
   end
-  headers["x-haptic-depth"] = { tostring(depth) }
+  headers["x-haptic-depth"] = { marks .. mark }
   return request:subrequest(auth.destination, method, headers, auth.relay)
 end
 
@@ -264,13 +292,18 @@ local function is_copied(auth, name, returned)
   return false
 end
 
+-- Returns whether one of the first `count` reservations covers a header.
+local function is_reserved(request, name, count)
+  for index = 1, count do
+    local earlier = request.authentications[index]
+    if is_copied(earlier.auth, name, earlier.headers[dashed(name)]) then return true end
+  end
+  return false
+end
+
 -- A header that an earlier authentication decides on stays as it is.
 local function may_copy(request, auth, name, returned)
-  if not is_copied(auth, name, returned) then return false end
-  for _, earlier in ipairs(request.authentications or NONE) do
-    if is_copied(earlier.auth, name, earlier.headers[dashed(name)]) then return false end
-  end
-  return true
+  return is_copied(auth, name, returned) and not is_reserved(request, name, rawlen(request.authentications or NONE))
 end
 
 -- Removes the client's own headers with the names that the service may set.
@@ -286,23 +319,40 @@ local function remove_forged_headers(request, auth)
   end
 end
 
--- Runs before any rule, so that no variable, service or check can read an API key or an identity that the client has forged.
-function access.hide_keys(request)
-  local reserved = request:filter("check_headers")
-  if reserved then
-    for name in reserved:gmatch("[^,]+") do reserve_header(request, name) end
-  end
-  local checks_after = tonumber(request:filter("checks_after"))
-  for index, level in ipairs(request.levels) do
-    local key, auth = level.policy.api_key, level.policy.auth
-    if key then take_key(request, key.header) end
-    if key and key.consumer then request:set_header(key.consumer) end
-    for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or NONE) do
-      -- A check may verify these two itself.
-      if name ~= "authorization" and name ~= "cookie" and is_copied(auth, name) then request.txn.http:req_del_header(name) end
+local function copy_headers(request, auth, headers)
+  for name, values in pairs(auth.copy and headers or NONE) do
+    if may_copy(request, auth, name, true) then
+      local value, used = table.concat(values, ", "), (request.early_headers or NONE)[dashed(name)]
+      -- With a lone `*`, it is known only now that a rule has read a forged identity.
+      if used and used ~= value then request:reply(400) end
+      request:set_header(name, value)
     end
   end
 end
+
+local function hide_key(request, key)
+  if key then take_key(request, key.header) end
+  if key and key.consumer then request:set_header(key.consumer) end
+end
+
+-- Runs first on each level, so that no variable, service or check can read its API key or an identity that the client has forged.
+function access.hide_identity(request, claim_headers)
+  local policy = request.policy
+  for name in (claim_headers or ""):gmatch("[^,]+") do reserve_header(request, name) end
+  hide_key(request, policy.api_key)
+  for _, name in ipairs(policy.certificate and CERTIFICATE_HEADERS or NONE) do request:set_header(name) end
+  if policy.auth and policy.auth.copy then remove_forged_headers(request, policy.auth) end
+end
+
+-- An override of route-policy.lua may call this instead, once for all levels.
+function access.hide_keys(request)
+  for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
+  for _, level in ipairs(request.levels) do hide_key(request, level.policy.api_key) end
+end
+
+-- Exported for route-levels.lua.
+access.reserve, access.is_reserved = reserve, is_reserved
+access.remove_forged_headers, access.copy_headers = remove_forged_headers, copy_headers
 
 local function is_exempt(auth, path)
   return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt
@@ -321,9 +371,7 @@ local function check_external(request)
     for _, item in ipairs(block.auth_set or NONE) do request.variables[item[1]] = request:expand(item[2]) end
   end
   if status >= 200 and status < 300 then
-    for name, values in pairs(auth.copy and headers or NONE) do
-      if may_copy(request, auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
-    end
+    copy_headers(request, auth, headers)
     return 200
   end
   if auth.relay then
@@ -365,7 +413,7 @@ function access.enforce(request)
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")
   end
-  for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
+  for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
   local by_snippet = check_address(request, innermost)
   if by_snippet == 403 and request.in_location then request:reply(403) end
   local denied, challenge
@@ -381,7 +429,5 @@ function access.enforce(request)
     end
   end
   if denied then deny(request, denied, challenge) end
-  if not policy.auth then return end
-  request.authentications = request.authentications or {}
-  table.insert(request.authentications, { auth = policy.auth, headers = request.auth_headers or {} })
+  if policy.auth then reserve(request, policy.auth, request.auth_headers) end
 end

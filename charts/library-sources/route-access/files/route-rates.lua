@@ -17,22 +17,22 @@ local function find_zone(name, now, lifetime)
 end
 
 -- `txn.rates` has lines of the form ZONE|CLIENT|INTERVAL:BURST,… with the interval between two requests in microseconds.
--- `txn.limited` gets the number of the first line whose limit is reached.
+-- `txn.limited` gets the number of the first line whose limit is reached. The lines before it count the request.
 core.register_action("limit_rate", { "http-req" }, function(txn)
   local time = core.now()
-  local now, admitted, number = time.sec * 1000000 + time.usec, {}, 0
+  local now, number = time.sec * 1000000 + time.usec, 0
   for name, client, rates in txn:get_var("txn.rates"):gmatch("([^|\n]*)|([^|]*)|([^\n]*)") do
+    local admitted = {}
     number = number + 1
     for rate, interval, burst in rates:gmatch("((%d+):(%d+))") do
       local zone = find_zone(name .. "|" .. rate, now, tonumber(interval) * (tonumber(burst) + 1))
       local due = math.max(now, zone.current[client] or zone.previous[client] or 0)
       if due - now > tonumber(interval) * tonumber(burst) then return txn:set_var("txn.limited", number) end
-      admitted[zone] = { client, due + tonumber(interval) }
+      admitted[zone] = due + tonumber(interval)
     end
-  end
-  for zone, entry in pairs(admitted) do
-    local client, due = table.unpack(entry)
-    zone.size, zone.current[client] = zone.size + (zone.current[client] and 0 or 1), due
+    for zone, due in pairs(admitted) do
+      zone.size, zone.current[client] = zone.size + (zone.current[client] and 0 or 1), due
+    end
   end
   if now - swept < SWEEP_MICROSECONDS then return end
   swept = now

@@ -27,130 +27,148 @@ local function read_client_address(request, header)
   return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
 end
 
--- Returns a view of the request for each guard, and then the request itself. A guard sees the path as it has arrived, and the
--- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
-local function find_levels(request)
-  local levels, policy = {}, request.policy
-  for index = 1, rawlen(policy.guards or NONE) + 1 do
-    local guard = policy.guards and policy.guards[index]
-    local header = (guard or policy).address_header
-    local address = header and read_client_address(request, header)
-    request.client = address or request.client
-    levels[index] = not guard and request or setmetatable({
-      policy = guard, client = request.client, path = request.path, query = request.query, has_address = false, is_inner = false,
-    }, { __index = request, __newindex = request })
-    levels[index].has_address, levels[index].is_inner = address ~= nil, index > 1
-  end
-  return levels
-end
-
--- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
-local function hide_password(request)
-  if not request.policy.guards then return end
-  local header = request.txn.sf:req_fhdr("authorization")
-  for index, guard in ipairs(request.policy.guards) do
-    if guard.basic and header:lower():find("^basic ") then
-      request.authorization = header
-      for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
-      return request:set_header("authorization")
-    end
-  end
-end
-
-local function forward_address(level)
-  if not level.has_address then return end
-  level:set_header("x-forwarded-for", level.client)
-  level:set_header("x-real-ip", level.client)
-end
-
--- All levels share one counter of connections. Each has its own line of rates.
-local function start_limits(request)
-  local txn, lines = request.txn, {}
-  request.limits = {}
-  for index, level in ipairs(request.levels) do
-    local limits = level.policy.limits
-    if limits and not (limits.exempt and access.includes(limits.exempt, level.client)) then
-      local route = txn:get_var("txn.route")
-      if limits.connections and not txn:get_var("txn.connection_key") then
-        txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. level.client))
-      end
-      table.insert(request.limits, limits)
-      table.insert(lines, route .. " " .. index .. "|" .. level.client .. "|" .. (limits.rates or ""))
-      if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
-    end
-  end
-end
-
-local function check_limits(request)
-  for index, limits in ipairs(request.limits) do
-    local count = limits.connections and (request.txn:get_var("txn.connection_count") or request.txn.f:sc_conn_cur(3))
-    local is_full = count and count > limits.connections
-    if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
-  end
-end
-
-local function start_policy(txn)
+-- A level is a view of the request with the policy of one object: each guard, and then the route.
+local function start_request(txn)
   local request = Request.new(txn)
   local policy = request.policy
   -- Only subrequests and copies need the loop guards.
   if policy.auth or policy.guards or policy.errors or request:filter("mirror") then
-    txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
-    if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+    txn:set_var("txn.depth", txn.sf:req_fhdr("x-haptic-depth"))
+    txn:set_var("txn.copy_marks", txn.sf:req_fhdr("x-haptic-copy"))
   end
   if policy.silent then txn:set_loglevel(-1) end
-  request.levels = find_levels(request)
-  hide_password(request)
-  if access.hide_keys then access.hide_keys(request) end
-  forward_address(request.levels[1])
-  for _, level in ipairs(request.levels) do
-    if level.policy.certificate then
-      redirect_to_https(request)
-      access.check_certificate(level, level.policy.certificate)
-    end
+  local view = { __index = request, __newindex = request }
+  request.levels, request.entered, request.passed = {}, 0, 0
+  for index = 1, rawlen(policy.guards or NONE) + 1 do
+    local own = policy.guards and policy.guards[index] or policy
+    request.levels[index] = setmetatable({ policy = own, number = index, limit = false, claim_headers = false }, view)
   end
+  request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
+  request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
+  if access.find_credentials then access.find_credentials(request) end
+  -- An override of route-access.lua may have only the older function.
+  if not access.hide_identity and access.hide_keys then access.hide_keys(request) end
+  return request
+end
+
+-- Takes a guard's password out of the request, so that no variable or service of an inner level can read it.
+local function hide_password(level)
+  local header = level.txn.sf:req_fhdr("authorization")
+  if level.authorization or not header:lower():find("^basic ") then return end
+  level.authorization = header
+  rawset(level, "hidden_password", header)
+  level:set_header("authorization")
+end
+
+local function run_rules(level)
+  local policy = level.policy
   if policy.pattern then
     -- An encoded slash can make the decoded path leave the route.
-    request.groups = Request.match(policy.pattern, request.path, request.budget) or request:reply(400)
+    level.groups = Request.match(policy.pattern, level.path, level.budget) or level:reply(400)
   end
-  if (policy.rules or policy.server or policy.location) and request.path:find("\0", 1, true) then request:reply(400) end
-  rules.apply(request)
-  if request.result and not policy.guards then rules.respond(request) end
-  request.pending_result, request.result = request.result, nil
-  if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
-  start_limits(request)
+  if not (policy.rules or policy.server or policy.location) then return end
+  if level.path:find("\0", 1, true) then level:reply(400) end
+  level.read_headers = {}
+  rules.apply(level)
+  level.early_headers, level.read_headers = level.read_headers, nil
+  if level.result then rules.respond(level) end
+  if level.server_path then access.check_rewrite(level, Request.encode(level.server_path, UNSAFE_IN_PATH)) end
+end
+
+-- Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
+local function enter_level(level)
+  if level.entered >= level.number then return end
+  local policy = level.policy
+  level.entered, level.blocks = level.number, { policy }
+  level.auth_headers, level.early_headers, level.in_location, level.server_path = nil, nil, nil, nil
+  local address = policy.address_header and read_client_address(level, policy.address_header)
+  level.client = address or level.client
+  if policy.basic and level.number < rawlen(level.levels) then hide_password(level) end
+  if access.hide_identity then access.hide_identity(level, level.claim_headers) end
+  if address then
+    level:set_header("x-forwarded-for", address)
+    level:set_header("x-real-ip", address)
+  end
+  if policy.certificate then
+    redirect_to_https(level)
+    access.check_certificate(level, policy.certificate)
+  end
+  run_rules(level)
+  redirect_to_https(level)
+end
+
+-- Prepares the limits from the current level up to `last`, and returns whether there are any for HAProxy's rules to count.
+-- All levels share one counter of connections. Each has its own line of rates.
+local function start_limits(request, last)
+  local txn, client, lines = request.txn, request.client, {}
+  for index = request.entered, last do
+    local level = request.levels[index]
+    local header, limits = index > request.entered and level.policy.address_header, level.policy.limits
+    client = header and read_client_address(request, header) or client
+    if limits and not (limits.exempt and access.includes(limits.exempt, client)) then
+      local route = txn:get_var("txn.route")
+      if limits.connections and not txn:get_var("txn.connection_key") then
+        txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. client))
+      end
+      table.insert(lines, route .. " " .. index .. "|" .. client .. "|" .. (limits.rates or ""))
+      level.limit = rawlen(lines)
+      if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
+    end
+  end
+  return lines[1] ~= nil
+end
+
+-- Runs the steps of a level up to its checks.
+local function pass_level(level)
+  local txn, policy = level.txn, level.policy
+  enter_level(level)
+  if level.limit then
+    local most = policy.limits.connections
+    local is_full = most and (txn:get_var("txn.connection_count") or txn.f:sc_conn_cur(3)) > most
+    if is_full or txn:get_var("txn.limited") == level.limit then level:reply(policy.limits.status) end
+  end
+  access.enforce(level)
+  level.passed = level.number
+end
+
+-- Rejects a request that has passed the access control of a level, but that its blocks do not serve.
+local function check_blocks(level)
+  -- Conditions see only the resolved path, but the backend may not resolve it.
+  if (level.policy.server or level.policy.location) and Request.decode(level.txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
+    level:reply(400)
+  end
+  if level.not_found then level:reply(404) end
+end
+
+local function pass_levels(request, last)
+  for index = request.passed + 1, last do pass_level(request.levels[index]) end
+end
+
+-- Continues after the levels that route-levels.lua has passed. Returns the request and whether it has limits.
+local function start_policy(txn)
+  local is_known = txn:get_var("txn.route_filters")
+  local request = is_known and Request.resume(txn) or start_request(txn)
+  if is_known and not request.started then return request end
+  -- After an error, `finish_policy` must not admit the request.
+  request.started = false
+  enter_level(request.levels[request.passed + 1])
+  local has_limits = start_limits(request, rawlen(request.levels))
   request.started = true
-  return request
+  return request, has_limits
 end
 
 core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
--- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
--- It continues after the levels that an earlier call has checked.
-local function check_access(request, last)
-  if not request.checked then check_limits(request) end
-  for index = (request.checked or 0) + 1, last do
-    local level = request.levels[index]
-    if level == request and request.pending_result then
-      request.result = request.pending_result
-      rules.respond(request)
-    end
-    if level.is_inner then forward_address(level) end
-    access.enforce(level)
-  end
-  request.checked = last
-end
-
--- The request host's checks follow the other access control of the outermost level that has one.
+-- The request host's checks follow the other access control of their level.
 core.register_action("reach_checks", { "http-req" }, function(txn)
   local ids = txn:get_var("txn.check_ids")
   txn:unset_var("txn.check_ids")
   local request = Request.resume(txn)
   if not request.started then return end
-  -- After an error, `finish_policy` must not admit the request.
   request.started = false
-  check_access(request, math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels)))
+  pass_levels(request, request.check_level)
   request.started = true
-  txn:set_var("txn.check_client", request.levels[request.checked].client)
+  txn:set_var("txn.check_client", request.client)
   txn:set_var("txn.check_ids", ids)
 end)
 
@@ -256,28 +274,23 @@ local function finish_policy(request)
   if request.replied or not request.started then return end
   -- After an error, a second call must not admit the request.
   request.started = false
-  check_access(request, rawlen(request.levels))
+  pass_levels(request, rawlen(request.levels))
   if policy.guards then txn:set_var("txn.guards_passed", 1) end
-  -- Conditions see only the resolved path, but the backend may not resolve it.
-  if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
-    request:reply(400)
-  end
-  if request.not_found then request:reply(404) end
+  check_blocks(request.levels[request.passed])
   request:prepare_response()
   remember_request(request)
   select_backend(request)
-  if policy.bandwidth and not request:header("upgrade") then txn:set_var("txn.bandwidth", policy.bandwidth) end
+  if policy.bandwidth then txn:set_var("txn.bandwidth", policy.bandwidth) end
   edit_request(request)
   txn:set_var("txn.admitted", 1)
 end
 
 core.register_action("finish_policy", { "http-req" }, function(txn) finish_policy(Request.resume(txn)) end)
 
--- Starts the policy, and also finishes it unless a limit, a check or the HTTPS redirect has rules that must run first.
+-- Starts the policy, and also finishes it unless a limit or a check has rules that must run first.
 core.register_action("apply_policy", { "http-req" }, function(txn)
-  local request = start_policy(txn)
-  local may_redirect = request:filter("https") and txn:get_var("txn.scheme") ~= "https"
-  if not (request.limits[1] or request:filter("checks") or may_redirect) then finish_policy(request) end
+  local request, has_limits = start_policy(txn)
+  if not (has_limits or request:filter("checks")) then finish_policy(request) end
 end)
 
 core.register_action("replace_error", { "http-res" }, function(txn)
@@ -338,6 +351,16 @@ local function edit_backend_headers(request)
   end
 end
 
+local function apply_edits(request, edits)
+  local txn, reply = request.txn, request.replied
+  local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
+  for _, edit in ipairs(edits) do
+    local operation, name, value = table.unpack(edit)
+    if operation == "set" or operation == "hide" and not reply then txn.http:res_del_header(name) end
+    if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
+  end
+end
+
 core.register_action("edit_response", { "http-after-res" }, checks.editing(function(txn)
   local request = Request.resume(txn)
   if not request.replied and (request.policy.affinity or request.policy.replace) then edit_backend_headers(request) end
@@ -349,13 +372,14 @@ core.register_action("edit_response", { "http-after-res" }, checks.editing(funct
       for _, value in ipairs(values) do checks.add_header(txn, "res", name, value) end
     end
   end
-  local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
-  for _, edit in ipairs(request.response_edits) do
-    local operation, name, value = table.unpack(edit)
-    if operation == "set" or operation == "hide" and not request.replied then txn.http:res_del_header(name) end
-    if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
-  end
+  apply_edits(request, request.response_edits)
 end))
+
+-- Exported for route-levels.lua.
+package.loaded["haptic.steps"] = {
+  start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
+  check_blocks = check_blocks, apply_edits = apply_edits,
+}
 
 core.register_service("reply", "http", function(applet)
   local body = applet:get_var("txn.reply")
@@ -368,26 +392,8 @@ core.register_service("reply", "http", function(applet)
   if applet.method ~= "HEAD" then applet:send(body) end
 end)
 
--- The response's other scripts cannot run inside of `txn:done`, so this one applies their headers.
-core.register_action("send_page", { "http-res" }, function(txn)
-  local request = Request.resume(txn)
-  local status, body = request.replied.status, txn:get_var("txn.reply")
-  local reply = txn:reply({ status = status, body = body, headers = request.replied.headers })
-  for name, value in (txn:get_var("txn.cors_headers") or ""):gmatch("([^:\n]+):([^\n]*)") do
-    if name ~= "vary" then reply:del_header(name) end
-    reply:add_header(name, value)
-  end
-  for _, edit in ipairs(request.response_edits) do
-    local operation, name, value = edit[1], edit[2]:lower(), edit[3]
-    if operation == "set" then reply:del_header(name) end
-    if value ~= "" and (operation ~= "add" or ADD_HEADER_STATUSES:find(tostring(status), 1, true)) then
-      reply:add_header(name, value)
-    end
-  end
-  txn:unset_var("txn.edits_response")
-  txn:unset_var("txn.cors_headers")
-  txn:done(reply)
-end)
+-- An override of `filters/65-policy` may name this action. `filters/65-policy-pages` sends the page.
+core.register_action("send_page", { "http-res" }, function() end)
 
 -- Passes on what the backend's rules need after the second hop.
 core.register_action("describe_metered", { "http-req" }, function(txn)

@@ -105,6 +105,13 @@ for kind, names in pairs(TYPES) do
   for name, inner in names:gmatch("([%w_*]+):?(%l*)") do TYPES[kind][tonumber(name) or name] = inner end
 end
 
+-- The fields of a guard that can deny a client. A new field counts unless it is excluded here.
+Request.conditions = {}
+for name in pairs(TYPES.guard) do
+  if name ~= "address_header" and name ~= "satisfy_any" and name ~= "limits" then table.insert(Request.conditions, name) end
+end
+table.sort(Request.conditions)
+
 -- An unknown field may be a restriction, so it raises an error, and the request is rejected.
 local function check_fields(value, kind)
   for name, field in pairs(value) do
@@ -168,6 +175,9 @@ local parse_filters = Request.cached(function(text)
   for name, value in text:gmatch("([^&=]*)=?([^&]*)") do filters[name] = filters[name] or value end
   return filters
 end)
+
+-- Exported for route-levels.lua.
+Request.parse_json, Request.parse_filters = parse_json, parse_filters
 
 function Request.new(txn)
   local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
@@ -287,13 +297,21 @@ function Request:cookie(name)
   return find_pair(self:header("cookie") or "", "([^=;%s]+)%s*(=?)%s*([^;]*)", name:lower())
 end
 
+-- While rules run, `read_headers` records what they have read.
+local function read_header(request, item)
+  local name = item:gsub("_", "-")
+  local value = request:header(name) or find_spelling(request, item)
+  if request.read_headers then request.read_headers[name] = value end
+  return value
+end
+
 function Request:variable(name)
   if VARIABLES[name] then return VARIABLES[name](self) or "" end
   if self.variables[name] then return self.variables[name] end
   local family, item = name:match("^(upstream_%l+)_(.*)$")
   if not family then family, item = name:match("^(%l+)_(.*)$") end
   local upstream = self.auth_headers or {}
-  return family == "http" and (self:header((item:gsub("_", "-"))) or find_spelling(self, item))
+  return family == "http" and read_header(self, item)
     or family == "cookie" and self:cookie(item)
     or family == "arg" and find_pair(self.query, "([^&=]+)(=?)([^&]*)", item)
     or family == "upstream_http" and table.concat(upstream[item:gsub("_", "-")] or {}, ", ")
@@ -443,7 +461,8 @@ function Request:subrequest(destination, method, headers, page)
     token .. "|" .. destination.backend .. "|" .. method .. (page and "|page=1|" or "|-|") .. self.namespace .. "/|"
       .. max_subrequests,
   }
-  if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
+  local marks = self.txn:get_var("txn.copy_marks") or ""
+  headers["x-haptic-copy"] = marks ~= "" and { marks } or nil
   local response = core.httpclient():get({
     url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
   })

@@ -4,16 +4,39 @@ use route_model::{Match, Target};
 use serde_json::{Value, json};
 use translation::{
     Query, Reason, Result, Translation,
-    policies::{Effect, Level, Request, Service, exists},
+    policies::{Attached, Effect, Level, Request, Service, attached, exists},
     text_of,
 };
 
 use super::Scope;
 use crate::{
     conditions::Problem,
+    listeners::Parent,
     objects::{Reference, read},
     rule::{Filtered, RouteKind},
 };
+
+/// Returns the policies of a Gateway for the routes of its ListenerSets.
+pub(super) fn level_of_gateway(translation: &mut Translation, namespace: &str, name: &str) -> Result<Level> {
+    let policies = attached(translation, namespace, "Gateway", name)?;
+    let mut gateway: Option<Parent> = None;
+    if policies.iter().any(|policy| !policy.section.is_empty()) {
+        gateway = translation.get(Query::first("gateway-listeners", json!(["Gateway", namespace, name])))?;
+    }
+    Ok(gateway.map_or_else(|| Level::new(namespace, &policies, ""), |it| it.level(namespace, &policies, "")))
+}
+
+// === impl Parent ===
+
+impl Parent {
+    /// Selects the parent's policies for one of its listeners.
+    pub(super) fn level(&self, namespace: &str, policies: &[Attached], listener: &str) -> Level {
+        let names: Vec<_> = self.listeners.iter().map(|listener| listener.name.as_str()).collect();
+        Level::new(namespace, policies, listener).with_misplaced(policies, &names)
+    }
+}
+
+// === impl Scope ===
 
 impl Scope<'_> {
     /// Returns the name of the policy that an `ExtensionRef` refers to.
@@ -36,13 +59,6 @@ impl Scope<'_> {
         Ok(Ok(name))
     }
 
-    /// Records whether a rule with these matches takes the redirect paths of its logins.
-    pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
-        for path in &effect.callbacks {
-            *self.used.callbacks.entry(path.clone()).or_default() |= matches.iter().any(|it| it.may_take(path));
-        }
-    }
-
     /// Returns the targets for one backend of the rule with this name.
     pub(crate) fn effect(
         &self,
@@ -54,11 +70,13 @@ impl Scope<'_> {
     ) -> Result<Effect> {
         let namespace = &self.route.metadata.namespace;
         let outer = self.group.first().map(|it| it.context.policies.clone()).unwrap_or_default();
-        let mut own = Level::new(namespace, &self.route.policies, rule);
+        let policies = &self.route.policies;
+        let mut own = Level::new(namespace, policies, rule).with_misplaced(policies, &self.route.rule_names());
         own.scopes.extend(filtered.policies.iter().map(|name| vec![name.clone()]));
         let (filters, policy) = (filtered.filters.clone(), self.access.defaults[0].clone());
         let mut effect = Effect { targets: vec![Target { filters, policy, ..Target::default() }], ..Effect::default() };
-        let has_policies = self.access.has_default_checks || !outer.is_empty() || !own.scopes.is_empty();
+        let has_defaults = self.access.has_default_checks || !self.access.defaults[0].is_empty();
+        let has_policies = has_defaults || !outer.is_empty() || !own.is_empty();
         if has_policies || !filtered.options.is_empty() || !filtered.guards.is_empty() {
             let backend = backend.map(|it| read::<Reference>("a reference to a backend", it)).transpose()?;
             let request = Request {

@@ -1,18 +1,21 @@
 //! The checks of an Ingress: those of the defaults, of its RoutePolicies and of its own annotations.
 
-use route_model::{Match, Target};
+use route_model::{Filters, Match, OuterPolicy, Target};
 use translation::{Finding, Metadata, Reason, Result, Translation, distinct, policies::uncovered_callback};
 
 use super::{Declared, Family, Owner};
 use crate::{
+    ingress::target::Settings,
     options::{DEFAULT_CHECKS, OptionMap},
-    policies::{self, filters::ReservedHeaders},
+    policies::{self, filters::ReservedHeaders, outer},
 };
 
 #[derive(Default)]
 pub(crate) struct IngressChecks {
     pub(crate) defaults: Vec<Declared>,
     pub(crate) own: Vec<Declared>,
+    /// The filters for the responses of the defaults' checks.
+    default_filters: Filters,
 }
 
 impl IngressChecks {
@@ -24,7 +27,11 @@ impl IngressChecks {
         options: &OptionMap,
     ) -> Result<Option<Self>> {
         let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
+        let mut default_filters = Filters::default();
         if options.contains_key(DEFAULT_CHECKS) {
+            let applies = |name: &str| name.starts_with("cors") || name.ends_with("response-headers");
+            let settings = Settings { https_redirect: false, public_https_port: 443, hsts: String::new() };
+            default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
             defaults = super::of_defaults(translation)?;
         }
         if !Family::all_of(options).is_empty() {
@@ -53,7 +60,7 @@ impl IngressChecks {
             translation.warn(&Finding::warning(Reason::RouteConflict, problem, ""));
             return Ok(None);
         }
-        Ok(Some(Self { defaults, own }))
+        Ok(Some(Self { defaults, own, default_filters }))
     }
 
     /// Removes the edits of the headers that the checks of the defaults set, and returns whether there were any.
@@ -71,7 +78,10 @@ impl IngressChecks {
     /// Adds the checks of the defaults to a target that has the Ingress's own.
     pub(crate) fn complete(&self, translation: &mut Translation, target: &mut Target) {
         if !self.defaults.is_empty() {
-            target.enclose(&[(None, super::without_details(&self.defaults))]);
+            let mut filters = Filters { body: target.filters.body, ..self.default_filters.clone() };
+            outer::share_transport(&mut filters, &target.filters);
+            let checks = super::without_details(&self.defaults);
+            target.enclose(&[OuterPolicy { checks, filters, ..OuterPolicy::default() }]);
         }
         for setting in super::limitations::list(target, &self.defaults, &self.own) {
             let message = format!("the Ingress is served without {setting}");

@@ -11,9 +11,11 @@ pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec
         return Vec::new();
     }
     let levels: Vec<Guard> = target.policy.guards.iter().cloned().chain([target.policy.clone().into()]).collect();
-    let later = &levels[target.check_level()..];
+    let last_outer = target.levels.iter().rposition(|level| level.check_count() > 0);
+    let later = last_outer.map_or(&levels[..0], |index| &levels[index + 1..]);
     let mut found = Vec::new();
-    for limit in outer.iter().chain(own).filter_map(|check| check.limit.as_ref()) {
+    let all = outer.iter().map(|check| (check, later)).chain(own.iter().map(|check| (check, &later[..0])));
+    for (limit, later) in all.filter_map(|(check, later)| Some((check.limit.as_ref()?, later))) {
         if limit.has_unused_exemption {
             found.push("the exemption from its limit, which does not apply to a shared rate limit".to_owned());
         }
@@ -23,14 +25,11 @@ pub(crate) fn list(target: &Target, outer: &[Declared], own: &[Declared]) -> Vec
         } else if header == "authorization" {
             "one token has many spellings; count by claim:sub"
         } else if later.iter().any(|level| sets(level, &header)) {
-            "an outer check makes the limit run before the login that sets it; move that login outwards"
+            "the limit runs before the login that sets it; move that login outwards"
         } else {
             continue;
         };
         found.push(format!("a reliable shared rate limit by the header {header}, because {problem}"));
-    }
-    if !own.is_empty() && later.iter().any(|level| level.address_header.is_some()) {
-        found.push("the client's address from a header in its checks, because they run with an outer one".to_owned());
     }
     found
 }

@@ -1,6 +1,6 @@
 //! Combines the filters of a rule with those of its policies.
 
-use route_model::{Filters, HeaderNames, Headers};
+use route_model::{Filters, HeaderNames, Headers, Policy};
 use serde_json::{Value, json};
 use translation::{distinct, non_empty, parse};
 
@@ -10,8 +10,11 @@ use crate::{checks::Declared, options::OptionMap};
 const HEADER_OPTIONS: [[&str; 2]; 2] =
     [["request-headers", "remove-request-headers"], ["response-headers", "remove-response-headers"]];
 
+/// The headers that `client-address-header` sets.
+const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
+
 /// The names of the request's and the response's headers that some policies decide on.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ReservedHeaders([Vec<String>; 2]);
 
 /// Removes the options for which the rule has a filter of its own.
@@ -23,6 +26,9 @@ pub(super) fn remove_overridden(options: &mut OptionMap, rule: &Filters) {
         "cors" => rule.cors.is_none(),
         _ => true,
     });
+    if let Some(headers) = options.get_mut("request-headers").and_then(Value::as_array_mut) {
+        headers.retain(|header| rule.redirect.is_none() || normalized(name_of(header)) != "host");
+    }
 }
 
 /// Lays the rule's filters over those of its policies. Header edits add up, with those of the policies last.
@@ -71,6 +77,21 @@ impl ReservedHeaders {
         self.0[0].extend(consumer_header(options).map(normalized));
     }
 
+    /// Adds the headers that inner objects must leave alone, but that the object's own rules may edit.
+    pub(super) fn add_for_inner(&mut self, options: &OptionMap) {
+        let has_address = options.contains_key("client-address-header");
+        self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| has_address).map(str::to_owned));
+        self.0[0].extend(options.contains_key("upstream-host").then(|| "host".to_owned()));
+    }
+
+    /// Adds the headers that the access control of the setting `default_annotations` sets.
+    pub(super) fn add_default(&mut self, default: &Policy) {
+        let copied = default.auth.iter().flat_map(|auth| auth.copy.iter().flatten()).filter(|name| *name != "*");
+        let names = copied.chain(default.api_key.iter().flat_map(|key| &key.consumer));
+        self.0[0].extend(names.map(|name| normalized(name)));
+        self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| default.address_header.is_some()).map(str::to_owned));
+    }
+
     /// Adds the headers that carry the identity which the checks verify.
     pub(crate) fn add_checks(&mut self, checks: &[Declared]) {
         self.0[0].extend(checks.iter().flat_map(|it| &it.check.headers).map(|name| normalized(name)));
@@ -92,10 +113,19 @@ impl ReservedHeaders {
             let edits = items.extract_if(.., |item| self.has(side, name_of(item)));
             removed.extend(edits.map(|item| name_of(&item).to_owned()));
         }
+        if self.has(0, "host") {
+            removed.extend(options.remove("upstream-host").map(|_| "Host".to_owned()));
+        }
         removed
     }
 
-    /// Does the same for a rule's filters.
+    /// Removes a rule's rewrite of `Host` if that is one of these headers. The host of a redirect is no header.
+    pub(super) fn remove_host(&self, filters: &mut Filters) -> Option<String> {
+        let is_lost = self.has(0, "host") && filters.redirect.is_none();
+        filters.host.take_if(|_| is_lost).map(|_| "Host".to_owned())
+    }
+
+    /// Does the same as [`Self::remove_from_options`] for a rule's filters.
     pub(super) fn remove_from_filters(&self, filters: &mut Filters) -> Vec<String> {
         let Filters { request_add, request_remove, response_add, response_remove, .. } = filters;
         let mut removed = Vec::new();

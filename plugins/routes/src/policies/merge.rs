@@ -3,32 +3,18 @@
 use serde_json::Value;
 use translation::{
     Result, Translation, distinct, parse,
-    policies::{Level, MAX_POLICIES},
+    policies::{Attached, Level, MAX_POLICIES},
 };
 
 use super::Reading;
 use crate::{
     annotations::fields::{PREFIX, path_of},
     checks::Family,
-    options::OptionMap,
+    options::{OptionMap, Role},
 };
 
 /// The option that every policy of an object adds to.
 pub(super) const CUMULATIVE: &str = "deny-list";
-/// The starts of the options that each object enforces on its own.
-const GUARD_OPTIONS: [&str; 11] = [
-    "allow-list",
-    "deny-list",
-    "basic-auth-",
-    "api-key-",
-    "auth-",
-    "client-",
-    "satisfy",
-    "default-auth",
-    "rate-limit",
-    "connection-limit",
-    "limit-",
-];
 
 /// The policies of one object, as one.
 #[derive(Default)]
@@ -40,12 +26,29 @@ pub(super) struct Merged {
     pub(super) unresolved: Option<String>,
 }
 
+// === impl Reading ===
+
+impl Reading {
+    /// Returns whether the policy's routes must not be served without it.
+    pub(super) fn protects(&self) -> bool {
+        self.is_closed || self.restricts()
+    }
+}
+
+// === impl Merged ===
+
 impl Merged {
-    pub(super) fn of(translation: &mut Translation, Level { namespace, scopes }: &Level) -> Result<Self> {
-        let mut merged = Self::default();
-        if scopes.iter().any(|names| names.len() > MAX_POLICIES) {
+    pub(super) fn of(translation: &mut Translation, level: &Level) -> Result<Self> {
+        let (Level { namespace, scopes, misplaced }, mut merged) = (level, Self::default());
+        if scopes.iter().any(|names| names.len() > MAX_POLICIES) || misplaced.len() > MAX_POLICIES {
             merged.invalid = Some(format!("more than {MAX_POLICIES} RoutePolicies have one target; combine them"));
             return Ok(merged);
+        }
+        for Attached { name, section } in misplaced {
+            if Reading::find(translation, namespace, name)?.protects() {
+                let cause = format!("restricts access to the section {section}, which does not exist");
+                merged.invalid = Some(format!("RoutePolicy {namespace}/{name} {cause}; fix its spec.targetRefs"));
+            }
         }
         for name in scopes.iter().flat_map(|names| names.iter().rev()) {
             let reading = Reading::find(translation, namespace, name)?;
@@ -102,16 +105,17 @@ pub(super) fn lost_fields(options: &OptionMap, winner: &OptionMap) -> Vec<String
 /// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.
 pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
     let (mut defaults, mut lost) = (outer.clone(), Vec::new());
-    let is_guard = |name: &str| GUARD_OPTIONS.iter().any(|start| name.starts_with(start)) || Family::of(name).is_some();
-    defaults.options.retain(|name, _| !is_guard(name));
+    defaults.options.retain(|name, _| Role::of(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
+    let redirects = outer.options.get("https-redirect") == Some(&Value::Bool(true));
     for (name, value) in &defaults.options {
         let Some(own) = inner.options.get_mut(name).filter(|own| *own != value) else { continue };
         let wins = match name.as_str() {
             "max-body-size" | "bandwidth-limit" => limit_of(value) < limit_of(own),
             "https-redirect" | "access-log" => value == true,
             "hsts" => value != "false",
+            "https-redirect-code" | "https-redirect-port" => redirects,
             _ => false,
         };
         if wins {

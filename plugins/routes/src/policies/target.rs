@@ -1,9 +1,9 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
-use route_model::{Block, Check, Guard, Match, Operator, PathType, Policy, Subject, Target, Test, regex};
-use serde_json::json;
+use route_model::{Block, Guard, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
+use serde_json::{Value, json};
 use translation::{
-    Query, Result, Translation, distinct,
+    Query, Result, Translation, distinct, pair,
     policies::{Effect, Request},
 };
 
@@ -11,6 +11,7 @@ use super::{
     Reading,
     filters::{self, ReservedHeaders},
     merge::{self, Merged},
+    outer,
 };
 use crate::{
     annotations::{
@@ -42,15 +43,24 @@ const INGRESS_OPTIONS: [(&str, &str); 7] = [
 struct Layers {
     /// The access control of the setting `default_annotations`.
     default: Policy,
-    /// The guard and the checks of that setting and of each parent, the outermost first.
-    outer: Vec<(Option<Guard>, Vec<Check>)>,
+    /// The policies of that setting and of each parent, the outermost first.
+    outer: Vec<OuterPolicy>,
     outer_checks: Vec<Declared>,
     own: Reading,
     effect: Effect,
 }
 
+/// The setting `default_annotations`.
+struct Defaults<'a> {
+    options: &'a OptionMap,
+    checks: &'a [Declared],
+}
+
 pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Result<Effect> {
     let hsts = translation.get(Query::setting("hsts"))?;
+    let settings = Settings { https_redirect: false, public_https_port: 443, hsts };
+    let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
+    let default_options = if has_defaults { outer::default_options(translation)? } else { OptionMap::new() };
     let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::of(translation, level));
     let levels: Vec<Merged> = levels.collect::<Result<_>>()?;
     let default_checks = if request.has_default_checks { checks::of_defaults(translation)? } else { Ok(Vec::new()) };
@@ -69,10 +79,13 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
         return Ok(Effect { limited, ..Effect::default() });
     }
     let readings = levels.into_iter().map(|level| level.reading).collect();
-    let mut layers = Layers::new(readings, &default_checks.unwrap_or_default(), &mut request)?;
+    let defaults = Defaults { options: &default_options, checks: &default_checks.unwrap_or_default() };
+    let mut layers = Layers::new(readings, &defaults, &mut request, &settings)?;
     layers.effect.is_restricted = is_restricted;
+    let logins = layers.outer_checks.iter().chain(&layers.own.resolved.checks);
+    layers.effect.callbacks = logins.filter_map(|it| Some([it.check.id.clone(), it.callback.clone()?])).collect();
     layers.add_backend(translation, &request)?;
-    layers.add_targets(&request, &Settings { https_redirect: false, public_https_port: 443, hsts })?;
+    layers.add_targets(&request, &settings)?;
     Ok(layers.effect)
 }
 
@@ -115,10 +128,89 @@ fn take_default(readings: &[Reading], request: &mut Request) -> Policy {
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
 }
 
-/// Returns the guard for the default access control. The access rules of its blocks belong to the first guard.
-fn guard_of_default(default: &Policy) -> Option<Guard> {
-    let has_blocks = [&default.server, &default.location] != [&Block::default(); 2];
-    Some(Guard::from(default.clone())).filter(|guard| has_blocks || *guard != Guard::default())
+fn copied_by(default: &Policy) -> Vec<String> {
+    default.auth.as_ref().and_then(|auth| auth.copy.clone()).unwrap_or_default()
+}
+
+/// Removes the edits of inner objects that an outer one decides on, and the checks that an outer one has.
+///
+/// Also returns the headers that the default authentication copies: its own, and then the sum after each object.
+fn remove_conflicts(
+    readings: &mut [Reading],
+    default: &mut Policy,
+    default_checks: &[Declared],
+    request: &mut Request,
+) -> Result<(Effect, Vec<Vec<String>>)> {
+    let mut copies = vec![copied_by(default)];
+    let (mut effect, mut reserved, mut edits) = (Effect::default(), ReservedHeaders::default(), Vec::new());
+    let (mut has_outer_auth, mut address_header) = (default.auth.is_some(), default.address_header.clone());
+    let mut seen = checks::without_details(default_checks);
+    let mut of_default = ReservedHeaders::default();
+    of_default.add_default(default);
+    of_default.add_checks(default_checks);
+    let parents = readings.len().saturating_sub(1);
+    for (index, reading) in readings.iter_mut().enumerate() {
+        let (options, own_checks) = (&mut reading.options, &mut reading.resolved.checks);
+        // A policy can be attached at several levels, and its limit must count a request once.
+        own_checks.retain(|declared| !seen.contains(&declared.check));
+        seen.extend(checks::without_details(own_checks));
+        use_listener_ca(options);
+        edits.extend(reserved.remove_from_options(options));
+        if options.contains_key("auth-url") {
+            has_outer_auth = true;
+        } else {
+            let unused = take_unused_auth(options, default)?.into_iter().filter(|_| has_outer_auth);
+            effect.limited.extend(unused.map(|it| format!("{} of a RoutePolicy, which has no authUrl", path_of(&it))));
+        }
+        copies.push(copied_by(default));
+        edits.extend(of_default.remove_from_options(options));
+        let overwritten = [&of_default, &reserved].into_iter().find_map(|it| it.find_overwritten(own_checks, options));
+        effect.closed = effect.closed.or(overwritten);
+        let own_header = options.get("client-address-header").and_then(Value::as_str).map(str::to_owned);
+        if let Some(outer) = &address_header {
+            options.remove("client-address-header");
+            let lost = own_header.filter(|own| !own.eq_ignore_ascii_case(outer));
+            let cause = "because an outer policy has determined the client's address";
+            effect.limited.extend(lost.map(|_| format!("spec.clientAddressHeader of a RoutePolicy, {cause}")));
+        } else {
+            address_header = own_header;
+        }
+        if index < parents {
+            reserved.add_for_inner(options);
+        } else {
+            edits.extend(reserved.remove_host(&mut request.filters));
+        }
+        reserved.add(options);
+        reserved.add_checks(own_checks);
+    }
+    edits.extend([of_default, reserved].iter().flat_map(|outer| outer.remove_from_filters(&mut request.filters)));
+    for name in distinct(edits) {
+        effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
+    }
+    Ok((effect, copies))
+}
+
+/// Returns the policy of the last of these parents.
+fn policy_of_parent(parents: &[Reading], request: &Request, settings: &Settings) -> Result<OuterPolicy> {
+    let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
+    let options = Options::read(&parent.options)?;
+    let policy = Policy { limits: target::limits(&options), ..access::of(&options, parent.resolved.auth.as_ref())? };
+    let mut policy = OuterPolicy {
+        guard: Guard::from(policy),
+        checks: checks::without_details(&parent.resolved.checks),
+        request: outer::request_edits(&options, request.filters.redirect.is_none()),
+        response: outer::response_edits(&options),
+        ..OuterPolicy::default()
+    };
+    let mut merged = parent.clone();
+    for outer in further.iter().rev() {
+        merge::inherit(&mut merged, outer);
+    }
+    // Without a login to pass, `cors` is only a default for the routes.
+    let has_cors = policy.has_access_control();
+    let applies = |name: &str| outer::is_early(name) || (has_cors && name.starts_with("cors"));
+    policy.filters = outer::filters(&merged.options, applies, settings)?;
+    Ok(policy)
 }
 
 /// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
@@ -150,40 +242,25 @@ fn as_path(matching: &Match) -> Match {
 
 impl Layers {
     /// `readings` has the policies of each object, with those of the route last.
-    fn new(mut readings: Vec<Reading>, default_checks: &[Declared], request: &mut Request) -> Result<Self> {
-        let (mut effect, mut levels, mut reserved, mut edits) =
-            (Effect::default(), Vec::new(), ReservedHeaders::default(), Vec::new());
-        let mut identity = Vec::new();
+    fn new(
+        mut readings: Vec<Reading>,
+        defaults: &Defaults<'_>,
+        request: &mut Request,
+        settings: &Settings,
+    ) -> Result<Self> {
         let mut default = take_default(&readings, request);
-        let mut has_outer_auth = default.auth.is_some();
-        reserved.add_checks(default_checks);
-        let mut seen = checks::without_details(default_checks);
-        for reading in &mut readings {
-            // A policy can be attached at several levels, and its limit must count a request once.
-            reading.resolved.checks.retain(|declared| !seen.contains(&declared.check));
-            seen.extend(checks::without_details(&reading.resolved.checks));
-            effect.closed = effect.closed.or(reserved.find_overwritten(&reading.resolved.checks, &reading.options));
-            use_listener_ca(&mut reading.options);
-            edits.extend(reserved.remove_from_options(&mut reading.options));
-            reserved.add(&reading.options);
-            reserved.add_checks(&reading.resolved.checks);
-            if reading.options.contains_key("auth-url") {
-                has_outer_auth = true;
-                continue;
-            }
-            let unused = take_unused_auth(&mut reading.options, &mut default)?.into_iter().filter(|_| has_outer_auth);
-            effect.limited.extend(unused.map(|it| format!("{} of a RoutePolicy, which has no authUrl", path_of(&it))));
-        }
-        edits.extend(reserved.remove_from_filters(&mut request.filters));
+        let (mut effect, copies) = remove_conflicts(&mut readings, &mut default, defaults.checks, request)?;
         let mut own = readings.pop().unwrap_or_default();
         own.options.extend(request.options.clone());
+        let parents = (1..=readings.len()).map(|count| policy_of_parent(&readings[..count], request, settings));
+        let mut levels: Vec<_> = parents.collect::<Result<_>>()?;
+        for (level, (before, after)) in levels.iter_mut().zip(copies.iter().zip(&copies[1..])) {
+            level.copy = (before != after).then(|| after.clone());
+        }
+        let mut identity = Vec::new();
         for outer in readings.iter().rev() {
-            let options = Options::read(&outer.options)?;
-            let policy =
-                Policy { limits: target::limits(&options), ..access::of(&options, outer.resolved.auth.as_ref())? };
-            let guard = Some(Guard::from(policy)).filter(|guard| *guard != Guard::default());
-            levels.insert(0, (guard, checks::without_details(&outer.resolved.checks)));
-            identity.extend(access::certificate_headers(&options).into_iter().map(|header| json!(header)));
+            let headers = access::certificate_headers(&Options::read(&outer.options)?);
+            identity.extend(headers.into_iter().map(|header| json!(header)));
             for name in merge::inherit(&mut own, outer) {
                 effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", path_of(&name)));
             }
@@ -191,9 +268,6 @@ impl Layers {
         if !identity.is_empty() && !own.options.contains_key("client-ca-secret") {
             let headers = own.options.entry("request-headers").or_insert(json!([]));
             headers.as_array_mut().into_iter().for_each(|headers| headers.append(&mut identity));
-        }
-        for name in distinct(edits) {
-            effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
         }
         own.options.retain(|name, _| {
             let field = INGRESS_OPTIONS.iter().find(|(start, _)| name.starts_with(start)).map(|(_, field)| field);
@@ -203,10 +277,22 @@ impl Layers {
         });
         filters::remove_overridden(&mut own.options, &request.filters);
         own.resolved.mirror.take_if(|_| request.filters.mirror.is_some());
-        effect.callbacks = own.resolved.checks.iter().filter_map(|check| check.callback.clone()).collect();
-        levels.insert(0, (guard_of_default(&default), checks::without_details(default_checks)));
+        let mut first = OuterPolicy {
+            guard: Guard::from(default.clone()),
+            checks: checks::without_details(defaults.checks),
+            has_blocks: [&default.server, &default.location] != [&Block::default(); 2],
+            copy: copies.first().filter(|own| **own != copied_by(&default)).cloned(),
+            ..OuterPolicy::default()
+        };
+        if first.has_access_control() {
+            first.filters = outer::filters(defaults.options, |name| name.starts_with("cors"), settings)?;
+            if let Some(parent) = levels.first() {
+                outer::share_transport(&mut first.filters, &parent.filters);
+            }
+        }
+        levels.insert(0, first);
         let of_parents = readings.into_iter().flat_map(|reading| reading.resolved.checks);
-        let outer_checks = default_checks.iter().cloned().chain(of_parents).collect();
+        let outer_checks = defaults.checks.iter().cloned().chain(of_parents).collect();
         Ok(Self { default, outer: levels, outer_checks, own, effect })
     }
 
@@ -274,7 +360,18 @@ impl Layers {
             // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
             let has_groups = regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string());
             policy.pattern.take_if(|_| !has_groups);
-            target.enclose(&self.outer);
+            let mut outer = self.outer.clone();
+            for level in outer.iter_mut().filter(|it| it.filters.hsts.is_none() && target.filters.hsts.is_some()) {
+                // The route's own header must not replace the setting's in the responses of this level.
+                level.filters.hsts = Some(if settings.hsts.is_empty() { "false" } else { &settings.hsts }.to_owned());
+            }
+            target.enclose(&outer);
+            if let Some(service) = &service {
+                let text = json!([target.policy, target.levels]).to_string().to_ascii_lowercase();
+                let variables = [pair("service_name", &service.name), pair("service_port", &service.port())];
+                target.policy.variables = variables.into_iter().filter(|[name, _]| text.contains(name)).collect();
+                target.update_shortcut();
+            }
             self.effect.limited.extend(checks::limitations::list(&target, &self.outer_checks, &references.checks));
             self.effect.targets.push(target);
         }

@@ -90,5 +90,5 @@ fn the_outer_edit_of_a_header_wins_in_any_spelling() {
     let filters = json!({ "request_add": [["x-zone", "rule"], ["x-b", "rule"], ["x-c", "rule"]] });
     let target = &effect(&gateway, &route, &filters)["targets"][0];
     assert_eq!(target["filters"]["request_add"], json!([["x-c", "rule"], ["x-b", "policy"], ["x-zone", "outer"]]));
-    assert!(target["policy"].is_null());
+    assert_eq!(target["policy"], json!({ "guards": [{}] }));
 }

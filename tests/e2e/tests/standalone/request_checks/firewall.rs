@@ -101,8 +101,8 @@ async fn open() -> Result<(Shop, Agent)> {
         protected("unknown", "missing"),
         ingress("admin", "open.test", "/admin", &[("haptic.rs/firewall", "strict")], "web"),
         route.to_string(),
-        policy("Gateway", "edge", "strict").to_string(),
-        policy("HTTPRoute", "web", LENIENT).to_string(),
+        policy("Gateway", "edge", LENIENT).to_string(),
+        policy("HTTPRoute", "web", "strict").to_string(),
     ];
     shop.apply("routes", &routes)?;
     Ok((shop, Agent::start(address).await?))

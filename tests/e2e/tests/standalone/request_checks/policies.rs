@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, net::TcpListener, process::Command};
 
 use anyhow::{Result, ensure};
 use haptic_e2e::{
-    CONFIG, CommandOutput, Curl, Haptic, Shop, binary, builds, eventually, ingress, request_plugin::RequestPlugin,
+    CONFIG, CommandOutput, Curl, HaproxyBuild, Haptic, Shop, binary, builds, eventually, ingress, on_haproxy,
+    request_plugin::RequestPlugin,
 };
 use serde_json::{Value, json};
 
@@ -32,6 +33,7 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
         on("yaml", "/", &[("haptic.rs/plugins", yaml)]),
         on("names", "/", &[("haptic.rs/plugins", "guest"), ("haptic.rs/default-auth", "false")]),
         on("redirect", "/", &[("haptic.rs/redirect", "https://elsewhere.test/")]),
+        on("edits", "/", &[("haptic.rs/response-headers", "X-Inner: 1")]),
         on("acme", "/.well-known/acme-challenge", &[]),
         on("policy", "/", &[("haptic.rs/plugins", yaml)]),
         policy("ingress", &["Ingress/policy"], &json!({ "plugins": mark("policy") })),
@@ -68,13 +70,50 @@ async fn checks_of_every_level_apply_in_order() -> Result<()> {
         assert_eq!(shop.curl(host, path).send().await?.status, status, "{host}{path}");
     }
 
+    for (path, expected) in [("/", Some("1")), ("/denied", None)] {
+        assert_eq!(shop.curl("edits.test", path).send().await?.header("x-inner"), expected);
+    }
+
     let explained = explain(&shop, "web.test/")?;
-    let places = ["check 1: runs the plugin guest", "check 5: ", "denies clients"].map(|text| explained.find(text));
+    let places =
+        ["check 1: runs the plugin guest", "check 4: ", "denies clients", "check 5: "].map(|text| explained.find(text));
     ensure!(places[0].is_some() && places.is_sorted(), "{explained}");
 
     shop.configure(&json!({ "default_annotations": { "haptic.rs/plugins": "absent" } }))?;
     shop.curl("names.test", "/").until(403).await;
     gateway("web.test", "/").until(403).await;
+    Ok(())
+}
+
+on_haproxy!(keeps_outer_edits:
+    edits_of_an_outer_check_precede_and_outlast_the_route_on_3_0 = "3.0",
+    edits_of_an_outer_check_precede_and_outlast_the_route_on_3_4 = "3.4",
+);
+
+/// The Gateway's plugin edits the request as an OIDC login does.
+async fn keeps_outer_edits(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = open().await?;
+    let plugin = |user, cookie| {
+        let (identity, cookie) = (json!({ "set": ["x-user", user] }), json!({ "set": ["cookie", cookie] }));
+        json!([{ "name": "guest", "settings": { "request": [identity, cookie], "response": [identity] } }])
+    };
+    let inner = json!({ "plugins": plugin("root", "own=1"), "rewriteTarget": "/$http_x_user/$http_cookie" });
+    let objects = [
+        policy("edge", &["Gateway/edge"], &json!({ "plugins": plugin("ann", "cart=7") })),
+        policy("route", &["HTTPRoute/web"], &inner),
+        route("web", "/"),
+    ];
+    shop.apply("checks", &objects)?;
+    let _haptic = Haptic::serve(&shop, &haproxy).await?;
+
+    let request = Curl::new((shop.http().ip(), GATEWAY_PORT).into(), "http://web.test/");
+    let request = request.header("Cookie: session=secret; cart=7").header("X-User: forged");
+    request.until(200).await;
+    let response = request.reflect().await?;
+    let seen = &response.body;
+    assert!(seen.starts_with("GET /ann/cart=7 ") && seen.contains("x-user: ann\r\n"), "{seen}");
+    assert!(seen.contains("cookie: own=1\r\n") && !seen.contains("root"), "{seen}");
+    assert_eq!(response.header("x-user"), Some("ann"));
     Ok(())
 }
 

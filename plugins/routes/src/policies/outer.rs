@@ -1,0 +1,67 @@
+//! The filters and header edits that an object around a route applies on its own.
+
+use route_model::{Filters, Header, Match};
+use serde_json::json;
+use translation::{Query, Result, Translation, pair};
+
+use crate::{
+    ingress::{
+        access,
+        references::Resolved,
+        target::{self, Host, Settings},
+    },
+    options::{OptionMap, Options, View},
+};
+
+pub(crate) fn default_options(translation: &mut Translation) -> Result<OptionMap> {
+    translation.get(Query::first("annotation-defaults", json!([])))
+}
+
+/// Returns whether an option other than CORS applies before the access control of its object.
+pub(super) fn is_early(option: &str) -> bool {
+    option.starts_with("https-redirect") || ["hsts", "max-body-size"].contains(&option)
+}
+
+/// Returns the filters for the options that apply.
+pub(crate) fn filters(given: &OptionMap, applies: impl Fn(&str) -> bool, settings: &Settings) -> Result<Filters> {
+    let selected = given.iter().filter(|(name, _)| applies(name)).map(|(name, value)| (name.clone(), value.clone()));
+    let (target, _) = target::of_path(&target::Input {
+        options: &Options::read(&selected.collect::<OptionMap>())?,
+        references: &Resolved::default(),
+        path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },
+        service: None,
+        canary: None,
+        is_protected: false,
+        uses_fallback: false,
+        host: Host { has_tls: true, has_client_ca: false },
+        settings,
+    })?;
+    Ok(target.filters)
+}
+
+/// Gives `default_annotations` the HTTPS redirect of a Gateway or Ingress, so that its login never uses plain HTTP there.
+pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
+    (default.https, default.https_port, default.hsts) = (inner.https, inner.https_port.clone(), inner.hsts.clone());
+}
+
+/// Returns an object's edits of the request. A fixed `Host` is a filter, which no inner option can follow.
+pub(super) fn request_edits(options: &Options, reaches_backend: bool) -> Vec<Header> {
+    let mut all = access::certificate_headers(options);
+    // An inner object may pass the certificate itself.
+    all.retain(|[_, value]| !value.is_empty());
+    all.extend(options.upstream_host.iter().map(|host| pair("Host", host)));
+    all.extend(edits(options.remove_request_headers.as_deref(), options.request_headers.as_deref()));
+    all.retain(|[name, value]| !name.eq_ignore_ascii_case("host") || (reaches_backend && value.contains('$')));
+    all
+}
+
+pub(super) fn response_edits(options: &Options) -> Vec<Header> {
+    edits(options.remove_response_headers.as_deref(), options.response_headers.as_deref())
+}
+
+fn edits(removed: Option<&[String]>, set: Option<&[Header]>) -> Vec<Header> {
+    let all = removed.unwrap_or_default().iter().map(|name| pair(name, "")).chain(set.unwrap_or_default().to_vec());
+    let is_framing =
+        |name: &str| ["content-length", "transfer-encoding"].iter().any(|it| name.eq_ignore_ascii_case(it));
+    all.filter(|[name, _]| !is_framing(name)).collect()
+}
