@@ -3,7 +3,9 @@
 //! `HAPTIC_PROPERTY_SEED` sets the seed. It fixes the objects and the requests, but not their timing.
 
 mod client;
+mod gateways;
 mod guards;
+mod nesting;
 mod sites;
 mod spellings;
 mod stalls;
@@ -24,7 +26,14 @@ struct Stage {
     changes: u32,
     /// The plan that HAProxy runs.
     plan: Value,
-    _servers: (Vec<Echo>, Mocks),
+    mocks: Mocks,
+    _echoes: Vec<Echo>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Libraries {
+    Current,
+    Frozen,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -47,12 +56,27 @@ fn seed() -> Result<u64> {
 
 impl Stage {
     async fn open(haproxy: &HaproxyBuild, namespaces: &[String]) -> Result<Self> {
+        Self::open_with(haproxy, namespaces, Libraries::Current, &json!({})).await
+    }
+
+    async fn open_with(
+        haproxy: &HaproxyBuild,
+        namespaces: &[String],
+        libraries: Libraries,
+        settings: &Value,
+    ) -> Result<Self> {
         let shop = Shop::open().await?;
+        if libraries == Libraries::Frozen {
+            // Only the frozen libraries have this snippet, and no generated object needs it.
+            let snippet = "\n  templateSnippets:\n    annotation-form/unused: {template: '{# none #}'}\n";
+            shop.edit(CONFIG, "\n  templateSnippets:\n", snippet)?;
+        }
         shop.edit(CONFIG, "\nspec:\n", "\nspec:\n  deployment: {minDeploymentInterval: 200ms}\n")?;
         shop.add_libraries(&["gateway", "ingress-nginx"])?;
         shop.add_plugin("nginx")?;
         // With one thread, a request that stalls it stalls every tenant.
         shop.configure(&json!({ "threads": 1, "access_log": { "enabled": false } }))?;
+        shop.configure(settings)?;
         shop.add_gateway(GATEWAY_PORT)?;
         let (mut echoes, mut mocks, mut services) = (Vec::new(), Mocks::default(), Vec::new());
         for (name, last) in SERVICES {
@@ -68,7 +92,7 @@ impl Stage {
         }
         shop.apply("tenant-services", &services)?;
         let haptic = Haptic::start(&shop, haproxy, RunOptions::default())?;
-        let mut stage = Self { haptic, shop, changes: 0, plan: Value::Null, _servers: (echoes, mocks) };
+        let mut stage = Self { haptic, shop, changes: 0, plan: Value::Null, mocks, _echoes: echoes };
         stage.deploy(Vec::new(), Apply::AtRuntimeIfPossible).await?;
         Ok(stage)
     }

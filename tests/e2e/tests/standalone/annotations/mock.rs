@@ -81,8 +81,12 @@ impl Mocks {
     }
 
     /// Returns the number of requests recorded so far.
-    pub(super) fn position(&self) -> usize {
+    pub(crate) fn position(&self) -> usize {
         self.log.lock().len()
+    }
+
+    pub(crate) fn requests_since(&self, position: usize) -> Vec<Message> {
+        self.log.lock()[position..].iter().map(|seen| seen.request.clone()).collect()
     }
 
     /// Returns the requests after `position` that have this ID. A proxy may drop the client's headers, so a request

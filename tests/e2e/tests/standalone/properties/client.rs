@@ -20,7 +20,7 @@ pub(super) struct Request {
     pub(super) method: &'static str,
     pub(super) host: String,
     pub(super) target: String,
-    pub(super) header: Option<(&'static str, String)>,
+    pub(super) headers: Vec<(&'static str, String)>,
 }
 
 pub(super) struct Connection(BufReader<TcpStream>);
@@ -32,7 +32,12 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Request {
     pub(super) fn get(host: &str, target: &str) -> Self {
-        Self { method: "GET", host: host.to_owned(), target: target.to_owned(), header: None }
+        Self { method: "GET", host: host.to_owned(), target: target.to_owned(), headers: Vec::new() }
+    }
+
+    pub(super) fn with(mut self, name: &'static str, value: &str) -> Self {
+        self.headers.push((name, value.to_owned()));
+        self
     }
 
     /// Sends the request over a new HTTP/1.1 connection.
@@ -51,7 +56,7 @@ impl Request {
 
     /// With `X-Reflect`, a backend responds with the request that it got.
     fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.header.iter().map(|(name, value)| (*name, value.as_str())).chain([("X-Reflect", "1")])
+        self.headers.iter().map(|(name, value)| (*name, value.as_str())).chain([("X-Reflect", "1")])
     }
 }
 

@@ -10,10 +10,11 @@ use fastrand::Rng;
 use futures_util::future::join_all;
 use haptic_e2e::{HaproxyBuild, is_long_run, on_haproxy};
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
-    Apply, Stage,
+    Apply, Libraries, Stage,
     client::{Connection, Request, status},
     pick, seed,
     sites::{Guard, INSIDER, Kind, Site, State},
@@ -41,15 +42,25 @@ const KINDS: [Kind; 3] = [Kind::Ingress, Kind::Ingress, Kind::HttpRoute];
 const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
 const SPELLINGS_PER_ROUND: usize = 60;
 
-on_haproxy!(guards_hold: no_request_without_credentials_passes_on_3_0 = "3.0", no_request_without_credentials_passes_on_3_4 = "3.4");
+on_haproxy!(with_frozen: frozen_libraries_pass_no_request_on_3_0 = "3.0", frozen_libraries_pass_no_request_on_3_4 = "3.4");
+on_haproxy!(with_current: no_request_without_credentials_passes_on_3_0 = "3.0", no_request_without_credentials_passes_on_3_4 = "3.4");
 
-async fn guards_hold(haproxy: HaproxyBuild) -> Result<()> {
-    let (seed, rounds) = (seed()?, if is_long_run() { 60 } else { 8 });
+async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
+    guards_hold(&haproxy, Libraries::Current, if is_long_run() { 60 } else { 8 }).await
+}
+
+async fn with_frozen(haproxy: HaproxyBuild) -> Result<()> {
+    guards_hold(&haproxy, Libraries::Frozen, if is_long_run() { 12 } else { 4 }).await
+}
+
+async fn guards_hold(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<()> {
+    let seed = seed()?;
     let (mut random, tally) = (Rng::with_seed(seed), Mutex::new(Tally::default()));
     let combinations = KINDS.into_iter().flat_map(|kind| PATHS.map(|path| (kind, path))).enumerate();
     let site = |(number, (kind, path))| Site { namespace: format!("site{number}"), kind, path, state: State::Absent };
     let mut sites: Vec<_> = combinations.map(site).collect();
-    let mut stage = Stage::open(&haproxy, &sites.iter().map(|site| site.namespace.clone()).collect::<Vec<_>>()).await?;
+    let namespaces: Vec<_> = sites.iter().map(|site| site.namespace.clone()).collect();
+    let mut stage = Stage::open_with(haproxy, &namespaces, libraries, &json!({})).await?;
     // Each kind of route goes through all of its guards before one repeats.
     let mut decks = [Vec::new(), Vec::new()];
 

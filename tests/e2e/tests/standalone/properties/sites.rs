@@ -87,10 +87,8 @@ impl Site {
         match guard {
             _ if self.kind == Kind::HttpRoute => None,
             Guard::AddressList => Some(request),
-            Guard::Password => {
-                Some(Request { header: Some(("Authorization", "Basic YW5uOnNlY3JldA==".into())), ..request })
-            }
-            Guard::AuthUrl => Some(Request { header: Some(("Cookie", "session=ann".into())), ..request }),
+            Guard::Password => Some(request.with("Authorization", "Basic YW5uOnNlY3JldA==")),
+            Guard::AuthUrl => Some(request.with("Cookie", "session=ann")),
             Guard::Methods => Some(Request { method: "PUT", ..request }),
             _ => None,
         }

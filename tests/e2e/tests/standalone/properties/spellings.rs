@@ -53,7 +53,7 @@ pub(super) fn request(random: &mut Rng, host: &str, path: &str) -> Request {
         };
     }
     target += if random.bool() { pick(random, &ENDS) } else { "" };
-    Request { method: pick(random, &METHODS), host, target, header: None }
+    Request { method: pick(random, &METHODS), host, target, headers: Vec::new() }
 }
 
 /// Returns whether the target is `path` or below it: as it is, normalised, or decoded and then normalised.

@@ -199,7 +199,8 @@ impl Rival {
                 ("/".to_owned(), Some(("Authorization", format!("Basic {}", STANDARD.encode(format!("ann:{text}"))))))
             }
         };
-        let response = Request { header, ..Request::get(&self.host, &target) }.send(address).await;
+        let response =
+            Request { headers: Vec::from_iter(header), ..Request::get(&self.host, &target) }.send(address).await;
         Ok(status(&response.with_context(|| format!("{length} bytes of `{unit}` got no response"))?))
     }
 }
