@@ -1,6 +1,7 @@
 //! Assembles rendered text and records into the configuration, the files and the plan. Unchanged parts keep their
 //! pointers and digests from the previous render.
 
+mod conditional;
 mod config;
 mod fallbacks;
 mod layout;
@@ -24,6 +25,7 @@ use crate::{
     session::SessionOutput,
 };
 
+use conditional::ConditionalIndex;
 use layout::{Backends, Layout, Profiles};
 
 /// The result of the previous assembly, which is reused where the inputs are unchanged.
@@ -37,6 +39,7 @@ pub(crate) struct Assembled {
     plan: Arc<Plan>,
     summary: FileSummary,
     declared: DeclarationIndex,
+    conditional: ConditionalIndex,
 }
 
 pub(crate) fn assemble(
@@ -76,6 +79,14 @@ pub(crate) fn assemble(
     let dropped = shared.rejected_claims().filter(|(rejected, _)| rejected.claim.join.is_some());
     let dropped = dropped.filter_map(|(rejected, finding)| Some((rejected.origin.unit.as_ref()?, finding)));
     let shadowed = shared.shadowed_claims().filter_map(|(claim, finding)| Some((claim.origin.unit.as_ref()?, finding)));
+    let conditional = match (&mut earlier, &steps) {
+        (Some(earlier), Some(steps)) => {
+            std::mem::take(&mut earlier.conditional).update(earlier.layout.units(), &outcome.units, steps)
+        }
+        _ => ConditionalIndex::of(&outcome.units),
+    };
+    let active = conditional.findings(shared);
+    let shadowed = active.iter().map(|(unit, finding)| (unit, finding)).chain(shadowed);
     let losses = Losses { dropped: dropped.collect(), shadowed: shadowed.collect() };
     let declared = declared.update(&outcome, steps.as_deref(), &losses, &sensitive);
     let mut summary = earlier.as_mut().map(|earlier| std::mem::take(&mut earlier.summary)).unwrap_or_default();
@@ -100,7 +111,7 @@ pub(crate) fn assemble(
     let failed_units = failed.map(|(key, _)| Arc::clone(key)).collect();
     findings.extend(layout.conflicts.iter().chain(&shared.findings).cloned());
     findings.extend(shared.rejected_claims().chain(shared.shadowed_claims()).map(|(_, finding)| finding.clone()));
-    findings.extend(declared.findings().cloned());
+    findings.extend(declared.findings().chain(active.iter().map(|(_, finding)| finding)).cloned());
     sensitive.mask(&mut findings);
     findings.sort();
     findings.dedup();
@@ -156,6 +167,7 @@ pub(crate) fn assemble(
         plan: Arc::clone(&plan),
         summary,
         declared,
+        conditional,
     });
     Ok(Rendered {
         plan,

@@ -23,6 +23,8 @@ pub(crate) struct MapClaim {
     pub(crate) order: Box<[Part]>,
     /// Whether the claim gets a warning if a guard with a higher order is in its line.
     pub(crate) shadowed_by_guards: bool,
+    /// The text that identifies the requests of this part of a line. Only the first part with this text gets them.
+    pub(crate) condition: Option<Arc<str>>,
     pub(crate) overflow: Option<Arc<Overflow>>,
     pub(crate) backends: Option<BackendNames>,
     /// Whether the entry restricts access.
@@ -48,6 +50,7 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
     let join = kwargs.get::<Option<&str>>("join")?.map(separator).transpose()?;
     let order = kwargs.get::<Option<Value>>("order")?.map(sort_key).transpose()?.unwrap_or_default();
     let shadowed_by_guards = kwargs.get::<Option<Value>>("shadowed_by_guards")?.is_some_and(|it| it.is_true());
+    let condition = kwargs.get::<Option<&str>>("condition")?.map(strings::shared);
     let overflow = kwargs.get::<Option<Value>>("overflow")?.map(|it| overflow(&it, join)).transpose()?;
     let backends = kwargs.get::<Option<Value>>("backends")?.as_ref().map(words).transpose()?.unwrap_or_default();
     let guard = kwargs.get::<Option<Value>>("guard")?.is_some_and(|guard| guard.is_true());
@@ -68,7 +71,8 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
         let plain = MapClaim::plain(map, key.into(), value.into());
-        let claim = MapClaim { join, order, shadowed_by_guards, overflow, backends, guard, yields, writer, ..plain };
+        let claim =
+            MapClaim { join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer, ..plain };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
@@ -111,7 +115,8 @@ pub(crate) fn backend_names(names: impl Iterator<Item = Arc<str>>) -> Option<Bac
 
 impl MapClaim {
     pub(crate) fn plain(map: FilePath, key: Arc<str>, value: Arc<str>) -> Self {
-        let (join, order, shadowed_by_guards, overflow, backends, guard, yields, writer) = Default::default();
-        Self { map, key, value, join, order, shadowed_by_guards, overflow, backends, guard, yields, writer }
+        let (join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer) =
+            Default::default();
+        Self { map, key, value, join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer }
     }
 }

@@ -41,8 +41,17 @@ pub(crate) struct Records {
     /// The entries of `on_failure` blocks. A failing `try_part` block does not discard them.
     pub(crate) fallback: Vec<MapClaim>,
     pub(crate) findings: Vec<Finding>,
+    pub(crate) conditional_findings: Vec<ConditionalFinding>,
     pub(crate) emissions: Vec<Emission>,
     pub(crate) declared: Declared,
+}
+
+/// A finding that applies only while a map has an entry with one of the keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ConditionalFinding {
+    pub(crate) map: FilePath,
+    pub(crate) keys: Vec<Arc<str>>,
+    pub(crate) finding: Finding,
 }
 
 /// The lengths of the append-only lists in [`Records`].
@@ -118,6 +127,7 @@ pub(crate) struct Claims {
     pub(crate) crt_lists: Vec<FilePath>,
     pub(crate) crt_list_entries: Vec<CrtListClaim>,
     pub(crate) files: Vec<File>,
+    pub(crate) conditional_findings: Vec<ConditionalFinding>,
 }
 
 // === impl Records ===
@@ -143,6 +153,7 @@ impl Records {
         self.crt_list_entries.extend_from_slice(&other.crt_list_entries);
         self.optional_files.extend_from_slice(&other.optional_files);
         self.findings.extend_from_slice(&other.findings);
+        self.conditional_findings.extend_from_slice(&other.conditional_findings);
         self.declared.append(&other.declared);
         Ok(())
     }
@@ -258,6 +269,7 @@ impl UnitOutput {
             crt_lists: shrunk(records.crt_lists),
             crt_list_entries: shrunk(records.crt_list_entries),
             files: shrunk(records.files),
+            conditional_findings: shrunk(records.conditional_findings),
         };
         Self {
             text: if text.trim().is_empty() { strings::shared(&text) } else { text.into() },

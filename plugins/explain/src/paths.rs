@@ -7,6 +7,8 @@ use crate::{
     request::Request,
 };
 
+pub(crate) const CLOSED: &str =
+    "is closed with 403, because a route of this namespace cannot enforce its access control";
 pub(crate) const MAPS: [&str; 4] =
     ["maps/path-exact.map", "maps/path-prefix-exact.map", "maps/path-prefix.map", "maps/host-default.map"];
 
@@ -66,6 +68,21 @@ pub(crate) fn is_closed(render: &mut Render<'_>, request: &Request, key_host: &s
         let key = format!("{}|{host}{}", namespace_of(target), request.path).to_ascii_lowercase();
         !render.prefixes("maps/closed-paths.map", &key).is_empty()
     })
+}
+
+/// Returns whether `routed/10-closed-paths` or `routed/10-closed-routes` denies a namespace's routes for a path.
+pub(crate) fn is_closed_for(
+    render: &mut Render<'_>,
+    namespace: &str,
+    listener: Option<&str>,
+    host: &str,
+    path: &str,
+) -> bool {
+    let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
+    let scopes = [format!("{host}{path}")].into_iter().chain(wildcard).chain(listener.map(|name| format!("{name}|")));
+    let keys = scopes.map(|scope| format!("{namespace}|{scope}").to_lowercase());
+    render.entry("maps/closed-namespaces.map", namespace).is_some()
+        && keys.flat_map(|key| render.prefixes("maps/closed-paths.map", &key)).count() > 0
 }
 
 /// Returns the namespace in a target's route, or else in the name of its backend.

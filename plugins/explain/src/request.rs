@@ -71,13 +71,12 @@ impl Trace {
             (self.pattern, self.entry) = (Some(pattern), Some(entry));
         }
         self.summary = match (self.entry.clone(), self.listeners.len()) {
-            (Some(entry), _) if paths::is_closed(render, request, &key_host, &entry.value) => {
-                "is closed with 403, because a route of this namespace cannot enforce its access control".to_owned()
-            }
+            (Some(entry), _) if paths::is_closed(render, request, &key_host, &entry.value) => paths::CLOSED.into(),
             (Some(entry), _) => self.follow(render, &entry),
             (None, 0) => {
                 "no route: the frontend's default backend handles the request (a 404 in the `base` library)".into()
             }
+            (None, _) if self.listeners.iter().all(ListenerRoutes::is_closed) => paths::CLOSED.into(),
             (None, 1) => "has routes on 1 listener".into(),
             (None, count) => format!("has routes on {count} listeners"),
         };

@@ -9,6 +9,7 @@ use route_model::{CLOSED_BACKEND, DERIVED_PARAMETERS, Fragments, Restrictions, T
 use serde::Serialize;
 
 use crate::{
+    paths,
     render::{Backend, MapEntry, Render},
     request::Request,
     words,
@@ -31,6 +32,9 @@ struct Candidate {
     targets: Vec<WeightedTarget>,
     #[serde(skip)]
     is_guarded: bool,
+    /// Whether another object of its namespace has closed it.
+    #[serde(skip)]
+    is_closed: bool,
     entry: MapEntry,
 }
 
@@ -58,6 +62,9 @@ pub(crate) fn listener_routes(render: &mut Render<'_>, request: &Request) -> Vec
         let mut candidates = candidates(render, &listener, &names, &request.path);
         // A TCP route without host names would otherwise be part of every result.
         candidates.retain(|candidate| !name.is_empty() || !candidate.is_plain_tcp());
+        for candidate in &mut candidates {
+            candidate.apply_closed_paths(render, &listener, request);
+        }
         (!candidates.is_empty()).then_some(ListenerRoutes { listener, socket, candidates })
     };
     sockets.into_iter().filter_map(routes).collect()
@@ -150,6 +157,12 @@ pub(crate) fn decode(encoded: &str) -> String {
     words::printable(&text::decode(encoded).unwrap_or_default())
 }
 
+impl ListenerRoutes {
+    pub(crate) fn is_closed(&self) -> bool {
+        self.candidates.iter().all(|candidate| candidate.is_closed)
+    }
+}
+
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut Render<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
@@ -169,10 +182,22 @@ impl Candidate {
         Some(Self {
             route,
             is_guarded,
+            is_closed: false,
             conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),
             targets,
             entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },
         })
+    }
+
+    /// Replaces the targets if the frontend denies the request after it has chosen this route.
+    fn apply_closed_paths(&mut self, render: &mut Render<'_>, listener: &str, Request { host, path }: &Request) {
+        let [kind, namespace, _] = self.route.split('/').collect::<Vec<_>>()[..] else { return };
+        let is_stream = ["TCPRoute", "TLSRoute"].contains(&kind);
+        self.is_closed = !is_stream && paths::is_closed_for(render, namespace, Some(listener), host, path);
+        if self.is_closed {
+            let policies = vec![paths::CLOSED.to_owned()];
+            self.targets = vec![WeightedTarget { policies, ..WeightedTarget::parse(render, 1, CLOSED_BACKEND) }];
+        }
     }
 
     /// Returns who gets the requests that this pattern and a prefix both match.

@@ -95,6 +95,23 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
 }
 
 #[test]
+fn a_route_is_closed_where_its_namespace_is() {
+    for (closed, is_closed) in [("a|l|", true), ("a|shop.example/", true), ("a|other.example/", false), ("b|l|", false)]
+    {
+        let lines = [
+            ("listeners.map", "routes:s|shop.example", "l"),
+            ("routes.map", "l|shop.example|/", "web|HTTPRoute/a/web|"),
+            ("closed-namespaces.map", &closed[..1], "true"),
+            ("closed-paths.map", closed, "true"),
+        ];
+        let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value.to_owned()));
+        let trace = trace_entries(&entries.into(), "shop.example", "/x");
+        assert_eq!(trace["summary"].as_str().unwrap().contains("closed"), is_closed, "{closed}");
+        assert_eq!(trace["listeners"][0]["candidates"][0]["targets"][0]["name"] == "web", !is_closed, "{closed}");
+    }
+}
+
+#[test]
 fn a_pattern_that_needs_pcre_is_named() {
     let routes = json!([route("a/web", "regex", "/(?!admin)x", json!({ "backend": "web" }))]);
     assert!(trace(&routes, "shop.example", "/x")["summary"].as_str().unwrap().contains("(?!admin)"));

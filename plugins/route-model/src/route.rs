@@ -82,6 +82,8 @@ pub struct Candidate {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<[i64; 1]>,
     pub shadowed_by_guards: bool,
+    /// A text that is equal for candidates with the same tests. `None` if the candidate is meant to lose to those.
+    pub condition: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -160,7 +162,9 @@ impl Route {
         }
         let (tests, targets) = self.stored_texts(lookup, &mut entries.fragments)?;
         let value = self.value(key.len(), &tests, &targets);
-        entries.candidates.push(Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false });
+        let condition = (!self.yields).then(|| condition_of(&tests));
+        let candidate = Candidate { keys: keys(&key), value, order: None, shadowed_by_guards: false, condition };
+        entries.candidates.push(candidate);
         let pattern = self.matching.path_pattern().filter(|_| key == "/" && !self.yields);
         // A pointer has the tests of its pattern and no targets.
         let pointer = format!("|{}", text::encode(&self.name, "/"));
@@ -170,6 +174,7 @@ impl Route {
                 value: self.value(path.len(), &tests, &pointer),
                 order: Some(POINTER_ORDER),
                 shadowed_by_guards: !entries.guard,
+                condition: None,
             });
         }
         Ok(())
@@ -310,6 +315,13 @@ impl Route {
             entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
         }
     }
+}
+
+/// Returns a short text for a set of encoded tests.
+fn condition_of(tests: &[String]) -> String {
+    let mut tests = tests.to_vec();
+    tests.sort();
+    if tests.is_empty() { "-".to_owned() } else { text::digest(&tests.join("&"), 16) }
 }
 
 /// Returns the other spelling of a path with escapes, because a backend reads `/%40admin` and `/@admin` as the same.

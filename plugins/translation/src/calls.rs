@@ -1,5 +1,7 @@
 //! The calls of template functions that a translation requests.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -24,6 +26,14 @@ impl Translation {
     pub fn warn(&mut self, finding: &Finding) {
         let Finding { message, reason, severity, hint } = finding;
         self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
+    }
+
+    /// Reports a warning only while a map has an entry with one of the keys.
+    pub fn warn_while_entry(&mut self, finding: &Finding, map: &str, keys: &BTreeSet<String>) {
+        let (Finding { message, reason, hint, .. }, entry) = (finding, json!({ "map": map, "keys": keys }));
+        if !keys.is_empty() {
+            self.call("warn", message, json!({ "reason": reason, "hint": hint, "while_entry": entry }));
+        }
     }
 
     /// Runs a step, and returns its result and the findings that it has reported, each with its hint.

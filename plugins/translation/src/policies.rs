@@ -12,7 +12,7 @@ pub const MAX_POLICIES: usize = 16;
 pub const POLICY_ANNOTATION: &str = "route-policy";
 
 /// A policy that targets an object. `section` is empty for the whole object.
-#[derive(Clone, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Attached {
     pub name: String,
     pub section: String,
@@ -24,6 +24,9 @@ pub struct Level {
     pub namespace: String,
     /// The names of the policies for each scope, from the widest to the narrowest. In a scope, the oldest is first.
     pub scopes: Vec<Vec<String>>,
+    /// The policies for sections that the object does not have. One that restricts access closes all its routes.
+    #[serde(default)]
+    pub misplaced: Vec<Attached>,
 }
 
 /// The input of the filter `haptic_policy_target`.
@@ -70,8 +73,8 @@ pub struct Effect {
     pub limited: Vec<String>,
     /// Whether the route's own policies restrict access.
     pub is_restricted: bool,
-    /// The redirect paths of the route's own logins.
-    pub callbacks: Vec<String>,
+    /// The ID and the redirect path of each login, also of the parents and the defaults.
+    pub callbacks: Vec<[String; 2]>,
 }
 
 /// Returns whether the name of a native annotation suggests a check or an API key, even if it is misspelt.
@@ -116,6 +119,18 @@ impl Level {
             attached.iter().filter(|policy| policy.section == section).map(|policy| policy.name.clone()).collect()
         };
         let scopes = [scope(""), if section.is_empty() { Vec::new() } else { scope(section) }];
-        Self { namespace: namespace.to_owned(), scopes: scopes.into_iter().filter(|it| !it.is_empty()).collect() }
+        let scopes = scopes.into_iter().filter(|it| !it.is_empty()).collect();
+        Self { namespace: namespace.to_owned(), scopes, misplaced: Vec::new() }
+    }
+
+    /// Adds the policies that name none of the object's sections.
+    #[must_use]
+    pub fn with_misplaced(self, attached: &[Attached], sections: &[&str]) -> Self {
+        let is_misplaced = |policy: &&Attached| !policy.section.is_empty() && !sections.contains(&&*policy.section);
+        Self { misplaced: attached.iter().filter(is_misplaced).cloned().collect(), ..self }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.scopes.is_empty() && self.misplaced.is_empty()
     }
 }

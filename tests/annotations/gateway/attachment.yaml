@@ -196,10 +196,10 @@ cases:
     routes: [{}, {namespace: <other_namespace>, rules: [{path: /own}]}]
     policies:
       - {targets: [Gateway/edge], upstreamHost: outer.test, affinityCookie: outer}
-      - {namespace: <other_namespace>, targets: [HTTPRoute/route-2], upstreamHost: inner.test}
+      - {namespace: <other_namespace>, targets: [HTTPRoute/route-2], upstreamHost: inner.test, affinityCookie: inner}
     requests:
       - {expect: {saw: {headers: {host: outer.test}}, headers: {set-cookie: "~^outer="}}}
-      - {path: /own, expect: {saw: {headers: {host: inner.test}}, headers: {set-cookie: "~^outer="}}}
+      - {path: /own, expect: {saw: {headers: {host: outer.test}}, headers: {set-cookie: "~^inner="}}}
 
   # The names sort in the opposite order of the ages.
   - name: conflict
@@ -240,7 +240,8 @@ cases:
         metadata: {name: foreign}
         spec: {gatewayClassName: foreign, listeners: [{name: http, protocol: HTTP, port: 80}]}
     policies:
-      - {name: missing, targets: [HTTPRoute/absent, Gateway/absent, Ingress/absent, HTTPRoute/route-1/absent, Gateway/edge/absent], allowList: [<net>.7]}
+      - {name: missing, targets: [HTTPRoute/absent, Gateway/absent, Ingress/absent], allowList: [<net>.7]}
+      - {name: sections, targets: [HTTPRoute/route-1/absent, Gateway/edge/absent], responseHeaders: *a}
       - {name: foreign, targets: [Gateway/foreign, HTTPRoute/foreign], allowList: [<net>.7]}
       - {name: tenant, namespace: <other_namespace>, targets: [Gateway/edge, HTTPRoute/route-1], allowList: [<net>.7]}
       - {name: unused, allowList: [<net>.7]}
@@ -248,13 +249,12 @@ cases:
     statuses:
       haptic_routepolicies/missing:
         Gateway/absent: &not-found Accepted=False/TargetNotFound
-        Gateway/edge/absent: *not-found
         HTTPRoute/absent: *not-found
-        HTTPRoute/route-1/absent: *not-found
         Ingress/absent: *not-found
+      haptic_routepolicies/sections: {Gateway/edge/absent: *not-found, HTTPRoute/route-1/absent: *not-found}
       haptic_routepolicies/foreign: {}
       haptic_routepolicies/<other_namespace>/tenant: {Gateway/edge: *not-found, HTTPRoute/route-1: *not-found}
-    requests: [{scheme: both}]
+    requests: [{scheme: both, expect: {headers: {x-from: null}}}]
 
   - name: fields-for-ingresses
     routes: [{}]

@@ -222,3 +222,35 @@ fn any_guard_with_a_higher_order_shadows_a_claim() {
     let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
     assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 1, 1, 0]));
 }
+
+#[test]
+fn a_claim_after_another_with_its_condition_is_reported() {
+    let claim = "{{ map_entry('m.map', key='k', value=item.value, join='^', condition=item.condition) }}";
+    let step = |value: &str, condition: Value| {
+        things(&[json!({ "value": value, "condition": condition }), json!({ "value": "old", "condition": "a" })])
+    };
+    let steps = [step("new", json!("b")), step("new", json!("a")), step("old", json!("a")), step("new", Value::Null)];
+    let rendered = history(&Fixture::new(EACH, &[("unit", claim)]), &steps.each_ref().map(Vec::as_slice));
+    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 0, 0]));
+    assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t0");
+}
+
+#[test]
+fn a_conditional_finding_lasts_as_long_as_its_entry() {
+    let unit = "{% for key in item.has %}{{ map_entry('m.map', key=key, value='v') }}{% endfor %}\
+                {{ warn('closed', while_entry={'map': 'm.map', 'keys': item.reads}) }}";
+    let step = |has: &[&str], reads: &[&str]| {
+        things(&[json!({ "has": has, "reads": [] }), json!({ "has": [], "reads": reads })])
+    };
+    let steps = [
+        step(&[], &["a"]),
+        step(&["a"], &["a"]),
+        step(&["a"], &["ab"]),
+        step(&["a", "b"], &["a", "b"]),
+        step(&["a"], &["a"])[..1].to_vec(),
+        step(&["b"], &["a"]),
+    ];
+    let rendered = history(&Fixture::new(EACH, &[("unit", unit)]), &steps.each_ref().map(Vec::as_slice));
+    assert!(rendered.iter().map(|it| it.findings.len()).eq([0, 1, 0, 1, 0, 0]));
+    assert_eq!(&*rendered[1].findings[0].object.as_ref().unwrap().name, "t1");
+}

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels};
 use crate::{
+    paths::is_closed_for,
     render::Render,
     tables::{decode, expand},
 };
@@ -118,19 +119,8 @@ fn is_under_closed_path(
         return false;
     }
     let path = text::encode_path(&value.literal_path);
-    let wildcard = row.host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
-    let listener = value.listener.map(|name| format!("{name}|"));
-    let scopes: Vec<_> = [format!("{}{path}", row.host)].into_iter().chain(wildcard).chain(listener).collect();
     let namespaces = backend.split('_').next().into_iter().chain(value.listener.and(route.split('/').nth(1)));
-    let mut is_closed = false;
-    for namespace in namespaces {
-        if render.entry("maps/closed-namespaces.map", namespace).is_some() {
-            for scope in &scopes {
-                is_closed |= !render.prefixes(CLOSED_PATHS, &format!("{namespace}|{scope}").to_lowercase()).is_empty();
-            }
-        }
-    }
-    is_closed
+    namespaces.filter(|namespace| is_closed_for(render, namespace, value.listener, &row.host, &path)).count() > 0
 }
 
 impl Target {

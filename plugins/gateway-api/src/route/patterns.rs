@@ -1,96 +1,105 @@
-//! Reports the path patterns that lack some access control of a prefix which they name.
+//! Finds the path patterns that lack some access control or a limit of a prefix which they name.
 //!
-//! The line of a prefix reports the patterns without any access control itself.
+//! The line of a prefix with access control reports the patterns without any itself.
 
-use route_model::{Match, PathType, Restrictions, Target, Winner};
+use std::collections::BTreeSet;
+
+use route_model::{CLOSED_BACKEND, Match, PathType, Restrictions, Target, Winner, text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use translation::{Finding, Query, Reason, Result, Translation, distinct};
+use translation::{Finding, Query, Reason, Result, Translation};
 
-use super::Scope;
-use crate::objects::Input;
+use super::{Scope, neighbours::Comparison};
 
 const PREFIXES: &str = "_gateway-guarded-prefixes";
-const PATTERNS: &str = "_gateway-guarded-patterns";
-const MAX_FINDINGS: usize = 8;
 
 #[derive(Serialize, Deserialize)]
 struct Prefix {
     route: String,
-    /// The restrictions of each target.
-    targets: Vec<Restrictions>,
+    protection: Protection,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Pattern {
+pub(super) struct Pattern {
     text: String,
     /// The pairs of a listener and a host name.
     places: Vec<[String; 2]>,
     prefixes: Vec<String>,
-    targets: Vec<Restrictions>,
+    protection: Protection,
 }
 
-/// Compares the patterns of a route with the prefixes of all routes.
-pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
-    let (metadata, kind) = (input.metadata()?, input.item["kind"].as_str().unwrap_or_default());
-    let key = json!([resource_of(kind), metadata.namespace, metadata.name]);
-    let mut messages = Vec::new();
-    for pattern in translation.get::<Vec<Pattern>>(Query::collected(PATTERNS, key))? {
-        for ([listener, host], path) in
-            pattern.places.iter().flat_map(|it| pattern.prefixes.iter().map(move |path| (it, path)))
-        {
-            let prefixes: Vec<Prefix> = translation.get(Query::collected(PREFIXES, json!([listener, host, path])))?;
-            messages.extend(prefixes.iter().filter_map(|prefix| pattern.conflict_with(prefix, path)));
-        }
-    }
-    for message in distinct(messages).into_iter().take(MAX_FINDINGS) {
-        let hint = "attach the prefix's policies to the pattern too, or use an exact path or a longer prefix";
-        translation.warn(&Finding::warning(Reason::RouteConflict, message, hint));
-    }
-    Ok(())
+/// What the targets of a rule enforce.
+#[derive(Clone, Serialize, Deserialize)]
+struct Protection {
+    /// Those of each target with access control.
+    restrictions: Vec<Restrictions>,
+    limits: BTreeSet<Limits>,
 }
 
-fn resource_of(kind: &str) -> String {
-    format!("{}s", kind.to_ascii_lowercase())
+/// The limits of one target.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Limits {
+    /// A digest for each limit of requests or connections.
+    counters: BTreeSet<String>,
+    /// The body size and the bandwidth. 0 is unlimited.
+    sizes: [u64; 2],
 }
 
 // === impl Scope ===
 
 impl Scope<'_> {
-    /// Emits the prefixes and the patterns of a rule with access control.
+    /// Emits the patterns of a rule, and its prefixes if it has access control or a limit.
     pub(super) fn publish_restrictions(&self, translation: &mut Translation, matches: &[Match], targets: &[Target]) {
-        let mut targets: Vec<_> = targets.iter().filter(|it| it.restricts_access()).map(Restrictions::of).collect();
-        if targets.is_empty() {
-            return;
-        }
-        targets.dedup();
-        let places = self.group.iter().flat_map(|it| it.hosts.iter().map(|host| [it.listener.clone(), host.clone()]));
-        let places: Vec<_> = places.collect();
+        let (protection, places) = (Protection::of(targets), self.places());
         for matching in matches.iter().filter(|matching| matching.kind == PathType::Prefix) {
             let (stem, prefixes) = (matching.path.trim_end_matches('/'), matching.named_prefixes());
             if let Some(text) = matching.path_pattern().filter(|_| !prefixes.is_empty()) {
-                let key =
-                    json!([resource_of(self.route.kind), self.route.metadata.namespace, self.route.metadata.name]);
-                let pattern =
-                    Pattern { text: text.to_owned(), places: places.clone(), prefixes, targets: targets.clone() };
-                translation.emit(PATTERNS, key, json!(pattern));
+                let (places, protection) = (places.clone(), protection.clone());
+                let pattern = Pattern { text: text.to_owned(), places, prefixes, protection };
+                self.route.request_comparison(translation, &Comparison::Pattern(pattern));
             }
-            for [listener, host] in places.iter().filter(|_| !stem.is_empty()) {
-                let prefix = Prefix { route: self.name.clone(), targets: targets.clone() };
+            for [listener, host] in places.iter().filter(|_| !stem.is_empty() && !protection.is_empty()) {
+                let prefix = Prefix { route: self.name.clone(), protection: protection.clone() };
                 translation.emit(PREFIXES, json!([listener, host, format!("{stem}/")]), json!(prefix));
             }
         }
+    }
+
+    /// Returns the pairs of a listener and a host name.
+    pub(super) fn places(&self) -> Vec<[String; 2]> {
+        self.group.iter().flat_map(|it| it.hosts.iter().map(|host| [it.listener.clone(), host.clone()])).collect()
     }
 }
 
 // === impl Pattern ===
 
 impl Pattern {
-    fn conflict_with(&self, Prefix { route, targets }: &Prefix, path: &str) -> Option<String> {
-        let winners = self.targets.iter().flat_map(|own| targets.iter().map(|other| own.against_prefix(other)));
-        let (text, path) = (&self.text, path.trim_end_matches('/'));
-        match winners.max()? {
-            Winner::Pattern => None,
+    /// Compares the pattern with the prefixes of all routes.
+    pub(super) fn conflicts(&self, translation: &mut Translation) -> Result<Vec<Finding>> {
+        let mut messages = Vec::new();
+        for [listener, host] in &self.places {
+            if translation.value(Query::first(PREFIXES, json!([listener, host])).field(&["route"])).is_null() {
+                continue;
+            }
+            for path in &self.prefixes {
+                let query = Query::collected(PREFIXES, json!([listener, host, path]));
+                let prefixes: Vec<Prefix> = translation.get(query)?;
+                messages.extend(prefixes.iter().filter_map(|prefix| self.conflict_with(prefix, path)));
+            }
+        }
+        let hint = "attach the prefix's policies to the pattern too, or use an exact path or a longer prefix";
+        Ok(messages.into_iter().map(|message| Finding::warning(Reason::RouteConflict, message, hint)).collect())
+    }
+
+    fn conflict_with(&self, Prefix { route, protection: other }: &Prefix, path: &str) -> Option<String> {
+        let (own, text, path) = (&self.protection, &self.text, path.trim_end_matches('/'));
+        let winners =
+            own.restrictions.iter().flat_map(|own| other.restrictions.iter().map(|it| own.against_prefix(it)));
+        match if other.restrictions.is_empty() { Winner::Pattern } else { winners.max()? } {
+            Winner::Pattern if own.limits.iter().all(|own| other.limits.iter().all(|it| own.include(it))) => None,
+            Winner::Pattern => Some(format!(
+                "the pattern {text} takes requests from the prefix {path} of {route}, whose limits do not apply to them"
+            )),
             Winner::Prefix => Some(format!(
                 "the pattern {text} gets no requests under the prefix {path} of {route}, which has stricter access control"
             )),
@@ -99,5 +108,39 @@ impl Pattern {
                  control that the other lacks"
             )),
         }
+    }
+}
+
+// === impl Protection ===
+
+impl Protection {
+    fn of(targets: &[Target]) -> Self {
+        let mut restrictions: Vec<_> =
+            targets.iter().filter(|it| it.restricts_access()).map(Restrictions::of).collect();
+        restrictions.dedup();
+        // A closed rule lets no request through, whatever its limits are.
+        let served = targets.iter().filter(|target| target.backend != CLOSED_BACKEND);
+        Self { restrictions, limits: served.map(Limits::of).collect() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.restrictions.is_empty() && self.limits.iter().all(|limits| *limits == Limits::default())
+    }
+}
+
+// === impl Limits ===
+
+impl Limits {
+    fn of(Target { policy, checks, filters, .. }: &Target) -> Self {
+        let local = policy.guards.iter().flat_map(|guard| &guard.limits).chain(&policy.limits);
+        let local = local.map(|limits| text::digest(&json!(limits).to_string(), 16));
+        let shared = checks.iter().filter(|check| check.name == "rate-limit").map(|check| check.id.clone());
+        Self { counters: local.chain(shared).collect(), sizes: [filters.body.unwrap_or(0), policy.bandwidth] }
+    }
+
+    /// Returns whether these limits have each of the others, or for a size a stricter one.
+    fn include(&self, other: &Self) -> bool {
+        let is_within = |(own, other): (&u64, u64)| other == 0 || (1..=other).contains(own);
+        self.counters.is_superset(&other.counters) && self.sizes.iter().zip(other.sizes).all(is_within)
     }
 }

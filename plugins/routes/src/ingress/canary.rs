@@ -1,6 +1,6 @@
 //! Canaries. The main Ingress declares the routes and the canary's backend, so that its policy applies to both.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -12,6 +12,9 @@ use super::{
     summary::Summary,
 };
 use crate::options::OptionMap;
+
+/// The options that a canary's backend does not take from the main Ingress.
+pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -50,13 +53,20 @@ pub(crate) fn offer(translation: &mut Translation, Input { metadata, spec, summa
     Ok(())
 }
 
-/// Reports the paths of a canary that get no requests.
-pub(super) fn report(translation: &mut Translation, metadata: &Metadata, spec: &Spec, hosts: &Hosts<'_>) -> Result<()> {
+/// Reports the paths of a canary that get no requests, and its options that have no effect.
+pub(super) fn report(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    hosts: &Hosts<'_>,
+    summary: &Summary,
+) -> Result<()> {
     let (namespace, main) = (&metadata.namespace, main_paths(translation, &metadata.namespace, spec)?);
+    let mut ignored = BTreeSet::new();
     for (host, path) in spec.host_paths() {
         let (name, facts) = ([host, &path.text()].concat(), hosts.facts(translation, host)?);
         translation.warn(&match facts.canary(&path.text()) {
-            _ if !main.contains(&name) => {
+            _ if !main.contains_key(&name) => {
                 let cause = "no other Ingress of the namespace has that host and path";
                 let message = format!("the canary for {name} has no effect, because {cause}");
                 Finding::warning(Reason::UnresolvedReference, message, "create the main Ingress")
@@ -69,8 +79,18 @@ pub(super) fn report(translation: &mut Translation, metadata: &Metadata, spec: &
                 let message = format!("{name} already has the canary {namespace}/{}", first.name);
                 Finding::error(Reason::RouteConflict, message, "use one canary for each path")
             }
-            Some(_) => continue,
+            Some(_) => {
+                ignored.extend(ignored_options(summary, &main[&name]));
+                continue;
+            }
         });
+    }
+    if !ignored.is_empty() {
+        let names = ignored.into_iter().collect::<Vec<_>>().join(", ");
+        let message =
+            format!("these options have no effect on a canary, which uses those of the main Ingress: {names}");
+        let hint = "set them on the main Ingress, or remove them from the canary and its RoutePolicies";
+        translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, hint));
     }
     if spec.has_default_backend() {
         let message = "spec.defaultBackend of a canary has no effect";
@@ -79,16 +99,35 @@ pub(super) fn report(translation: &mut Translation, metadata: &Metadata, spec: &
     Ok(())
 }
 
-/// Returns the host and path of each rule that a main Ingress has for the hosts of `canary`.
-fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> Result<BTreeSet<String>> {
+/// Returns the options of a canary that none of the main Ingresses has. [`Offer::is_admitted`] reports access control.
+fn ignored_options(canary: &Summary, main: &[OptionMap]) -> Vec<String> {
+    let is_used = |name: &str| {
+        name.starts_with("canary") || BALANCE_OPTIONS.contains(&name) || canary.protection.contains_key(name)
+    };
+    let is_shared = |name: &str, value: &Value| main.iter().any(|options| options.get(name) == Some(value));
+    let own = canary.own.iter().filter(|(name, value)| !is_used(name) && !is_shared(name, value));
+    let services = canary.services.keys().map(|name| format!("the annotations of Service {name}"));
+    own.map(|(name, _)| name.clone()).chain(services).collect()
+}
+
+/// Returns the options of the main Ingresses for each host and path of `canary` that has one.
+fn main_paths(
+    translation: &mut Translation,
+    namespace: &str,
+    canary: &Spec,
+) -> Result<BTreeMap<String, Vec<OptionMap>>> {
     let all = Query::objects("ingresses", &[namespace]);
     let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
     let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
-    let (hosts, mut paths) = (canary.hosts().collect::<BTreeSet<_>>(), BTreeSet::new());
+    let mut paths = BTreeMap::<_, Vec<_>>::new();
+    let wanted: BTreeSet<_> = canary.host_paths().map(|(host, path)| [host, &path.text()].concat()).collect();
     for (name, spec) in names.iter().zip(specs).filter_map(|(name, spec)| Some((name, Spec::of(&spec)?))) {
-        let is_canary = Query::first("ingress-options", json!([namespace, name])).field(&["options", "canary"]);
-        if spec.hosts().any(|host| hosts.contains(host)) && translation.value(is_canary) != true {
-            paths.extend(spec.host_paths().map(|(host, path)| [host, &path.text()].concat()));
+        for path in spec.host_paths().map(|(host, path)| [host, &path.text()].concat()).filter(|it| wanted.contains(it))
+        {
+            let summary: Summary = translation.get(Query::first("ingress-options", json!([namespace, name])))?;
+            if !summary.is_canary() {
+                paths.entry(path).or_default().push(summary.options.unwrap_or(summary.own));
+            }
         }
     }
     Ok(paths)

@@ -119,8 +119,8 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<P
     let spec = spec.unwrap_or_default();
     let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
     let plan = match context.filter(|context| context.has_options(&hosts)) {
-        Some(context) if context.summary.as_ref().is_some_and(Summary::is_canary) => {
-            canary::report(translation, &metadata, &spec, &hosts)?;
+        Some(Context { summary: Some(summary), .. }) if summary.is_canary() => {
+            canary::report(translation, &metadata, &spec, &hosts, &summary)?;
             return Ok(Plan { paths: Vec::new(), annotated: Some(Annotated::default()) });
         }
         Some(context) => annotated::translate(translation, &metadata, &spec, &hosts, context, shares_hosts)?,

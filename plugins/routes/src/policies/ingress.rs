@@ -128,5 +128,6 @@ pub(crate) fn checks(
 /// Returns the policies that target an Ingress, and as the narrower scope those that it names.
 fn level_of(translation: &mut Translation, namespace: String, name: &str, named: &[String]) -> Result<Level> {
     let targeting = policies::attached(translation, &namespace, "Ingress", name)?.into_iter().map(|policy| policy.name);
-    Ok(Level { namespace, scopes: vec![targeting.filter(|policy| !named.contains(policy)).collect(), named.to_vec()] })
+    let scopes = vec![targeting.filter(|policy| !named.contains(policy)).collect(), named.to_vec()];
+    Ok(Level { namespace, scopes, misplaced: Vec::new() })
 }

@@ -111,7 +111,8 @@ impl Reporter<'_> {
                 Err((Reason::TargetNotServed, format!("{kind} {name} is not served; see its status and Events")))
             }),
             Some(sections) if !section_name.is_empty() && !sections.contains(section_name) => {
-                missing(format!("{kind} {name} has no section {section_name}"))
+                let effect = if self.reading.protects() { ", so all its routes are closed" } else { "" };
+                missing(format!("{kind} {name} has no section {section_name}{effect}"))
             }
             Some(_) => Some(self.find_problem(translation, target)?.map_or(Ok(()), Err)),
         })

@@ -38,7 +38,7 @@ pub(in crate::assemble) struct ResolvedKey {
     pub(in crate::assemble) accepted: Vec<Arc<KeyClaim>>,
     /// The claims that lost, each with the reason.
     pub(super) rejected: Vec<(Arc<KeyClaim>, Finding)>,
-    /// The claims with `shadowed_by_guards` that a guard follows, each with the reason.
+    /// The accepted claims whose requests another one takes, each with the reason.
     pub(super) shadowed: Vec<(Arc<KeyClaim>, Finding)>,
     line: JoinedLine,
     backends: Option<BackendNames>,
@@ -134,6 +134,28 @@ impl ResolvedKey {
             self.reject(&skipped, finding.hint("reduce the number of objects that share this key"));
         }
         self.report_shadowed();
+        self.report_repeated();
+    }
+
+    /// Warns about each claim that follows a different one with the same `condition`.
+    fn report_repeated(&mut self) {
+        let mut holders = HashMap::new();
+        for next in &self.accepted {
+            let Some(condition) = &next.claim.condition else { continue };
+            let holder = *holders.entry(condition).or_insert(next);
+            if holder.claim.value != next.claim.value {
+                let message = format!(
+                    "its part of {} gets no requests, and its filters and policies have no effect there, because {} has \
+                     the same match and comes first",
+                    next.entry_name(),
+                    holder.claimant()
+                );
+                let finding = Finding::warning(FindingCode::RouteConflict, message)
+                    .about(next.origin.object.clone())
+                    .hint("remove one of the two, or make their matches differ");
+                self.shadowed.push((Arc::clone(next), finding));
+            }
+        }
     }
 
     /// Warns about each claim with `shadowed_by_guards` whose order is lower than that of a guard.

@@ -14,6 +14,7 @@ use crate::{
     ingress::{
         ServiceRef, Spec,
         backend::{self, Balance},
+        canary::BALANCE_OPTIONS,
         facts::Hosts,
         guards,
         marks::Marks,
@@ -220,9 +221,8 @@ impl Planner<'_> {
         let mut planned = PathTarget { index, variant, fallback, ..PathTarget::default() };
         if let Some(offer) = offer {
             let mut given = scope.given.clone();
-            given.extend(
-                offer.options.clone().into_iter().filter(|(name, _)| name == "load-balance" || name == "hash-by"),
-            );
+            given
+                .extend(offer.options.clone().into_iter().filter(|(name, _)| BALANCE_OPTIONS.contains(&name.as_str())));
             planned.canary = Some((offer.service.clone(), self.variant(&Options::read(&given)?, &given, resolved)));
         }
         Ok(planned)

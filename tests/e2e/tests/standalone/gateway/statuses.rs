@@ -5,6 +5,7 @@ use haptic_e2e::{Haptic, builds};
 use serde_json::json;
 
 use super::{PORT, backends, curl, expect_condition, label, object, open, route};
+use crate::misspellings::{findings, gateway_workspace};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_route_reports_what_it_does_not_serve() -> Result<()> {
@@ -75,6 +76,42 @@ async fn an_http_route_and_an_older_grpc_route_share_a_host() -> Result<()> {
         let header = format!("Content-Type: {content_type}");
         let response = curl(&shop, host, "/a.B/C").arguments(&["--header", &header]).send().await?;
         assert_eq!(response.header("x-rule"), Some(expected), "{host} {content_type}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_route_is_reported_unless_a_route_with_its_login_takes_the_callback() -> Result<()> {
+    for (targets, expected) in [
+        (vec![("Gateway", "edge")], vec!["alone"]),
+        (vec![("HTTPRoute", "app"), ("HTTPRoute", "callback")], vec![]),
+        (vec![("HTTPRoute", "app")], vec!["app"]),
+    ] {
+        let issuer = "http://127.0.0.1:1";
+        let workspace = gateway_workspace(json!({ "request_checks": { "allowed_urls": [issuer] } }))?;
+        let target = |&(kind, name)| json!({ "group": "gateway.networking.k8s.io", "kind": kind, "name": name });
+        let targets: Vec<_> = targets.iter().map(target).collect();
+        let policy = json!({
+            "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": { "name": "login" },
+            "spec": { "targetRefs": targets, "oidcIssuer": issuer, "oidcClientId": "edge", "oidcSecret": "login" },
+        });
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "login" },
+            "stringData": { "client-secret": "x".repeat(32) },
+        });
+        workspace.write_manifest("policy.json", &policy.to_string())?;
+        workspace.write_manifest("secret.json", &secret.to_string())?;
+        for (name, host, path) in
+            [("alone", "a.test", "/app"), ("app", "b.test", "/app"), ("callback", "b.test", "/oauth2")]
+        {
+            let mut route = route(name, json!([{ "matches": [{ "path": { "value": path } }] }]));
+            (route["metadata"], route["spec"]["hostnames"]) = (json!({ "name": name }), json!([host]));
+            workspace.write_manifest(&format!("{name}.json"), &route.to_string())?;
+        }
+        let (code, findings) = findings(&workspace)?;
+        let warned = findings.iter().filter(|it| it.contains("redirect path /oauth2/callback"));
+        let routes: Vec<_> = warned.filter_map(|it| it.strip_prefix("warning ")?.split('.').next()).collect();
+        assert_eq!((code, routes), (Some(0), expected), "{findings:#?}");
     }
     Ok(())
 }

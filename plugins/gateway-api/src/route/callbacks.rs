@@ -1,0 +1,71 @@
+//! Finds the hosts on which no route with a login takes the redirect path of that login.
+
+use std::collections::BTreeMap;
+
+use route_model::Match;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use translation::{
+    Finding, Query, Translation,
+    policies::{Effect, uncovered_callback},
+};
+
+use super::{Route, Scope, neighbours::Comparison};
+use crate::permissions::with_wildcards;
+
+const COVERED: &str = "_gateway-covered-callbacks";
+
+/// The redirect path of a login on one host.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Callback {
+    listener: String,
+    login: String,
+    host: String,
+    path: String,
+}
+
+// === impl Callback ===
+
+impl Callback {
+    pub(super) fn problem(&self, translation: &mut Translation) -> Option<Finding> {
+        let Self { listener, login, host, path } = self;
+        // A route without host names does not show which ones its clients use.
+        let keys: Vec<_> = if host.is_empty() {
+            vec![json!([listener, login])]
+        } else {
+            with_wildcards(host).chain([String::new()]).map(|name| json!([listener, login, name])).collect()
+        };
+        keys.into_iter()
+            .all(|key| translation.value(Query::first(COVERED, key)).is_null())
+            .then(|| uncovered_callback(path))
+    }
+}
+
+// === impl Route ===
+
+impl Route<'_> {
+    pub(super) fn publish_callbacks(&self, translation: &mut Translation, callbacks: BTreeMap<Callback, bool>) {
+        for (callback, is_covered) in callbacks {
+            if is_covered {
+                translation.emit(COVERED, json!([callback.listener, callback.login, callback.host]), true.into());
+            } else {
+                self.request_comparison(translation, &Comparison::Callback(callback));
+            }
+        }
+    }
+}
+
+// === impl Scope ===
+
+impl Scope<'_> {
+    /// Records whether a rule with these matches takes the redirect paths of its logins.
+    pub(crate) fn add_callbacks(&mut self, effect: &Effect, matches: &[Match]) {
+        for [login, path] in &effect.callbacks {
+            let is_covered = matches.iter().any(|matching| matching.may_take(path));
+            for [listener, host] in self.places() {
+                let callback = Callback { listener, login: login.clone(), host, path: path.clone() };
+                *self.used.callbacks.entry(callback).or_default() |= is_covered;
+            }
+        }
+    }
+}

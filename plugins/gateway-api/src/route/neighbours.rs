@@ -1,0 +1,78 @@
+//! The findings about a route that depend on other routes.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Query, Reason, Result, Translation};
+
+use super::{Route, callbacks::Callback, parents::Attachment, patterns::Pattern};
+use crate::{objects::Input, permissions::with_wildcards, rule::RouteKind};
+
+/// The collection of [`Comparison`]s by route. Released copies of the library read it under this name.
+const COMPARISONS: &str = "_gateway-guarded-patterns";
+const MAX_FINDINGS: usize = 8;
+
+/// A part of a route that must be compared with other routes.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Comparison {
+    Pattern(Pattern),
+    Callback(Callback),
+}
+
+/// Emits the route whose key is the item if it has findings. Only those routes must then be looked up.
+pub(crate) fn compare(translation: &mut Translation, input: Input) -> Result<()> {
+    if !findings(translation, input.item.clone())?.is_empty() {
+        translation.emit("_gateway-reported-routes", input.item, true.into());
+    }
+    Ok(())
+}
+
+pub(crate) fn report(translation: &mut Translation, input: Input) -> Result<()> {
+    let (metadata, kind) = (input.metadata()?, input.item["kind"].as_str().unwrap_or_default());
+    for finding in findings(translation, key_of(kind, &metadata.namespace, &metadata.name))? {
+        translation.warn(&finding);
+    }
+    Ok(())
+}
+
+fn findings(translation: &mut Translation, route: Value) -> Result<Vec<Finding>> {
+    let mut findings = Vec::<Finding>::new();
+    for comparison in translation.get::<Vec<Comparison>>(Query::collected(COMPARISONS, route))? {
+        let found = match comparison {
+            Comparison::Pattern(pattern) => pattern.conflicts(translation)?,
+            Comparison::Callback(callback) => callback.problem(translation).into_iter().collect(),
+        };
+        for finding in found {
+            if findings.len() < MAX_FINDINGS && findings.iter().all(|known| known.message != finding.message) {
+                findings.push(finding);
+            }
+        }
+    }
+    Ok(findings)
+}
+
+fn key_of(kind: &str, namespace: &str, name: &str) -> Value {
+    json!([format!("{}s", kind.to_ascii_lowercase()), namespace, name])
+}
+
+impl Route<'_> {
+    pub(super) fn request_comparison(&self, translation: &mut Translation, comparison: &Comparison) {
+        let key = key_of(self.kind, &self.metadata.namespace, &self.metadata.name);
+        translation.emit(COMPARISONS, key, json!(comparison));
+    }
+
+    /// Reports the route while a failed object of its namespace closes one of its hosts or listeners.
+    pub(super) fn report_closure(&self, translation: &mut Translation, attachments: &[Attachment]) {
+        let mut scopes = Vec::new();
+        for Attachment { listener, hosts, .. } in attachments.iter().filter(|_| self.rule_kind() != RouteKind::Stream) {
+            scopes.push(format!("{listener}|"));
+            for host in hosts.iter().filter(|host| !host.is_empty()) {
+                scopes.extend(with_wildcards(host).take(2).map(|name| name + "/"));
+            }
+        }
+        let keys = scopes.iter().map(|scope| format!("{}|{scope}", self.metadata.namespace).to_lowercase());
+        let message = "the route is closed with 403 on a host for which a route or Ingress of this namespace cannot \
+                       enforce its access control";
+        let finding = Finding::warning(Reason::RouteClosed, message, "fix the error of that object");
+        translation.warn_while_entry(&finding, "closed-paths.map", &keys.collect());
+    }
+}
