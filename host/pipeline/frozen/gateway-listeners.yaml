@@ -91,6 +91,51 @@ spec:
           {% endif %}
           {{ emit("gateway-sets", key=[item.metadata.namespace, item.metadata.name], value={"gateway": id, "problem": problem}) }}
         {% endif %}
+    frontends/82-gateway-tenant-names:
+      template: |
+        {% for name in ["httproutes", "grpcroutes", "tlsroutes", "listenersets"]
+            if untrusted_tenants and resources[name] is defined and collected_keys("gateway-classes") %}
+          {{ render_each("_gateway-tenant-names", resources[name].list()) }}
+        {% endfor %}
+    # Emits the host names that a route or a ListenerSet has on a Gateway that admits it. A key has the labels from the last.
+    _gateway-tenant-names:
+      template: |
+        {% from "gateway-permissions" import admits, covers %}
+        {% set own, spec = item.metadata.namespace, item.spec or {} %}
+        {% macro claim(id, host) %}
+          {{ emit("_gateway-tenant-names", key=[id] + host.split(".") | reverse | list,
+              value={"host": host, "namespace": own, "age": item.metadata.creationTimestamp | default("~") ~ own}) }}
+        {% endmacro %}
+        {% set set = collected("gateway-sets", own, item.metadata.name) | first if spec.listeners else none %}
+        {% for host in (spec.listeners if set and not set.problem else []) | map("dig", "hostname") | select %}
+          {{ claim(set.gateway, host) }}
+        {% endfor %}
+        {% for ref in spec.parentRefs or [] if (ref.kind or "Gateway") == "Gateway" %}
+          {% set parent = ref.namespace or own %}
+          {% for listener in resources.gateways.get_single(parent, ref.name or "") | dig("spec", "listeners") or []
+              if (ref.sectionName or listener.name) == listener.name
+                and admits(dict({"from": "Same"}, **(listener | dig("allowedRoutes", "namespaces") or {})), parent, own) %}
+            {% for host in spec.hostnames or [] if not listener.hostname or covers(listener.hostname, host) %}
+              {{ claim(parent ~ "/" ~ ref.name, host) }}
+            {% endfor %}
+          {% endfor %}
+        {% endfor %}
+    # A tenant's listener would take the requests of the routes on wider listeners. The Gateway's own wildcards yield to it.
+    _gateway-check-tenant:
+      template: |
+        {% from "gateway-permissions" import covers %}
+        {% set labels, found = host.split(".") | reverse | reject("eq", "*") | list, namespace(claims=[]) %}
+        {% for length in range(labels | length + 1) if host %}
+          {% set found.claims = found.claims + collected("_gateway-tenant-names", id, *(labels[:length] + (["*"] if length < labels | length else []))) %}
+        {% endfor %}
+        {% for claim in found.claims | rejectattr("namespace", "eq", own) | selectattr("age", "lt", item.metadata.creationTimestamp | default("~") ~ own)
+            if covers(host, claim.host) or covers(claim.host, host) and claim.namespace != gateway.namespace %}
+          {% set state.conflict = ["HostnameConflict", "the older namespace " ~ claim.namespace ~ " has the host " ~ claim.host ~ "; use another host name"] %}
+        {% endfor %}
+        {% if not host %}
+          {% set state.conflict = ["HostnameConflict", "with the setting untrusted_tenants, a tenant's listener needs a host name; add one"] %}
+        {% endif %}
+        {% set state.rejected = state.rejected or state.conflict %}
     # Gives each port of each Gateway a pod port. The Services record the assignment, so that it outlasts the controller. A new port
     # starts its search at a hash, so that the port of a deleted Gateway is rarely reused at once.
     gateway-pod-ports:
@@ -207,6 +252,9 @@ spec:
           {% set name = [own, item.metadata.name, "set" if rank else none, listener.name] | select | map("url_encode") | join("/") %}
           {% set state = namespace(conflict=none, rejected=none, problem=none, kinds=[], usable=true, overlap=none) %}
           {% include "gateway-check-listener" %}
+          {% if untrusted_tenants and own != gateway.namespace and family in ["http", "tls"] %}
+            {% include "_gateway-check-tenant" %}
+          {% endif %}
           {% if not state.rejected and mode in ["https", "terminate"] %}
             {% include "gateway-listener-certificates" %}
           {% endif %}

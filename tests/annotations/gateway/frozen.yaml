@@ -123,3 +123,33 @@ cases:
       - {scheme: http, host: two.<host>, expect: 403}
       - {scheme: http, http2: false, port: 8090, expect: *refused}
       - {scheme: https, http2: false, port: 8092, expect: *refused}
+
+  - name: rival-listeners
+    settings: &untrusted {untrusted_tenants: true}
+    gateway: {allowedListeners: {namespaces: {from: All}}}
+    objects:
+      - apiVersion: gateway.networking.k8s.io/v1
+        kind: ListenerSet
+        metadata: {name: team, namespace: <other_namespace>}
+        spec:
+          parentRef: {name: edge, namespace: <namespace>}
+          listeners:
+            - {name: exact, protocol: HTTP, port: 8080, hostname: <host>}
+            - {name: wildcard, protocol: HTTP, port: 8080, hostname: "*.a.<host>"}
+            - {name: free, protocol: HTTP, port: 8080, hostname: free.<host>}
+    routes:
+      - {hostnames: [<host>, www.a.<host>]}
+      - {namespace: <other_namespace>, parentRefs: [{kind: ListenerSet, name: team}], hostnames: [], rules: [{service: other}]}
+    findings: [HostnameConflict, RouteConflict route-2]
+    requests:
+      - {scheme: http, expect: {backend: app}}
+      - {scheme: http, host: www.a.<host>, expect: {backend: app}}
+      - {scheme: http, host: free.<host>, expect: {backend: other}}
+
+  - name: rival-closes-nothing
+    settings: *untrusted
+    ingresses:
+      - {}
+      - {namespace: <other_namespace>, paths: [/admin], annotations: {<<: *key, haptic.rs/canary: "true"}}
+    findings: [RouteConflict]
+    requests: [{path: /admin, expect: {backend: app}}]
