@@ -57,6 +57,8 @@ pub const FEATURE_REQUEST_HOST: &str = "request_host";
 /// The feature flag of an agent that identifies large files by [`haptic_model::Content::digest`], and supports
 /// [`ManifestFile::further_ranges`]. It accepts their SHA-256 as well, which is all that other agents know.
 pub const FEATURE_CHUNKS: &str = "chunks";
+/// The feature flag of an agent that supports [`Op::MapRetain`].
+pub const FEATURE_MAP_RETAIN: &str = "map_retain";
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 64 << 20;
 /// Maximum number of files in one set.

@@ -64,6 +64,7 @@ fn short(ops: &[Op]) -> Vec<String> {
             Op::MapSet { map, key, value } => format!("map_set {map} {key} {value}"),
             Op::MapDel { map, key } => format!("map_del {map} {key}"),
             Op::MapReplace { map } => format!("map_replace {map}"),
+            Op::MapRetain { map } => format!("map_retain {map}"),
             Op::CertNew { certificate } => format!("cert_new {certificate}"),
             Op::CertSet { certificate } => format!("cert_set {certificate}"),
             Op::CertDel { certificate } => format!("cert_del {certificate}"),

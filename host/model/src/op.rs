@@ -160,6 +160,11 @@ pub enum Op {
     MapReplace {
         map: FilePath,
     },
+    /// Atomically deletes the map's entries that its file lacks or has with another value. Sent only to agents that
+    /// advertise support for it.
+    MapRetain {
+        map: FilePath,
+    },
     /// Atomically replaces the patterns of a `-f` file: `prepare acl`, `add acl @v`, `commit acl`. Sent only for files
     /// that the agent lists as pattern files.
     PatternReplace {
@@ -305,7 +310,7 @@ impl fmt::Display for Reason {
 
 impl Op {
     /// Every value that [`Self::kind`] returns.
-    pub const KINDS: [&'static str; 24] = [
+    pub const KINDS: [&'static str; 25] = [
         "backend_add",
         "backend_publish",
         "backend_unpublish",
@@ -320,6 +325,7 @@ impl Op {
         "map_set",
         "map_del",
         "map_replace",
+        "map_retain",
         "pattern_replace",
         "cert_new",
         "cert_set",
@@ -349,6 +355,7 @@ impl Op {
             Self::MapSet { .. } => "map_set",
             Self::MapDel { .. } => "map_del",
             Self::MapReplace { .. } => "map_replace",
+            Self::MapRetain { .. } => "map_retain",
             Self::PatternReplace { .. } => "pattern_replace",
             Self::CertNew { .. } => "cert_new",
             Self::CertSet { .. } => "cert_set",

@@ -94,13 +94,23 @@ local function verify(request, attempt, namespace, hash, password)
   request:set_header("authorization", header)
 end
 
--- Returns whether the request has a valid user name and password of the Secret.
-package.loaded["haptic.passwords"] = function(request, secret)
+-- Returns the user's hash in the Secret, as the request has first found it, and then the user name and the password.
+local function find_hash(request, secret)
   local txn = request.txn
   local header = request.authorization or txn.sf:req_fhdr("authorization")
   local encoded = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/=]+)$")
   local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
-  local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
+  if not user then return nil end
+  local entry, hashes = secret .. "|" .. Request.encode(user, "[^%w._~-]"), request.hashes or {}
+  if hashes[entry] == nil then hashes[entry] = credentials:lookup(entry) or false end
+  request.hashes = hashes
+  return hashes[entry], user, password
+end
+package.loaded["haptic.find_hash"] = find_hash
+
+-- Returns whether the request has a valid user name and password of the Secret.
+package.loaded["haptic.passwords"] = function(request, secret)
+  local txn, hash, user, password = request.txn, find_hash(request, secret)
   if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
   local attempt = attempts(txn.sc:sha2(hash .. "|" .. password))
   if attempt.valid == nil then verify(request, attempt, secret:match("^[^/]*"), hash, password) end

@@ -3,6 +3,9 @@
 //! A request uses the most specific entry that matches, and looks up several maps one after another. While the worker
 //! has every guard of both plans, that entry belongs to one of them with the value of one of them. Guards therefore
 //! arrive before all other entries and leave after them.
+//!
+//! Sensitive maps hold the credentials that guards refer to. While guards change, the worker has only the credentials of
+//! both plans, so that no request passes the guard of one plan with a credential of the other.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -11,8 +14,12 @@ use haptic_model::{FilePath, MapEntry, Op};
 /// The operations on maps and pattern files, by their step.
 #[derive(Default)]
 pub(super) struct MapOps {
-    /// Replacements of sensitive maps, which hold the credentials that guards refer to.
-    pub(super) sensitive: Vec<Op>,
+    /// Replacements of ordered sensitive maps, in which a missing entry would let another one match.
+    ordered_sensitive: Vec<Op>,
+    /// For each other sensitive map, the deletion of its outdated entries.
+    revocations: Vec<Op>,
+    /// Replacements of the same maps.
+    grants: Vec<Op>,
     /// New fragments, to which any other entry may refer.
     pub(super) fragment_upserts: Vec<Op>,
     pub(super) guard_upserts: Vec<Op>,
@@ -31,6 +38,15 @@ pub(super) struct MapOps {
 // === impl MapOps ===
 
 impl MapOps {
+    pub(super) fn replace_sensitive(&mut self, map: &FilePath, is_ordered: bool) {
+        let replacement = Op::MapReplace { map: map.clone() };
+        if is_ordered {
+            return self.ordered_sensitive.push(replacement);
+        }
+        self.revocations.push(Op::MapRetain { map: map.clone() });
+        self.grants.push(replacement);
+    }
+
     /// Sorts the guards so that a specific one exists whenever a more general one does.
     pub(super) fn sort(&mut self) {
         self.guard_upserts.sort_by_key(|op| Reverse(key_length(op)));
@@ -43,15 +59,17 @@ impl MapOps {
     /// Returns the operations that add and change entries, in order.
     pub(super) fn upserts(&self) -> impl Iterator<Item = &Op> {
         let has_more = !(self.upserts.is_empty() && self.deletes.is_empty() && self.guard_deletes.is_empty());
-        self.restrictions().chain(barrier(!self.guard_upserts.is_empty() && has_more)).chain(&self.upserts)
+        let credentials = if self.changes_guards() { &self.revocations } else { &self.grants };
+        self.first_steps(credentials).chain(barrier(!self.guard_upserts.is_empty() && has_more)).chain(&self.upserts)
     }
 
-    /// Returns the operations that delete entries, in order. They follow [`Self::upserts`].
+    /// Returns the operations that delete entries, in order, and then any postponed grants. They follow [`Self::upserts`].
     pub(super) fn deletes(&self) -> impl Iterator<Item = &Op> {
         let follows_others = !(self.upserts.is_empty() && self.deletes.is_empty());
         let guards = barrier(!self.guard_deletes.is_empty() && follows_others).into_iter().chain(&self.guard_deletes);
-        let fragments = barrier(!self.fragment_deletes.is_empty()).into_iter().chain(&self.fragment_deletes);
-        self.deletes.iter().chain(guards).chain(fragments)
+        let grants: &[Op] = if self.changes_guards() { &self.grants } else { &[] };
+        let last = barrier(!(self.fragment_deletes.is_empty() && grants.is_empty()));
+        self.deletes.iter().chain(guards).chain(last).chain(&self.fragment_deletes).chain(grants)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Op> {
@@ -60,7 +78,11 @@ impl MapOps {
 
     /// Returns the first operations, which do not depend on any other.
     pub(super) fn restrictions(&self) -> impl Iterator<Item = &Op> {
-        self.sensitive.iter().chain(&self.fragment_upserts).chain(&self.guard_upserts)
+        self.first_steps(&self.revocations)
+    }
+
+    fn first_steps<'a>(&'a self, credentials: &'a [Op]) -> impl Iterator<Item = &'a Op> {
+        self.ordered_sensitive.iter().chain(credentials).chain(&self.fragment_upserts).chain(&self.guard_upserts)
     }
 
     pub(super) fn changes_guards(&self) -> bool {

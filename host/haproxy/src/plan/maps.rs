@@ -17,7 +17,7 @@ const NEIGHBOURS: usize = 32;
 pub(super) fn change(path: &FilePath, old: &FileRecord, next: &FileRecord, script: &mut Script) {
     // Commands for single entries would put them into operations, errors and logs.
     if next.sensitive || old.sensitive {
-        return script.maps.sensitive.push(Op::MapReplace { map: path.clone() });
+        return script.maps.replace_sensitive(path, matches!(next.entries, Entries::Map { ordered: true, .. }));
     }
     let whole = Op::MapReplace { map: path.clone() };
     let (Entries::Map { ordered: was_ordered, entries: before }, Entries::Map { ordered, entries: after }) =

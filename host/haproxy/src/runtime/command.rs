@@ -122,6 +122,7 @@ pub(crate) fn simple(op: &Op) -> Result<Option<Vec<Command>>, RuntimeError> {
         | Op::MapAdd { .. }
         | Op::MapDel { .. }
         | Op::MapReplace { .. }
+        | Op::MapRetain { .. }
         | Op::PatternReplace { .. }
         | Op::CertNew { .. }
         | Op::CertSet { .. }
@@ -151,6 +152,7 @@ pub(crate) fn phase(op: &Op) -> Phase {
         Op::MapAdd { .. }
         | Op::MapSet { .. }
         | Op::MapReplace { .. }
+        | Op::MapRetain { .. }
         | Op::PatternReplace { .. }
         | Op::CrtListAdd { .. }
         | Op::Barrier => Phase::Switch,

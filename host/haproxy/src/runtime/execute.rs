@@ -187,7 +187,8 @@ impl Run<'_> {
                 }
                 self.push(command).await?;
             }
-            Op::MapReplace { map } => self.replace_map(map).await?,
+            Op::MapReplace { map } => self.replace_map(map, &self.read(map)?).await?,
+            Op::MapRetain { map } => self.retain_map(map).await?,
             Op::PatternReplace { file } => self.replace_patterns(file).await?,
             Op::CertNew { certificate } => {
                 self.new_certificate(certificate).await?;
@@ -260,11 +261,27 @@ impl Run<'_> {
         responses.iter().try_for_each(|response| command.check(response))
     }
 
-    async fn replace_map(&mut self, map: &FilePath) -> Result<(), RuntimeError> {
-        let content = self.read(map)?;
+    async fn retain_map(&mut self, map: &FilePath) -> Result<(), RuntimeError> {
+        self.flush().await?;
+        let (content, show) = (self.read(map)?, format!("show map {map}"));
+        let dump = self.client.send_one(&show).await?;
+        if dump.failed() {
+            return Err(dump.to_error(&show));
+        }
+        let wanted: HashSet<_> = lines::map_entries(&content).collect();
+        let (kept, deleted): (Vec<_>, Vec<_>) = lines::dumped_entries(&dump.text).partition(|it| wanted.contains(it));
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        // Without the indentation, a key that starts with `#` would be a comment.
+        let kept: String = kept.into_iter().flat_map(|(key, value)| [" ", key, " ", value, "\n"]).collect();
+        self.replace_map(map, &kept).await
+    }
+
+    async fn replace_map(&mut self, map: &FilePath, content: &str) -> Result<(), RuntimeError> {
         let version = self.prepare("map", map).await?;
         let add = Command::silent(format!("add map @{version} {map}"));
-        for chunk in map_chunks(&content, &add.line)? {
+        for chunk in map_chunks(content, &add.line)? {
             self.send_single(&add, Some(&chunk)).await?;
         }
         self.send_single(&Command::silent(format!("commit map @{version} {map}")), None).await

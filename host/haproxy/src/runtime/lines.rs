@@ -31,6 +31,11 @@ pub(crate) fn map_entries(content: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
+/// Returns the keys and values in the output of `show map`, whose lines are `ADDRESS KEY VALUE`.
+pub(crate) fn dumped_entries(dump: &str) -> impl Iterator<Item = (&str, &str)> {
+    dump.lines().filter_map(|line| line.split_once(' ')?.1.split_once(' '))
+}
+
 pub(crate) fn crt_list(content: &str) -> impl Iterator<Item = CrtListLine<'_>> {
     content.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
         let line = line.trim_start();

@@ -108,7 +108,7 @@ impl OldWorker {
         for (map, dump, file) in &texts {
             let comparison = Comparison {
                 map,
-                held: dump.lines().filter_map(|line| line.split_once(' ')?.1.split_once(' ')).collect(),
+                held: lines::dumped_entries(dump).collect(),
                 wanted: lines::map_entries(file).collect(),
                 set: self.changes.set.get(*map).unwrap_or(&none),
                 lifted: self.changes.lifted.get(*map).unwrap_or(&none),
@@ -194,10 +194,11 @@ fn is_fragment(key: &str) -> bool {
 
 // === impl Steps ===
 
-impl Steps<'_> {
+impl<'a> Steps<'a> {
     async fn run(mut self, relay: &Relay) -> Result<(), RuntimeError> {
         self.guard_upserts.sort_by_key(|edit| Reverse(edit.key().len()));
         self.guard_deletes.sort_by_key(|edit| edit.key().len());
+        let grants = self.postpone_grants();
         relay.edit(&self.sensitive).await?;
         relay.edit(&self.fragment_upserts).await?;
         relay.edit(&self.guard_upserts).await?;
@@ -214,9 +215,30 @@ impl Steps<'_> {
             relay.pause_threads().await?;
         }
         relay.edit(&self.guard_deletes).await?;
-        if !self.fragment_deletes.is_empty() {
+        if !(self.fragment_deletes.is_empty() && grants.is_empty()) {
             relay.pause_threads().await?;
         }
-        relay.edit(&self.fragment_deletes).await
+        relay.edit(&self.fragment_deletes).await?;
+        relay.edit(&grants).await
+    }
+
+    /// Leaves only deletions in the first step if guards change, and returns the entries to add after them.
+    fn postpone_grants(&mut self) -> Vec<Edit<'a>> {
+        let mut grants = Vec::new();
+        let replaces_maps = !(self.guarded_maps.is_empty() && self.final_maps.is_empty());
+        if self.guard_upserts.is_empty() && self.guard_deletes.is_empty() && !replaces_maps {
+            return grants;
+        }
+        for edit in std::mem::take(&mut self.sensitive) {
+            match edit {
+                Edit::Add { .. } => grants.push(edit),
+                Edit::Set { map, key, value } => {
+                    self.sensitive.push(Edit::Delete { map, key });
+                    grants.push(Edit::Add { map, key, value });
+                }
+                Edit::Delete { .. } => self.sensitive.push(edit),
+            }
+        }
+        grants
     }
 }

@@ -47,7 +47,7 @@ fn guards_arrive_first_and_leave_last_across_maps() {
     let mut next = maps(&[("/b", "b1"), ("/new", "deny")], &[("/", "b1"), ("/c", "deny"), ("/new/long/", "deny")]);
     next.map(SECRET)[0].1 = "2";
     let expected = [
-        "map_replace maps/secret.map",
+        "map_retain maps/secret.map",
         "map_add maps/path.map /new/long/ deny",
         "map_add maps/exact.map /new deny",
         "map_set maps/path.map /c deny",
@@ -58,9 +58,22 @@ fn guards_arrive_first_and_leave_last_across_maps() {
         "barrier",
         "map_del maps/path.map /old/",
         "map_del maps/exact.map /old/long",
+        "barrier",
+        "map_replace maps/secret.map",
     ];
     runtime(&on_3_0(&old, &next), &expected);
     assert_eq!(in_place(&old, &with_b3(old.clone()), &with_b3(next)), expected);
+}
+
+#[test]
+fn credentials_change_in_one_command_unless_guards_change_too() {
+    let old = maps(&[("/admin", "deny")], &[]);
+    let mut next = maps(&[("/admin", "deny")], &[("/", "b1")]);
+    next.map(SECRET)[0].1 = "2";
+    runtime(&on_3_0(&old, &next), &["map_replace maps/secret.map", "map_add maps/path.map / b1"]);
+    // The worker may lack a guard of the pending plan, so new credentials wait for the reload.
+    let pending = with_b3(maps(&[("/admin", "deny"), ("/x", "b3")], &[]));
+    assert_eq!(in_place(&maps(&[], &[]), &pending, &next), ["map_retain maps/secret.map"]);
 }
 
 #[test]

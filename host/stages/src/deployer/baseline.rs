@@ -110,6 +110,10 @@ impl PodBaseline {
         self.features.iter().any(|feature| feature == FEATURE_GUARDS)
     }
 
+    pub(super) fn supports_map_retain(&self) -> bool {
+        self.features.iter().any(|feature| feature == haptic_agent_api::FEATURE_MAP_RETAIN)
+    }
+
     pub(super) fn supports_checks(&self) -> bool {
         self.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST)
     }

@@ -54,6 +54,13 @@ pub(super) fn apply(inputs: &ApplyInputs<'_>, diff: Diff, baseline: &PodBaseline
             ops.retain(|op| *op != Op::Barrier);
         }
     }
+    if !baseline.supports_map_retain() {
+        for op in manifest.ops.iter_mut().chain(&mut manifest.in_place_ops) {
+            if let Op::MapRetain { map } = op {
+                *op = Op::MapReplace { map: map.clone() };
+            }
+        }
+    }
     manifest.reasons = diff.reasons;
     let listed = manifest.delta.as_mut().map_or(&mut manifest.files, |delta| &mut delta.changed);
     for file in &mut *listed {

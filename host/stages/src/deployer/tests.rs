@@ -471,6 +471,31 @@ async fn only_an_agent_with_chunks_gets_the_chunk_digest_of_a_large_file() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_agent_without_map_retain_replaces_a_sensitive_map_first() {
+    let [routes, keys] = ["maps/a.map", "maps/keys.map"].map(|path| FilePath::new(path).unwrap());
+    let renders = [(1, "/a"), (2, "/b")].map(|(seq, key)| {
+        let mut render = Render::clone(&with_map(seq, &routes, &[(key, true)]));
+        let rendered = &mut render.output.rendered;
+        let (plan, files) = (Arc::make_mut(&mut rendered.plan), Arc::make_mut(&mut rendered.files));
+        plan.files.insert(keys.clone(), Arc::new(FileRecord { sensitive: true, ..(*plan.files[&routes]).clone() }));
+        files.insert(keys.clone(), File { path: keys.clone(), sensitive: true, ..files[&routes].clone() });
+        plan.id = Plan::identify(&plan.files);
+        Arc::new(render)
+    });
+    for (is_supported, first) in
+        [(false, Op::MapReplace { map: keys.clone() }), (true, Op::MapRetain { map: keys.clone() })]
+    {
+        let mut fixture = Fixture::new();
+        fixture.agent.modify_state(|state| {
+            state.inventory.maps.extend([routes.clone(), keys.clone()]);
+            state.features.extend(is_supported.then(|| haptic_agent_api::FEATURE_MAP_RETAIN.to_owned()));
+        });
+        fixture.deploy_all(&renders).await;
+        assert_eq!(fixture.agent.applies()[1].ops.first(), Some(&first));
+    }
+}
+
 /// Builds a render with a map of these keys, each with whether it is a guard.
 fn with_map(seq: u64, path: &FilePath, keys: &[(&str, bool)]) -> Arc<Render> {
     let mut render = Render::clone(&render(seq, "a"));
