@@ -8,10 +8,11 @@ spec:
   extraContext:
     request_checks:
       allowed_urls: []
+      preload: true
     firewall_agents: {}
   extraContextSchema:
     request_checks:
-      description: The limits for the checks of the request host.
+      description: The settings for the checks of the request host.
       type: object
       properties:
         allowed_urls:
@@ -19,6 +20,9 @@ spec:
           type: array
           maxItems: 256
           items: {type: string, maxLength: 2048, pattern: "^https?://[^/?#@ ]+(/[^?# ]*)?$"}
+        preload:
+          description: Loads the rules for checks while no route has one. With `false`, the first check and the removal of the last reload HAProxy.
+          type: boolean
     firewall_agents:
       description: The SPOE agents of web application firewalls, by name. The option `firewall` selects one of their applications.
       type: object

@@ -25,8 +25,8 @@ use std::{
 
 use haptic_agent_api::{
     API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CHUNKS, FEATURE_CRT_LIST_DEL_ENTRY,
-    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, HaproxyState, Inventory,
-    Serving, WorkerIdentity,
+    FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN, FEATURE_REQUEST_HOST, FailedCheck,
+    HaproxyState, Inventory, Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
     inspect::Inspector,
@@ -313,7 +313,7 @@ impl AgentTask {
             }
             Request::Serving { reply } => {
                 let pending_deletes = Some(self.deletions.len());
-                let failed_checks = FailedCheck::digest(&self.request_host.table().failed_checks());
+                let failed_checks = FailedCheck::digest(&self.failed_checks());
                 let running_plan = self.running_plan();
                 let _ = reply.send(Serving { running_plan, pending_deletes, failed_checks, ..self.serving() });
             }
@@ -397,6 +397,7 @@ impl AgentTask {
                 FEATURE_GUARDS,
                 FEATURE_REQUEST_HOST,
                 FEATURE_CHUNKS,
+                FEATURE_MAP_RETAIN,
             ]
             .map(str::to_owned)
             .into(),
@@ -410,7 +411,7 @@ impl AgentTask {
             inventory: self.inventory.clone().unwrap_or_default(),
             reload_pending: self.record.reload_pending,
             pending_deletes: self.deletions.iter().map(ToString::to_string).collect(),
-            failed_checks: self.request_host.table().failed_checks(),
+            failed_checks: self.failed_checks(),
             reloads: self.reloads,
             last_apply: self.last_apply.clone(),
             audit: None,

@@ -18,7 +18,7 @@ use haptic_request_checks::{
 };
 pub(crate) use plugin::{RequestPlugin, validate_request};
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 const JWT_TIMEOUT_MS: u64 = 3000;
 const OIDC_TIMEOUT_MS: u64 = 5000;
@@ -143,9 +143,10 @@ impl RequestChecks for CheckCatalog {
     fn declare(&self, description: Value) -> Result<DeclaredCheck, String> {
         let spec = self.spec(serde_json::from_value(description).map_err(|error| error.to_string())?)?;
         self.validate(&spec)?;
-        let id = identify(&spec);
-        let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
         let content = serde_json::to_vec(&spec).expect("a check is valid JSON");
+        // The file of an ID never changes, so one map entry switches a route and its checks together.
+        let id = Digest::of(&content).to_string()[..ID_DIGITS].to_owned();
+        let path = FilePath::new(&format!("{CHECKS_DIRECTORY}{id}.json")).expect("the ID is hexadecimal");
         let file = File { sensitive: true, ..File::new(path, FileKind::General, content) };
         let reads_body = matches!(&spec.kind, CheckKind::Plugin(plugin) if plugin.body_bytes > 0);
         Ok(DeclaredCheck { id, reads_body, file })
@@ -158,16 +159,4 @@ impl RequestChecks for CheckCatalog {
     fn modules(&self) -> RequestModules {
         Arc::clone(&self.modules)
     }
-}
-
-/// Leaves out the Secrets and the module, so that a change of those replaces only the file and no map entry.
-fn identify(spec: &CheckSpec) -> String {
-    let kind = match &spec.kind {
-        CheckKind::Jwt { .. } => json!("jwt"),
-        CheckKind::Oidc { .. } => json!("oidc"),
-        CheckKind::RateLimit => json!("rate-limit"),
-        CheckKind::Plugin(plugin) => json!([plugin.name, plugin.body_bytes]),
-    };
-    let identity = json!([spec.tenant, spec.owner, kind, spec.settings, spec.timeout_ms, spec.on_failure]);
-    Digest::of(identity.to_string().as_bytes()).to_string()[..ID_DIGITS].to_owned()
 }

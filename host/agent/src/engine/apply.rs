@@ -487,7 +487,7 @@ impl AgentTask {
 
     fn finish(&self, mut result: ApplyResult, ok: bool) -> ApplyResult {
         result.ok = ok;
-        result.failed_checks = self.request_host.table().failed_checks();
+        result.failed_checks = self.failed_checks();
         result.applied_plan = self.record.applied.map(|set| set.plan);
         result.running_plan = self.record.running;
         result.lkg_plan = self.record.lkg.map(|set| set.plan);

@@ -1,9 +1,9 @@
 //! Keeps the request host's checks in step with the file set: a check is loaded before a worker can refer to it, and
 //! removed after the last worker has stopped doing so.
 
-use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fs, ops::Bound, path::Path, sync::Arc, time::Duration};
 
-use haptic_agent_api::{ApplyManifest, Conflict, ConflictReason};
+use haptic_agent_api::{ApplyManifest, Conflict, ConflictReason, FailedCheck};
 use haptic_model::FilePath;
 use haptic_request::CHECKS_DIRECTORY;
 use tokio::time::Instant;
@@ -25,6 +25,8 @@ const LOAD_WAIT: Duration = Duration::from_secs(10);
 /// Time after which a delayed apply counts as abandoned if it was not repeated.
 const REPEAT_TIMEOUT: Duration = Duration::from_mins(1);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
+const CONFINED: &str = "HAProxy cannot reach the request host, because it runs as another user or in a chroot; \
+    remove `user`, `uid` and `chroot` from `global`";
 
 /// The engine's state of the checks.
 #[derive(Default)]
@@ -43,11 +45,29 @@ struct DelayedApply {
     last_attempt: Instant,
 }
 
+/// Returns whether a worker has another user or root directory than the agent, whose sockets it then cannot open.
+fn is_confined(pid: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let user =
+        status.lines().find_map(|line| line.strip_prefix("Uid:")?.split_whitespace().nth(1)?.parse::<u32>().ok());
+    user.is_some_and(|user| user != rustix::process::geteuid().as_raw())
+        || fs::read_link(format!("/proc/{pid}/root")).is_ok_and(|root| root != Path::new("/"))
+}
+
 // === impl AgentTask ===
 
 impl AgentTask {
     pub(crate) fn keys(&self) -> Arc<KeyStore> {
         self.request_host.keys.clone()
+    }
+
+    /// Lists the checks of the file set that do not work for the current worker.
+    pub(super) fn failed_checks(&self) -> Vec<FailedCheck> {
+        let table = self.request_host.table();
+        if !table.is_empty() && self.running.is_some_and(|running| is_confined(running.worker.pid)) {
+            return table.fail_all(CONFINED);
+        }
+        table.failed_checks()
     }
 
     /// Loads the checks that an apply writes, and retires those that it removes. Call [`Self::settle_checks`] after the
@@ -139,7 +159,7 @@ impl AgentTask {
         let is_outdated = !self.request_host.reinstate(path, *digest);
         if is_outdated {
             // An unreadable file is reported as invalid.
-            let content = std::fs::read(self.tree.base().join(path.as_str())).unwrap_or_default();
+            let content = fs::read(self.tree.base().join(path.as_str())).unwrap_or_default();
             self.request_host.set(CheckFile::parse(path, *digest, &content));
         }
         is_outdated

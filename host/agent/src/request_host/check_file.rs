@@ -19,7 +19,7 @@ pub(crate) struct CheckFile {
 }
 
 /// The fields that even the file of another version has.
-#[derive(Clone, Default, Deserialize)]
+#[derive(Clone, Default, PartialEq, Deserialize)]
 pub(super) struct Owner {
     pub(super) tenant: String,
     #[serde(rename = "owner")]
@@ -45,5 +45,16 @@ impl CheckFile {
         let key_source = identity.map(|identity| Digest::of(identity.as_bytes()));
         let owner = serde_json::from_slice(content).unwrap_or_default();
         Self { path: path.clone(), digest, spec, module, key_source, owner }
+    }
+
+    /// Returns whether both files describe the same check of a plugin, whichever modules they name.
+    pub(super) fn equals_except_module(&self, other: &Self) -> bool {
+        let without_module = |file: &Self| {
+            let mut spec = CheckSpec::clone(file.spec.as_ref()?);
+            let CheckKind::Plugin(plugin) = &mut spec.kind else { return None };
+            plugin.module.clear();
+            Some(spec)
+        };
+        self.owner == other.owner && without_module(self).is_some_and(|spec| Some(spec) == without_module(other))
     }
 }

@@ -234,9 +234,10 @@ impl Supervisor {
             None => Some(Ok(())),
         };
         let Some(compiled) = compiled else {
-            // A check that the host has keeps working meanwhile. It rejects a new one, and so applies its failure mode.
+            // A check runs its previous module meanwhile. The host rejects one without, and so applies its failure mode.
             if !host.has_check(check_id(path).unwrap_or_default()) {
-                let _ = self.set_check(host, &file).await?;
+                let interim = self.table.borrow().with_compiled_module(&file);
+                let _ = self.set_check(host, interim.as_ref().unwrap_or(&file)).await?;
             }
             self.table.send_modify(|table| table.postponed.extend([file.path]));
             return Ok(());

@@ -100,13 +100,28 @@ impl Table {
         let users = |source| self.key_users.get(&source).into_iter().flatten();
         let keyless = self.key_errors.all().flat_map(|(source, error)| users(source).map(move |path| (path, error)));
         let keyless = keyless.filter(|(path, _)| !self.pending.contains(*path) && !self.rejected.contains_key(*path));
-        let describe = |(path, error): (&FilePath, &str)| {
-            let owner = self.files.get(path).filter(|_| !self.retired.contains_key(path))?.owner.clone();
-            let (id, error) = (check_id(path)?.to_owned(), error.to_owned());
-            Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error, lacks_keys: false })
-        };
+        let describe = |(path, error): (&FilePath, &str)| self.describe(path, error);
         let keyless = keyless.filter_map(describe).map(|check| FailedCheck { lacks_keys: true, ..check });
         rejected.chain(pending).filter_map(describe).chain(keyless).take(MAX_REPORTED).collect()
+    }
+
+    /// Lists all checks of the file set with the same error.
+    pub(crate) fn fail_all(&self, error: &str) -> Vec<FailedCheck> {
+        self.files.keys().filter_map(|path| self.describe(path, error)).take(MAX_REPORTED).collect()
+    }
+
+    /// Returns `None` for a check that the file set no longer has.
+    fn describe(&self, path: &FilePath, error: &str) -> Option<FailedCheck> {
+        let owner = self.files.get(path).filter(|_| !self.retired.contains_key(path))?.owner.clone();
+        let (id, error) = (check_id(path)?.to_owned(), error.to_owned());
+        Some(FailedCheck { id, tenant: owner.tenant, owner: owner.object, error, lacks_keys: false })
+    }
+
+    /// Returns this check with another module, if the table has such a version and the host has compiled its module.
+    pub(super) fn with_compiled_module(&self, file: &CheckFile) -> Option<CheckFile> {
+        let is_compiled = |module| matches!(self.host_modules.get(&module), Some(Ok(())));
+        let other = self.files().find(|it| it.equals_except_module(file) && it.module.is_some_and(is_compiled))?;
+        Some(CheckFile { path: file.path.clone(), ..other.clone() })
     }
 
     /// Returns the namespace of the checks that use a source of keys.
@@ -114,7 +129,7 @@ impl Table {
         Some(self.files.get(self.key_users.get(&source)?.first()?)?.owner.tenant.clone())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.files.is_empty()
     }
 
@@ -289,6 +304,30 @@ mod tests {
         assert_eq!(table.next(), Some(new.path.clone()));
         table.complete(&new.path, Some(new.digest), Ok(()));
         assert!(!table.set(new) && table.next().is_none() && table.failed_checks().is_empty());
+    }
+
+    #[test]
+    fn only_the_same_check_lends_its_compiled_module() {
+        let check = |id, module: Digest, config: &str| {
+            let plugin = serde_json::json!({
+                "name": "gate", "module": module, "config": config, "memory_bytes": 1, "body_bytes": 0,
+                "grants": { "clock": false, "random": false, "urls": [] }, "accepts_partial_body": false,
+            });
+            let spec = serde_json::json!({
+                "tenant": "shop", "owner": "Ingress/web", "kind": { "plugin": plugin }, "settings": {}, "secrets": {},
+                "timeout_ms": 1, "on_failure": "deny",
+            });
+            file(id, &spec.to_string())
+        };
+        let (mut table, old, new) = (Table::default(), Digest::of(b"old"), Digest::of(b"new"));
+        let upgraded = check(2, new, "{}");
+        table.set(check(1, old, "{}"));
+        table.set(upgraded.clone());
+        assert!(table.with_compiled_module(&upgraded).is_none());
+        table.complete_module(old, Ok(()));
+        let interim = table.with_compiled_module(&upgraded).unwrap();
+        assert_eq!((interim.path, interim.module), (upgraded.path, Some(old)));
+        assert!(table.with_compiled_module(&check(3, new, "[]")).is_none());
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,6 +3,8 @@
 mod agent;
 mod api_keys;
 mod authoring;
+mod changes;
+mod confinement;
 mod faults;
 mod firewall;
 mod grants;

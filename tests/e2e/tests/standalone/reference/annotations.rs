@@ -154,8 +154,7 @@ fn page_describes_every_annotation() -> Result<()> {
     let forms = forms.map(|(name, form)| [format!("*{name}*"), text(&form["expected"]).to_owned()]);
     let page = format!(
         "{INTRODUCTION}\nA value in italics is one of the [value forms](#value-forms).\n{sections}\n## Keys that may reload\n\n\
-         On HAProxy 3.4, only a new value of these keys may need a reload. The first\n\
-         [check](../operations/request-host.md) of an installation needs one too.\n{}\n## Value forms\n{}",
+         On HAProxy 3.4, only a new value of these keys may need a reload.\n{}\n## Value forms\n{}",
         table(["Library", "Keys"], reloads.filter(|[_, keys]| !keys.is_empty())),
         table(["Form", "Value"], forms),
     );

@@ -231,7 +231,7 @@ fn check(module: Digest, settings: &Value) -> String {
 }
 
 /// Finds the request host among the children of a process.
-fn host_of(parent: i32) -> Option<i32> {
+pub(super) fn host_of(parent: i32) -> Option<i32> {
     let mut pids = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     pids.find(|pid| {
         let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
