@@ -13,9 +13,9 @@ use crate::{
     fallback, macro_result,
     map_entry::map_entry,
     part,
-    records::MapDeclaration,
+    records::{ConditionalFinding, MapDeclaration},
     session::{safe, try_with, with},
-    snippet, tls, unit_list, url_path, values,
+    snippet, strings, tls, unit_list, url_path, values,
 };
 
 /// The maximum length of a template's message, in characters.
@@ -84,14 +84,15 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
     (
         "map_entry",
         "map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false, overflow=none, \
-         shadowed_by_guards=false): adds a line to a map, or with `join` a part of a line; a key may be a list of parts; \
-         with `yields`, any other claim of the key wins",
+         shadowed_by_guards=false, condition=none): adds a line to a map, or with `join` a part of a line; a key may be \
+         a list of parts; with `yields`, any other claim of the key wins",
     ),
     ("map_file", "map_file(name, ordered=false, sensitive=false): declares a map and returns its path"),
     ("normalize_url_path", "normalize_url_path(path): resolves dot segments, repeated slashes and unnecessary escapes"),
     (
         "on_failure",
-        "{% call on_failure() %}…{% endcall %}: declares the map entries that hold if the rest of the unit fails",
+        "{% call on_failure() %}…{% endcall %}: declares the map entries that hold if the rest of the unit fails; \
+         on_failure(render=snippet) names a snippet that declares them after the failure",
     ),
     (
         "profile",
@@ -119,7 +120,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "try_part",
         "{% call try_part(field=, severity=\"error\") %}…{% endcall %}: an error in the body skips only the body",
     ),
-    ("warn", "warn(message, reason=, hint=, severity=\"warning\"): reports a finding about the unit's object"),
+    (
+        "warn",
+        "warn(message, reason=, hint=, severity=\"warning\", while_entry=none): reports a finding about the unit's object",
+    ),
 ];
 
 pub(crate) fn register(env: &mut Environment<'static>) {
@@ -183,8 +187,21 @@ fn fail(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
 
 fn warn(message: &str, kwargs: Kwargs) -> Result<Value, Error> {
     let severity = severity(&kwargs, Severity::Warning)?;
+    let entry: Option<Value> = kwargs.get("while_entry")?;
     let finding = Finding { severity, ..finding(message, &kwargs, FindingCode::TemplateWarning)? };
-    with(|session| session.report(finding))?;
+    let Some(entry) = entry else {
+        with(|session| session.report(finding))?;
+        return Ok(safe(""));
+    };
+    let map = path("maps", &words(&entry.get_attr("map")?)?.concat())?;
+    let keys = words(&entry.get_attr("keys")?)?.iter().map(|key| strings::shared(key)).collect();
+    try_with(|session| {
+        if !session.in_unit() {
+            return Err(Cause::usage("`while_entry` may be used only in a unit"));
+        }
+        session.records().conditional_findings.push(ConditionalFinding { map, keys, finding });
+        Ok(())
+    })?;
     Ok(safe(""))
 }
 

@@ -73,6 +73,14 @@ impl History {
         versions.truncate(VERSIONS);
     }
 
+    /// Takes over the versions that another history has for the objects of a namespace.
+    pub(crate) fn copy_units(&mut self, other: &Self, namespace: &str) {
+        let is_in = |good: &GoodUnit| good.output.origin.object.as_ref().is_some_and(|it| *it.namespace == *namespace);
+        for (key, versions) in other.units.iter().filter(|(_, versions)| versions.iter().any(is_in)) {
+            self.units.insert(Arc::clone(key), versions.clone());
+        }
+    }
+
     pub(crate) fn remove_unit(&mut self, key: &str) {
         self.units.remove(key);
     }

@@ -28,6 +28,7 @@ mod locate;
 mod macro_result;
 mod map_entry;
 mod memo;
+mod meter;
 mod part;
 mod profiles;
 mod quarantine;
@@ -58,6 +59,7 @@ use haptic_store::Snapshot;
 
 pub use compile::is_newer_builtin;
 pub use memo::Memo;
+pub use meter::UnitMeter;
 pub use quarantine::{Quarantined, content_at};
 pub use trace::{Span, Tracer};
 pub use write_access::{Installation, OwnedKind, SharedList, StatusKind, WriteAccess};

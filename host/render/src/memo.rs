@@ -14,7 +14,7 @@ use haptic_store::{Changes, HttpContents, HttpRequest, Presence, Read, ReadError
 use minijinja::Value;
 
 use crate::{
-    Inputs, Quarantined,
+    Inputs, Quarantined, UnitMeter,
     assemble::Assembled,
     history::History,
     http::HttpCalls,
@@ -59,6 +59,7 @@ pub struct Memo {
     pub(crate) profiles: ProfileInterner,
     pub(crate) values: Collections,
     pub(crate) http: HttpCalls,
+    pub(crate) meter: Option<Arc<dyn UnitMeter>>,
     hits: u64,
     misses: u64,
     pub(crate) visited: u64,
@@ -89,9 +90,25 @@ impl Memo {
     }
 
     /// Creates a memo that renders every unit again, but falls back on the same earlier versions.
-    pub(crate) fn without_caches(&self) -> Self {
+    #[must_use]
+    pub fn without_caches(&self) -> Self {
         let Self { renderer, haproxy, .. } = *self;
         Self { renderer, haproxy, history: self.history.clone(), ..Self::default() }
+    }
+
+    /// Replaces the caches with those of another memo, and keeps the earlier versions to fall back on. `namespace` is one
+    /// in which the other memo has rendered newer objects, so that its versions are the right ones there.
+    pub fn adopt(&mut self, mut other: Self, namespace: Option<&str>) {
+        std::mem::swap(&mut self.history, &mut other.history);
+        if let Some(namespace) = namespace {
+            other.history.copy_units(&self.history, namespace);
+        }
+        *self = other;
+    }
+
+    /// Sets or removes the meter for the next renders.
+    pub fn set_meter(&mut self, meter: Option<Arc<dyn UnitMeter>>) {
+        self.meter = meter;
     }
 
     /// Returns the numbers of reused and rendered units in the last render.
@@ -138,12 +155,14 @@ impl Memo {
     }
 
     pub(crate) fn begin(&mut self, renderer: u64, inputs: &Inputs) {
+        let meter = self.meter.take();
         if self.renderer != renderer || self.haproxy != inputs.haproxy {
             *self = Self { renderer, haproxy: inputs.haproxy, ..self.for_successor() };
         }
         if self.values.is_bloated() {
             *self = self.without_caches();
         }
+        self.meter = meter;
         self.values.begin();
         self.render += 1;
         self.http.keys.clear();

@@ -58,6 +58,8 @@ pub(crate) struct Frame {
     pub(crate) open_parts: usize,
     /// Whether a `try_part` block failed because of a value.
     pub(crate) failed: bool,
+    /// The snippet to render if the unit fails.
+    pub(crate) fallback_snippet: Option<Arc<str>>,
     /// Whether the output could change if content left the quarantine.
     pub(crate) depends_on_quarantine: bool,
 }

@@ -11,8 +11,10 @@ use minijinja::{
 
 use crate::{
     Quarantined, UnitFailure,
+    declare::Declared,
     failure::{self, Cause},
     history::GoodUnit,
+    map_entry::MapClaim,
     records::{Precedence, UnitOutput},
     session::{self, Frame, with},
     sink, strings,
@@ -57,6 +59,17 @@ struct Attempts<'a> {
     depends_on_quarantine: bool,
 }
 
+/// What remains of an attempt whose unit is excluded.
+struct Exclusion {
+    finding: Finding,
+    /// Whether the object is the cause, and not a quarantine.
+    failed: bool,
+    declared: Option<Arc<Declared>>,
+    /// The entries and the snippet of `on_failure`.
+    entries: Vec<MapClaim>,
+    snippet: Option<Arc<str>>,
+}
+
 /// Returns a unit from the memo, or renders it.
 pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>, Error> {
     let (cached, is_valid, on_failure) = with(|session| {
@@ -74,12 +87,19 @@ pub(crate) fn evaluate(state: &mut State, input: &UnitInput) -> Result<Arc<Unit>
     if let Some(object) = &input.object {
         [&object.namespace, &object.name].into_iter().for_each(strings::offer);
     }
+    let meter = with(|session| session.memo.meter.clone())?;
+    if meter.as_ref().is_some_and(|meter| !meter.start(input.object.as_ref())) {
+        return Err(Cause::system(FindingCode::TemplateFailed, "the render was interrupted").into());
+    }
     let mut attempts = Attempts { input, values: ValueUse::default(), reads: Vec::new(), depends_on_quarantine: false };
     let output = match attempts.render(state, &input.item, input.fingerprint)? {
         Ok(output) => output,
         Err(excluded) if on_failure == UnitFailure::KeepLast => attempts.keep_last(state, *excluded)?,
         Err(excluded) => *excluded,
     };
+    if let Some(meter) = meter {
+        meter.finish(input.object.as_ref());
+    }
     let Attempts { reads, values, depends_on_quarantine, .. } = attempts;
     with(|session| {
         let values = values.into_unit(&output, &mut session.memo.values);
@@ -108,59 +128,89 @@ impl Attempts<'_> {
     /// Renders one version of the item. The inner error is the output of a unit that is excluded as a whole.
     fn render(
         &mut self,
-        state: &mut State,
+        state: &State,
         item: &Value,
         fingerprint: u64,
     ) -> Result<Result<UnitOutput, Box<UnitOutput>>, Error> {
         let input = self.input;
+        let (rendered, frame) = self.run(state, &input.snippet, item)?;
+        let Frame { records, failed, fallback_snippet: snippet, .. } = frame;
+        let text = match rendered {
+            Ok(text) => text,
+            Err(error) => {
+                let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
+                let (failed, declared) = (!failure::is_quarantine(&error), records.declared.shared());
+                let exclusion = Exclusion { finding, failed, declared, entries: records.fallback, snippet };
+                return Ok(Err(Box::new(self.exclude(state, item, exclusion)?)));
+            }
+        };
         let precedence = Precedence::of(item, input.object.as_ref());
-        with(|session| session.push(Frame::of_unit(input.object.clone())))?;
+        let output = UnitOutput { failed, ..UnitOutput::finish(text, input.origin(), precedence, records) };
+        let rejection = with(|session| {
+            let rejection = self.rejection(&session.inputs.quarantined, &output);
+            if rejection.is_none() && session.unit_failure == UnitFailure::KeepLast {
+                let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };
+                session.memo.history.record_unit(&input.key, good);
+            }
+            rejection
+        })?;
+        let Some(finding) = rejection else { return Ok(Ok(output)) };
+        self.depends_on_quarantine = true;
+        let (declared, entries) = (output.declared, output.fallback.to_vec());
+        let exclusion = Exclusion { finding, failed: false, declared, entries, snippet };
+        Ok(Err(Box::new(self.exclude(state, item, exclusion)?)))
+    }
+
+    /// Renders a snippet with its own fuel, and records its dependencies. The inner error affects only the unit.
+    fn run(&mut self, state: &State, snippet: &str, item: &Value) -> Result<(Result<String, Error>, Frame), Error> {
+        with(|session| session.push(Frame::of_unit(self.input.object.clone())))?;
         let root = Value::from_object(UnitRoot { item: item.clone() });
-        let rendered = state.env().get_template(&input.snippet).and_then(|template| template.render(root));
+        let rendered = state.env().get_template(snippet).and_then(|template| template.render(root));
         let rendered = rendered.and_then(|text| match sink::config_lines(&text) {
             Ok(()) => Ok(text),
             Err(message) => Err(Cause::unsafe_value(message).into()),
         });
-        let frame = with(session::Session::pop)?;
+        let mut frame = with(session::Session::pop)?;
+        let mut reads = std::mem::take(&mut frame.reads.list);
         if self.reads.is_empty() {
-            self.reads = frame.reads.list;
+            self.reads = reads;
         } else {
-            let new: Vec<_> = frame.reads.list.into_iter().filter(|read| !self.reads.contains(read)).collect();
-            self.reads.extend(new);
+            reads.retain(|read| !self.reads.contains(read));
+            self.reads.extend(reads);
         }
-        self.values.merge(frame.values);
+        self.values.merge(std::mem::take(&mut frame.values));
         self.depends_on_quarantine |= frame.depends_on_quarantine;
-        let output = match rendered {
-            Ok(text) => UnitOutput {
-                failed: frame.failed,
-                ..UnitOutput::finish(text, input.origin(), precedence, frame.records)
-            },
-            Err(error) if session::fails_render(&error) => return Err(error),
-            Err(error) => {
-                let finding = with(|session| failure::finding(&session.names, &error, input.object.clone()))?;
-                let excluded = UnitOutput::excluded(input.origin(), precedence, Some(&frame.records.declared), finding)
-                    .falling_back_to(&frame.records.fallback);
-                return Ok(Err(Box::new(UnitOutput { failed: !failure::is_quarantine(&error), ..excluded })));
+        match rendered {
+            Err(error) if session::fails_render(&error) => Err(error),
+            rendered => Ok((rendered, frame)),
+        }
+    }
+
+    /// Returns the output of an excluded unit, with what its `on_failure` snippet declares. If that fails too, the
+    /// entries of its own `on_failure` blocks hold.
+    fn exclude(&mut self, state: &State, item: &Value, exclusion: Exclusion) -> Result<UnitOutput, Error> {
+        let Exclusion { finding, failed, mut declared, mut entries, snippet } = exclusion;
+        let (mut findings, mut emissions) = (vec![finding.clone()], Vec::new());
+        if let Some(snippet) = snippet {
+            let (rendered, Frame { records, .. }) = self.run(state, &snippet, item)?;
+            if rendered.is_ok() {
+                entries.extend(records.map_entries);
+                emissions = records.emissions;
+            } else {
+                entries.extend(records.fallback);
             }
-        };
-        with(|session| {
-            if let Some(finding) = self.rejection(&session.inputs.quarantined, &output) {
-                self.depends_on_quarantine = true;
-                let UnitOutput { origin, precedence, declared, fallback, .. } = output;
-                let excluded = UnitOutput::excluded(origin, precedence, declared.as_deref(), finding);
-                return Err(Box::new(excluded.falling_back_to(&fallback)));
-            }
-            if session.unit_failure == UnitFailure::KeepLast {
-                let good = GoodUnit { item: item.clone(), fingerprint, output: output.clone() };
-                session.memo.history.record_unit(&input.key, good);
-            }
-            Ok(output)
-        })
+            findings.extend(records.findings);
+            declared = declared.or(records.declared.shared());
+        }
+        let precedence = Precedence::of(item, self.input.object.as_ref());
+        let excluded = UnitOutput::excluded(self.input.origin(), precedence, declared.as_deref(), finding);
+        let emissions = if emissions.is_empty() { Arc::default() } else { emissions.into() };
+        Ok(UnitOutput { failed, findings: Arc::new(findings), emissions, ..excluded.falling_back_to(&entries) })
     }
 
     /// Replaces an excluded output. An earlier version of the object is rendered again if possible, so that its endpoints
     /// stay current. If the error comes from another object, the earlier output is used as it was.
-    fn keep_last(&mut self, state: &mut State, excluded: UnitOutput) -> Result<UnitOutput, Error> {
+    fn keep_last(&mut self, state: &State, excluded: UnitOutput) -> Result<UnitOutput, Error> {
         let input = self.input;
         self.depends_on_quarantine = true;
         let mut versions = with(|session| session.memo.history.unit(&input.key))?;

@@ -2,10 +2,14 @@
 
 mod access;
 mod backends;
+mod callbacks;
+pub(crate) mod closed;
+pub(crate) mod neighbours;
 pub(crate) mod parents;
-pub(crate) mod patterns;
+mod patterns;
 mod policies;
 mod problems;
+mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +18,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use translation::{
     Metadata, Result, Stop, Translation, non_empty,
-    policies::{Attached, attached, report_use, uncovered_callback},
+    policies::{Attached, attached, report_use},
 };
 
-use self::{access::Access, parents::Attachment, problems::Problems};
+use self::{access::Access, callbacks::Callback, parents::Attachment, problems::Problems};
 use crate::{
     objects::{Input, Settings, items, read},
     rule::{self, ListenerPort, RouteKind, TranslatedRule},
@@ -57,8 +61,8 @@ pub(crate) struct Scope<'a> {
 struct Used {
     backends: BTreeSet<String>,
     policies: BTreeSet<String>,
-    /// The redirect path of each login, and whether a rule with that login takes it.
-    callbacks: BTreeMap<String, bool>,
+    /// The redirect paths of its logins, and whether a rule with that login takes each.
+    callbacks: BTreeMap<Callback, bool>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Vec<RuleRoutes>> {
@@ -80,6 +84,7 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
             None => groups.push(vec![attachment]),
         }
     }
+    route.check_policy_bytes(translation, &groups)?;
     // Without a listener, the rules are translated only for the status.
     for group in non_empty(groups).unwrap_or(vec![Vec::new()]) {
         let (name, kind) = (format!("{}/{}", route.kind, route.metadata.id()), route.rule_kind());
@@ -90,14 +95,13 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<V
         translation.emit("gateway-attached-routes", json!([attachment.listener]), true.into());
     }
     let Metadata { namespace, name, .. } = &route.metadata;
-    let sections: Vec<_> = items(&route.spec["rules"]).iter().filter_map(|rule| rule["name"].as_str()).collect();
+    let sections = route.rule_names();
     used.policies.extend(route.policies.iter().map(|policy| policy.name.clone()));
     for policy in &used.policies {
         report_use(translation, policy, [namespace, route.kind, name], &sections);
     }
-    for (path, _) in used.callbacks.iter().filter(|(_, is_covered)| !**is_covered) {
-        translation.warn(&uncovered_callback(path));
-    }
+    route.publish_callbacks(translation, used.callbacks);
+    route.report_closure(translation, &attachments);
     let entries: Vec<_> = parents.iter().filter(|it| it.problem.is_none()).map(|it| &it.entry).collect();
     for backend in used.backends {
         let resource = format!("{}s", route.kind.to_ascii_lowercase());
@@ -123,6 +127,10 @@ impl<'a> Route<'a> {
             "GRPCRoute" => RouteKind::Grpc,
             _ => RouteKind::Stream,
         }
+    }
+
+    fn rule_names(&self) -> Vec<&str> {
+        items(&self.spec["rules"]).iter().filter_map(|rule| rule["name"].as_str()).collect()
     }
 
     /// Returns the filters of all rules and backends.

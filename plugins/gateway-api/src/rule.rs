@@ -22,7 +22,7 @@ use self::{
     matches::RuleMatch,
     settings::{Retry, RuleSettings, Timeouts},
 };
-use crate::{conditions::Problem, route::Scope};
+use crate::{conditions::Problem, objects::read, route::Scope};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum RouteKind {
@@ -110,6 +110,15 @@ pub(crate) fn translate(
     let mut translator = Translator { is_closed: scope.is_closed(), translation, scope, field, rule: &rule, output };
     let targets = translator.targets()?;
     Ok(TranslatedRule { targets, ..translator.output })
+}
+
+/// Returns the matches of a rule, with `None` for an invalid one.
+pub(crate) fn matches_of(rule: &Value, kind: RouteKind) -> Vec<Option<Match>> {
+    let Ok(mut matches) = read::<Vec<RuleMatch>>("matches", &rule["matches"]) else { return vec![None] };
+    if matches.is_empty() {
+        matches.push(RuleMatch::default());
+    }
+    matches.iter().map(|matching| matching.read(kind).ok()).collect()
 }
 
 /// Returns the filters of a backend. A value that is not a list counts as one filter, so that it is not ignored.

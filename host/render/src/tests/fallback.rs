@@ -57,6 +57,24 @@ fn fallback_holds_while_the_unit_is_quarantined() {
 }
 
 #[test]
+fn fallback_snippet_has_its_own_fuel_and_can_emit() {
+    let main = format!("{EACH}{{% for key in collected_keys('failed') %}}# {{{{ key[0] }}}}\n{{% endfor %}}");
+    let unit = "{{ on_failure(render='closed') }}{% if item.value == 'revoked' %}{{ on_failure(render=none) }}{% endif %}\
+                {% for _ in range(10000 if item.value else 0) %}{{ ('x' * 1000000) | length }}{% endfor %}";
+    let closed = format!(
+        "{GUARD}{{% if item.value == 'twice' %}}{{{{ fail('again') }}}}{{% endif %}}\
+         {{{{ map_entry('m.map', key='exact', value='closed') }}}}{{{{ emit('failed', key=['emitted']) }}}}"
+    );
+    let fixture = Fixture::new(&main, &[("unit", unit), ("closed", &closed)]);
+    let steps = ["", "once", "twice", "revoked", "once", ""].map(|value| [thing("a", value)]);
+    let renders = history(&fixture, &steps.each_ref().map(|step| &step[..]));
+    let maps: Vec<_> = renders.iter().map(|it| text(it, "maps/m.map")).collect();
+    assert_eq!(maps, ["", "exact closed\n", "a closed\n", "", "exact closed\n", ""]);
+    let emitted: Vec<_> = renders.iter().map(|it| text(it, "haproxy.cfg").contains("emitted")).collect();
+    assert_eq!(emitted, [false, true, false, false, true, false]);
+}
+
+#[test]
 fn on_failure_outside_of_a_unit_is_a_template_error() {
     let errors = Fixture::new("{% call on_failure() %}{% endcall %}", &[]).failure("{}");
     assert!(errors[0].contains("only in a unit"), "{errors:?}");

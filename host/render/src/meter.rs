@@ -1,0 +1,12 @@
+//! Lets the caller of a render measure the work of its units, and stop it between two of them.
+
+use haptic_model::ObjectRef;
+
+/// An observer of the units that a render cannot reuse. It never changes the output of a render that completes.
+pub trait UnitMeter: Send + Sync {
+    /// Returns whether the unit of this object may run. Otherwise the render fails.
+    fn start(&self, object: Option<&ObjectRef>) -> bool;
+
+    /// Reports that the unit has run.
+    fn finish(&self, _object: Option<&ObjectRef>) {}
+}

@@ -1,0 +1,62 @@
+//! The limit for the policies of one route. Each backend has its own copy of them, so they count once for each.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use translation::{Query, Result, Stop, Translation};
+
+use super::{Attachment, Route};
+use crate::objects::items;
+
+/// It leaves room for two policies of the largest size on each of the 256 backends that Gateway API allows.
+const MAX_BYTES: usize = 8_000_000;
+/// No policy's options are larger, so most routes need no lookup.
+const MAX_POLICY_BYTES: usize = 14_000;
+
+impl Route<'_> {
+    /// Fails before any policy is applied if the route exceeds the limit. `groups` has the listeners by their context.
+    pub(super) fn check_policy_bytes(&self, translation: &mut Translation, groups: &[Vec<&Attachment>]) -> Result<()> {
+        let uses = self.count_policy_uses(groups);
+        if uses.values().sum::<usize>() <= MAX_BYTES / MAX_POLICY_BYTES {
+            return Ok(());
+        }
+        let mut bytes = 0_usize;
+        for (key, count) in uses {
+            let options = translation.value(Query::first("_route-policies", json!(key)).field(&["options"]));
+            bytes = bytes.saturating_add(options.to_string().len().saturating_mul(count));
+        }
+        translation.wait()?;
+        if bytes <= MAX_BYTES {
+            return Ok(());
+        }
+        let message =
+            format!("its policies need {bytes} bytes, counted for each backend, and the limit is {MAX_BYTES}");
+        Err(Stop::invalid(message, "split the route, or use fewer backends or smaller policies"))
+    }
+
+    /// Returns how many backends each policy applies to, by its namespace and name.
+    fn count_policy_uses<'a>(&'a self, groups: &[Vec<&'a Attachment>]) -> BTreeMap<[&'a str; 2], usize> {
+        let (mut uses, mut all_backends) = (BTreeMap::new(), 0);
+        for rule in items(&self.spec["rules"]) {
+            let backends = items(&rule["backendRefs"]);
+            let count = backends.len().max(1);
+            all_backends += count;
+            let attached = self.policies.iter().filter(|it| it.section.is_empty() || rule["name"] == it.section);
+            let of_rule = attached.map(|it| it.name.as_str()).chain(referenced(rule)).map(|name| (name, count));
+            for (name, count) in of_rule.chain(backends.iter().flat_map(referenced).map(|name| (name, 1))) {
+                *uses.entry([self.metadata.namespace.as_str(), name]).or_default() += count * groups.len().max(1);
+            }
+        }
+        for level in groups.iter().flat_map(|group| &group[0].context.policies) {
+            for name in level.scopes.iter().flatten() {
+                *uses.entry([level.namespace.as_str(), name.as_str()]).or_default() += all_backends;
+            }
+        }
+        uses
+    }
+}
+
+/// Returns the names in the `ExtensionRef` filters of a rule or a backend.
+fn referenced(owner: &Value) -> impl Iterator<Item = &str> {
+    items(&owner["filters"]).iter().filter_map(|filter| filter["extensionRef"]["name"].as_str())
+}

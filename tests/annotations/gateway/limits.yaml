@@ -1,0 +1,57 @@
+# A protected route that exceeds a limit is closed, and its requests reach no wider route of any namespace.
+defaults:
+  without: [ingress-nginx, haproxytech, haproxy-ingress, nginx]
+anchors:
+  app: &app {name: app, port: 9000}
+  wide: &wide {backendRefs: [*app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app, *app], path: /admin}
+  rules: &rules [*wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide, *wide]
+  large: &large {allowList: [<client>], requestHeaders: [{name: X-A, value: &long <x1000><x1000><x1000>}, {name: X-B, value: *long}, {name: X-C, value: *long}]}
+  wildcard: &wildcard {name: wildcard, namespace: <other_namespace>, hostnames: ["*.<host>"], rules: [{service: other}], age: 1}
+  closed: &closed {host: a.<host>, path: [/admin, /admin/x, /x/..%2Fadmin], expect: 403}
+  open: &open {host: a.<host>, path: /public, expect: {backend: other}}
+  # These snippets run out of fuel after a route's translation, and before an Ingress has declared any path to close.
+  exhausted: &exhausted
+    templateSnippets:
+      _gateway-missing-parents: {template: &exhaust '{% for _ in range(9999 if item.metadata.name is startingwith("heavy") else 0) %}{{ ("x" * 1000000) | length }}{% endfor %}'}
+      _annotated-options: {template: *exhaust}
+cases:
+  - name: own-policies
+    routes: [{hostnames: [a.<host>], rules: *rules}, *wildcard]
+    policies: [&own {<<: *large, targets: [HTTPRoute/route-1]}, *own, *own, *own]
+    findings: [InvalidValue counted for each backend, RouteClosed]
+    statuses: {httproutes/route-1: {Gateway/edge: Accepted=False/UnsupportedValue}}
+    requests: [*closed, *open]
+
+  - name: policies-of-the-gateway
+    gateway: {}
+    routes: [{hostnames: [a.<host>], rules: *rules}, *wildcard, {name: sibling, hostnames: [a.<host>], rules: [{path: /sibling}]}]
+    policies: [&outer {<<: *large, targets: [Gateway/edge]}, *outer, *outer, *outer]
+    findings: [InvalidValue counted for each backend, RouteClosed]
+    requests: [*closed, *open, {host: a.<host>, path: /sibling, expect: {backend: app}}]
+
+  - name: out-of-fuel
+    config: *exhausted
+    routes:
+      - {name: heavy, hostnames: [a.<host>], rules: [{path: /admin, policy: policy-1}]}
+      - {name: heavy-wildcard, hostnames: ["*.b.<host>"], rules: [{path: /admin, policy: policy-1}]}
+      - {name: heavy-calls, kind: GRPCRoute, hostnames: [c.<host>], rules: [{matches: [{method: {service: shop.Admin}}], policy: policy-1}]}
+      - {name: heavy-public, hostnames: [d.<host>]}
+      - *wildcard
+    policies: [{allowList: [<client>]}]
+    findings: [TemplateFailed out of fuel, RouteClosed]
+    requests:
+      - *closed
+      - *open
+      - {<<: *closed, host: x.b.<host>}
+      - {host: c.<host>, path: /shop.Admin/Delete, expect: 403}
+      - {host: d.<host>, expect: {backend: other}}
+
+  - name: ingress
+    config: *exhausted
+    ingresses:
+      - {name: heavy, host: a.<host>, paths: [/admin], annotations: {haptic.rs/allow-list: <client>}}
+      - {name: heavy-named, host: b.<host>, paths: [/admin], annotations: {haptic.rs/route-policy: policy-1}}
+      - {namespace: <other_namespace>, host: "*.<host>", service: other, age: 1}
+    policies: [{allowList: [<client>]}]
+    findings: [TemplateFailed out of fuel, RouteClosed]
+    requests: [*closed, {<<: *closed, host: b.<host>}, *open]
