@@ -15,6 +15,7 @@ pub mod clock;
 pub mod compiled;
 pub mod config;
 pub mod declared;
+pub mod deferral;
 pub mod execute;
 pub mod explain;
 pub mod http;

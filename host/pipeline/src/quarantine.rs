@@ -102,18 +102,26 @@ impl Quarantine {
         self.entries.lock().exclusions(fingerprint)
     }
 
-    /// Like [`Self::exclusions`], but scans each kind in `snapshot` at most once, however many units are quarantined.
-    pub fn exclusions_for(&self, snapshot: &Snapshot) -> Exclusions {
+    /// Releases the units whose objects have another version in `snapshot`, or none.
+    pub fn release_changed(&self, snapshot: &Snapshot) {
         let mut entries = self.entries.lock();
         let fingerprints = entries.fingerprints(snapshot);
-        entries.exclusions(|object| fingerprints.get(object).copied())
+        entries.units.retain(|_, entry| entry.is_current(|object| fingerprints.get(object).copied()));
+    }
+
+    /// Like [`Self::exclusions`], but releases nothing, and scans each kind in `snapshot` at most once.
+    pub fn still_excluded(&self, snapshot: &Snapshot) -> Exclusions {
+        let entries = self.entries.lock();
+        let fingerprints = entries.fingerprints(snapshot);
+        let is_current = |entry: &QuarantineEntry| entry.is_current(|object| fingerprints.get(object).copied());
+        let current = entries.units.values().filter(|entry| is_current(entry));
+        let findings = current.filter_map(|entry| entry.finding.clone()).collect();
+        Exclusions { quarantined: entries.quarantined(is_current), findings }
     }
 
     /// Returns the content that would stay quarantined, without releasing anything.
     pub fn still_quarantined(&self, snapshot: &Snapshot) -> Quarantined {
-        let entries = self.entries.lock();
-        let fingerprints = entries.fingerprints(snapshot);
-        entries.quarantined(|entry| entry.is_current(|object| fingerprints.get(object).copied()))
+        self.still_excluded(snapshot).quarantined
     }
 
     pub fn all(&self) -> Quarantined {

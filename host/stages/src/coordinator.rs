@@ -1,20 +1,27 @@
 //! The Coordinator (leader-only): runs the pipeline for each trigger, one at a time, on a blocking thread. Triggers
-//! that arrive during a run coalesce into one more run, which sees the latest input.
+//! that arrive during a run coalesce into one more run, which sees the latest input. The changes of a namespace that
+//! exceeds its budget are prepared on a second thread, and trigger a run of their own.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use haptic_model::{Finding, FindingCode, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
     compiled::{ActiveConfig, CompiledConfig},
+    deferral::{Deferrals, NAMESPACE_BUDGET, Preparation},
     execute::{Phase, PipelineError},
     quarantine::Quarantine,
 };
-use tokio::{task::JoinError, time::Instant};
+use parking_lot::Mutex;
+use tokio::{
+    task::{JoinError, JoinSet},
+    time::Instant,
+};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     bus::{EventBus, Subscription},
-    events::{Correlation, Event, EventKind, Render, Trigger},
+    events::{Cause, Correlation, Event, EventKind, Render, Trigger},
     pod::Pod,
 };
 
@@ -35,6 +42,21 @@ pub struct Coordinator {
     haproxy: MinorVersion,
     /// The sequence number and trigger time of each render whose deployment has not completed.
     in_flight: VecDeque<(u64, Instant)>,
+    deferrals: Arc<Mutex<Deferrals>>,
+    /// The background render of a deferred namespace, and the trigger to publish when it completes.
+    preparing: JoinSet<Preparation>,
+    when_prepared: Option<Trigger>,
+}
+
+/// The inputs of one run of the pipeline.
+struct Run {
+    compiled: Arc<CompiledConfig>,
+    quarantine: Arc<Quarantine>,
+    clock: WallClock,
+    seq: u64,
+    haproxy: MinorVersion,
+    correlation: Correlation,
+    trigger: Trigger,
 }
 
 // === impl Coordinator ===
@@ -68,27 +90,77 @@ impl Coordinator {
             seq: 0,
             haproxy,
             in_flight: VecDeque::new(),
+            deferrals: Arc::new(Mutex::new(Deferrals::new(NAMESPACE_BUDGET))),
+            preparing: JoinSet::new(),
+            when_prepared: None,
         }
+    }
+
+    /// Replaces the CPU time that one namespace may use in a render while others wait.
+    #[must_use]
+    pub fn with_namespace_budget(self, budget: Duration) -> Self {
+        *self.deferrals.lock() = Deferrals::new(budget);
+        self
     }
 
     /// Runs until the bus is closed.
     pub async fn run(mut self) {
-        while let Some(event) = self.events.next().await {
+        let stopped = CancellationToken::new();
+        let _stop_on_drop = stopped.clone().drop_guard();
+        loop {
+            let event = tokio::select! {
+                event = self.events.next() => event,
+                Some(prepared) = self.preparing.join_next() => {
+                    self.resume(prepared);
+                    continue;
+                }
+            };
             match event {
-                Event::BecameLeader { .. } => {
+                None => return,
+                Some(Event::BecameLeader { .. }) => {
                     self.is_leader = true;
                     if let Some((correlation, trigger)) = self.deferred.take() {
                         self.reconcile(correlation, trigger).await;
                     }
                 }
-                Event::HAProxyPodsDiscovered { pods, .. } => self.update_version(&pods),
-                Event::ReconciliationTriggered { correlation, trigger } if self.is_leader => {
+                Some(Event::HAProxyPodsDiscovered { pods, .. }) => self.update_version(&pods),
+                Some(Event::ReconciliationTriggered { correlation, trigger }) if self.is_leader => {
+                    let since = trigger.since;
                     self.reconcile(correlation, trigger).await;
+                    self.prepare(since, &stopped);
                 }
-                Event::ReconciliationTriggered { correlation, trigger } => self.deferred = Some((correlation, trigger)),
-                Event::DeploymentCompleted { correlation, render, .. } => self.complete(correlation, render),
-                _ => {}
+                Some(Event::ReconciliationTriggered { correlation, trigger }) => {
+                    self.deferred = Some((correlation, trigger));
+                }
+                Some(Event::DeploymentCompleted { correlation, render, .. }) => self.complete(correlation, render),
+                Some(_) => {}
             }
+        }
+    }
+
+    /// Starts the background render of the next deferred namespace, unless one is running.
+    fn prepare(&mut self, since: Instant, stopped: &CancellationToken) {
+        if !self.preparing.is_empty() {
+            return;
+        }
+        let Some(preparation) = self.deferrals.lock().next_preparation() else { return };
+        let (quarantine, haproxy, stopped) = (self.quarantine.clone(), self.haproxy, stopped.clone());
+        let is_cancelled = move || stopped.is_cancelled();
+        self.when_prepared = Some(Trigger::new(Cause::Prepared { namespace: preparation.namespace.clone() }, since));
+        self.preparing.spawn_blocking(move || preparation.run(&quarantine, haproxy, is_cancelled));
+    }
+
+    /// Triggers the run that includes the changes of a deferred namespace.
+    fn resume(&mut self, prepared: Result<Preparation, JoinError>) {
+        match prepared {
+            Ok(preparation) => self.deferrals.lock().complete(preparation),
+            Err(error) => {
+                tracing::warn!(%error, "a background render stopped unexpectedly");
+                self.deferrals.lock().clear();
+            }
+        }
+        if let Some(trigger) = self.when_prepared.take() {
+            self.bus.publish(Event::ReconciliationTriggered { correlation: self.bus.correlate(), trigger });
         }
     }
 
@@ -116,7 +188,9 @@ impl Coordinator {
         trigger: Trigger,
     ) -> impl FnOnce() -> Result<Render, PipelineError> + Send + use<> {
         let (compiled, quarantine, clock) = (self.compiled.get(), self.quarantine.clone(), self.clock.clone());
-        render_once(compiled, quarantine, clock, self.seq, self.haproxy, correlation, trigger)
+        let run = Run { compiled, quarantine, clock, seq: self.seq, haproxy: self.haproxy, correlation, trigger };
+        let deferrals = self.deferrals.clone();
+        move || run.execute(&mut deferrals.lock())
     }
 
     fn update_version(&mut self, pods: &[Pod]) {
@@ -151,20 +225,27 @@ pub fn render_once(
     correlation: Correlation,
     trigger: Trigger,
 ) -> impl FnOnce() -> Result<Render, PipelineError> + Send + use<> {
-    move || {
+    let run = Run { compiled, quarantine, clock, seq, haproxy, correlation, trigger };
+    // A first render defers nothing.
+    move || run.execute(&mut Deferrals::new(Duration::MAX))
+}
+
+// === impl Run ===
+
+impl Run {
+    fn execute(self, deferrals: &mut Deferrals) -> Result<Render, PipelineError> {
+        let Self { compiled, quarantine, clock, seq, haproxy, correlation, mut trigger } = self;
         // The span attaches the correlation ID to the logs of templates and plugins.
         let _span = tracing::info_span!("render", %correlation).entered();
         let started = Instant::now();
         let mut first_wait = None;
         let (snapshot, result) = loop {
-            let (snapshot, store_findings) = {
-                let store = compiled.store.lock();
-                (store.snapshot(), store.findings())
-            };
-            let mut excluded = quarantine.exclusions_for(&snapshot);
-            excluded.findings.extend(store_findings);
             let mut memo = compiled.memo.lock();
-            let result = compiled.pipeline.execute(&snapshot, haproxy, excluded, &mut memo, clock.now());
+            let (snapshot, result) = deferrals.render(&compiled, &mut memo, |snapshot, memo| {
+                let mut excluded = quarantine.still_excluded(snapshot);
+                excluded.findings.extend(compiled.store.lock().findings());
+                compiled.pipeline.execute(snapshot, haproxy, excluded, memo, clock.now())
+            });
             let new_urls = compiled.first_fetches.request(&compiled.store, &mut memo);
             // The fetcher copies the memo to validate the content.
             drop(memo);
@@ -173,10 +254,14 @@ pub fn render_once(
                 break (snapshot, result);
             }
         };
+        // An interrupted attempt must release nothing, because a deferred namespace still has its rejected objects.
+        quarantine.release_changed(&snapshot);
+        trigger.replace_deferred(|namespace| deferrals.contains(namespace));
         let located = |findings| compiled.sources.all_in_manifests(findings);
         let mut output = result.map_err(|error| PipelineError { findings: located(error.findings), ..error })?;
         output.findings = compiled.store.lock().locate(located(output.findings));
-        Ok(Render { seq, correlation, trigger, output, started, snapshot, pacing: compiled.settings.pacing })
+        let (deferred, pacing) = (deferrals.namespaces(), compiled.settings.pacing);
+        Ok(Render { seq, correlation, trigger, output, started, snapshot, deferred, pacing })
     }
 }
 

@@ -35,6 +35,8 @@ pub struct Render {
     pub started: Instant,
     /// The store snapshot that was rendered.
     pub snapshot: Arc<Snapshot>,
+    /// The namespaces whose latest changes it lacks, because they have exceeded their budget.
+    pub deferred: Vec<Arc<str>>,
     pub pacing: Pacing,
 }
 
@@ -176,6 +178,14 @@ pub enum Cause {
     Quarantined {
         units: usize,
     },
+    /// Changes that the render lacks, because their namespace has exceeded its budget.
+    Deferred {
+        namespace: Arc<str>,
+    },
+    /// The background render of those changes has completed.
+    Prepared {
+        namespace: Arc<str>,
+    },
 }
 
 /// The result of `haproxy -c` for one render.
@@ -287,6 +297,20 @@ impl Trigger {
         Self { causes: vec![cause], unlisted: 0, since }
     }
 
+    /// Replaces the listed objects of deferred namespaces, so that no log reports them as deployed.
+    pub fn replace_deferred(&mut self, is_deferred: impl Fn(&str) -> bool) {
+        let mut namespaces = BTreeSet::new();
+        self.causes.retain_mut(|cause| {
+            let Cause::Resource(change) = cause else { return true };
+            for changed in change.objects.extract_if(.., |changed| is_deferred(&changed.object.namespace)) {
+                namespaces.insert(changed.object.namespace);
+                change.total = change.total.saturating_sub(1);
+            }
+            !change.objects.is_empty() || namespaces.is_empty()
+        });
+        self.causes.extend(namespaces.into_iter().map(|namespace| Cause::Deferred { namespace }));
+    }
+
     fn absorb(&mut self, older: Self) {
         self.since = self.since.min(older.since);
         self.unlisted += older.unlisted;
@@ -337,6 +361,8 @@ impl fmt::Display for Cause {
             Self::BindRetry => f.write_str("retry of busy ports"),
             Self::Drift => f.write_str("drift prevention"),
             Self::Config { name } => write!(f, "configuration {name}"),
+            Self::Deferred { namespace } => write!(f, "deferral of namespace {namespace}"),
+            Self::Prepared { namespace } => write!(f, "deferred changes of namespace {namespace}"),
             Self::Quarantined { units: 1 } => f.write_str("1 object quarantined"),
             Self::Quarantined { units } => write!(f, "{units} objects quarantined"),
         }
@@ -389,6 +415,14 @@ impl GateVerdict {
 impl Render {
     pub fn plan(&self) -> PlanId {
         self.output.rendered.plan.id
+    }
+
+    /// Describes the changes that the render lacks, if there are any.
+    pub fn describe_deferred(&self) -> Option<String> {
+        let namespaces = (!self.deferred.is_empty()).then(|| self.deferred.join(", "))?;
+        Some(format!(
+            "the changes of these namespaces exceed their render budget and are not deployed yet: {namespaces}"
+        ))
     }
 
     /// Returns whether the render gate pauses between full checks of an output of this size.

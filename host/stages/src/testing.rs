@@ -39,6 +39,7 @@ pub fn render_of(seq: u64, text: &str, trigger: Trigger) -> Render {
         },
         started: Instant::now(),
         snapshot: Store::new(Vec::new()).snapshot(),
+        deferred: Vec::new(),
         pacing: Pacing::default(),
     }
 }

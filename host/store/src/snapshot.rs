@@ -1,6 +1,9 @@
 //! Immutable snapshots of the store, and the reads that templates make.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use haptic_model::ObjectRef;
 use imbl::{OrdMap, ordmap::DiffItem};
@@ -215,6 +218,54 @@ impl Snapshot {
         removed
     }
 
+    /// Returns the namespaces in which an object differs from an earlier snapshot. Cluster-scoped objects have the empty
+    /// one.
+    pub fn changed_namespaces(&self, earlier: &Self) -> BTreeSet<Arc<str>> {
+        let mut namespaces = BTreeSet::new();
+        for (name, state) in &self.resources {
+            let before = earlier.resources.get(name).filter(|before| before.revision != state.revision);
+            for difference in before.into_iter().flat_map(|before| before.objects.diff(&state.objects)) {
+                let (DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }) =
+                    difference;
+                namespaces.insert(Arc::clone(key.namespace()));
+            }
+        }
+        namespaces
+    }
+
+    /// Returns this snapshot with all objects of some namespaces as they are in `other`, a snapshot of the same store.
+    #[must_use]
+    pub fn with_namespaces_of(&self, other: &Self, is_wanted: impl Fn(&str) -> bool) -> Self {
+        let mut mixed = self.clone();
+        for (name, state) in &mut mixed.resources {
+            let Some(theirs) = other.resources.get(name).filter(|it| it.revision != state.revision) else { continue };
+            let (mut objects, mut has_own, mut has_theirs) = (state.objects.clone(), false, false);
+            for difference in state.objects.diff(&theirs.objects) {
+                let (key, object) = match difference {
+                    DiffItem::Add(key, object) | DiffItem::Update { new: (key, object), .. } => (key, Some(object)),
+                    DiffItem::Remove(key, _) => (key, None),
+                };
+                if !is_wanted(key.namespace()) {
+                    has_own = true;
+                    continue;
+                }
+                has_theirs = true;
+                match object {
+                    Some(object) => objects.insert(key.clone(), Arc::clone(object)),
+                    None => objects.remove(key),
+                };
+            }
+            // A state keeps its revision where possible, so that the readers of its list stay cached.
+            if !has_own {
+                *state = Arc::clone(theirs);
+            } else if has_theirs {
+                let (arity, on_demand) = (state.arity, state.on_demand);
+                *state = Arc::new(ResourceState { arity, on_demand, revision: crate::store::next(), objects });
+            }
+        }
+        mixed
+    }
+
     /// Returns the objects of a resource that `other` lacks or has in another version. The cost follows the changes.
     pub fn changed_objects(&self, other: &Self, resource: &str) -> Vec<Arc<Object>> {
         let (Some(ours), Some(theirs)) = (self.resources.get(resource), other.resources.get(resource)) else {
@@ -423,6 +474,10 @@ impl ResourceState {
 impl Key {
     pub(crate) fn new(components: impl IntoIterator<Item = Arc<str>>, namespace: Arc<str>, name: Arc<str>) -> Self {
         Self(components.into_iter().chain([namespace, name]).collect())
+    }
+
+    fn namespace(&self) -> &Arc<str> {
+        &self.0[self.0.len() - 2]
     }
 
     fn components(&self) -> &[Arc<str>] {

@@ -50,6 +50,8 @@ pub(super) struct StatusApplier {
     /// The sequence numbers of the two renders in `progress`.
     newest_seq: u64,
     deployed_seq: u64,
+    /// The changes that the newest render lacks.
+    deferred: Option<String>,
     /// The plan that the pod serves, if its last report confirmed one.
     serving: Option<PlanId>,
     config: ConfigStatus,
@@ -93,6 +95,7 @@ impl StatusApplier {
             progress: None,
             newest_seq: 0,
             deployed_seq: 0,
+            deferred: None,
             serving: None,
             config,
             pods: BTreeMap::new(),
@@ -142,6 +145,7 @@ impl StatusApplier {
                 self.config.render_error = None;
                 self.progress.get_or_insert_default().newest = render.output.rendered.declarations.clone();
                 self.newest_seq = render.seq;
+                self.deferred = render.describe_deferred();
                 self.settle(None);
             }
             Event::ReconciliationFailed { correlation, error, trigger } => {
@@ -210,9 +214,15 @@ impl StatusApplier {
         let compiled = self.compiled.get();
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());
-        self.config.deployed =
-            Condition::deployed(self.config.observed_plan, &self.pods, &self.config.deployed, self.clock.timestamp());
+        let (plan, previous, now) = (self.config.observed_plan, &self.config.deployed, self.clock.timestamp());
+        self.config.deployed = match &self.deferred {
+            Some(message) => previous.pending(message.clone(), now),
+            None => Condition::deployed(plan, &self.pods, previous, now),
+        };
+        // No plan stands for the manifests while some of their changes are deferred.
+        self.config.observed_plan = plan.filter(|_| self.deferred.is_none());
         self.files.write("config.yaml", &self.config).await;
+        self.config.observed_plan = plan;
         self.files.write("pods.yaml", &self.pods).await;
         self.files.write("objects.yaml", &objects).await;
         self.files.write("plugins.yaml", &plugins).await;

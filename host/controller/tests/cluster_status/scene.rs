@@ -364,6 +364,7 @@ pub(crate) fn render_resource(compiled: &CompiledConfig, resource: &str, seq: u6
         output,
         started: Instant::now(),
         snapshot,
+        deferred: Vec::new(),
         pacing: Pacing::default(),
     })
 }

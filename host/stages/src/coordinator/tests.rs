@@ -1,22 +1,25 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use haptic_model::MinorVersion;
+use haptic_model::{CONFIG_PATH, MinorVersion};
 use haptic_pipeline::{
     clock::WallClock,
-    compiled::ActiveConfig,
+    compiled::{ActiveConfig, CompiledConfig},
+    deferral::NAMESPACE_BUDGET,
     execute::Phase,
-    quarantine::Quarantine,
-    testing::{compile, raw},
+    quarantine::{Exclusions, Quarantine},
+    testing::{candidate, compile, compile_candidate, raw},
 };
+use haptic_render::{Memo, Template};
+use haptic_store::RawChange;
 use serde_json::json;
 
 use crate::{
     bus::{EventBus, Subscription},
     coordinator::Coordinator,
-    events::{Correlation, Event, EventKind, Trigger},
-    testing::{next, trigger},
+    events::{Cause, Correlation, Event, EventKind, Render, Trigger},
+    testing::{change, next, trigger},
 };
 
 const COUNT: &str = "# {{ resources.services.list() | length }} services\nglobal\n";
@@ -60,7 +63,7 @@ async fn completes_once_for_deployment_and_superseded_renders() {
             "apiVersion": "v1", "kind": "Service",
             "metadata": { "namespace": "shop", "name": format!("s{correlation}") },
         });
-        compiled.get().store.lock().sync(&[haptic_store::RawChange::Upsert(raw(&service))]);
+        compiled.get().store.lock().sync(&[RawChange::Upsert(raw(&service))]);
         bus.publish(triggered(correlation, trigger()));
         assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
         let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
@@ -80,7 +83,65 @@ async fn completes_once_for_deployment_and_superseded_renders() {
     );
 }
 
+#[tokio::test]
+async fn changes_of_others_go_before_those_of_a_namespace_over_its_budget() {
+    let mut candidate = candidate("global\n{{ hook('units') }}");
+    for (name, source) in [
+        ("units/1", "{{ render_each('offer', resources.services.select('metadata.name', ['a'])) }}"),
+        ("units/2", "{{ render_each('use', resources.services.list()) }}"),
+        ("offer", "{{ emit('versions', key=[item.metadata.namespace], value=item.spec.version) }}"),
+        (
+            "use",
+            "# {{ item.metadata.name }} {{ collected('versions', item.metadata.namespace) | first or item.spec.version }}\n",
+        ),
+    ] {
+        candidate.templates.snippets.insert(name.to_owned(), Template { name: name.into(), source: source.into() });
+    }
+    // Without a budget, a namespace may render one unit while others wait.
+    let (bus, mut events, active) = fixture_with(compile_candidate(&candidate), Duration::ZERO);
+    let compiled = active.get();
+    let store = |services: &[(&str, &str, u32)]| {
+        for (namespace, name, version) in services {
+            let metadata = json!({ "namespace": namespace, "name": name });
+            let service =
+                json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": { "version": version } });
+            compiled.store.lock().sync(&[RawChange::Upsert(raw(&service))]);
+        }
+        bus.publish(triggered(2, Trigger::new(Cause::Resource(change("services", "a")), trigger().since)));
+    };
+    let mut rendered = async || -> (String, Arc<Render>) {
+        assert!(matches!(next(&mut events).await, Event::ReconciliationStarted { .. }));
+        let Event::TemplateRendered { render, .. } = next(&mut events).await else { panic!() };
+        let (haproxy, now) = (MinorVersion::new(3, 2), WallClock::fixed(0).now());
+        let cold =
+            compiled.pipeline.execute(&render.snapshot, haproxy, Exclusions::default(), &mut Memo::default(), now);
+        assert_eq!(cold.unwrap().rendered.plan.id, render.plan());
+        let text =
+            String::from_utf8_lossy(&render.output.rendered.files.get(CONFIG_PATH).unwrap().content).into_owned();
+        (text.split('#').skip(1).map(str::trim).collect::<Vec<_>>().join(", "), render)
+    };
+    bus.publish(Event::BecameLeader { correlation: Correlation(1), epoch: 1 });
+    store(&[("shop", "a", 1), ("shop", "b", 1), ("web", "x", 1)]);
+    assert_eq!(rendered().await.0, "a 1, b 1, x 1");
+    store(&[("shop", "a", 2)]);
+    assert_eq!(rendered().await.0, "a 2, b 2, x 1", "nobody waits");
+
+    store(&[("shop", "a", 3), ("shop", "c", 1), ("web", "x", 2)]);
+    let (text, render) = rendered().await;
+    assert_eq!((text.as_str(), render.output.timing.units_rendered), ("a 2, b 2, x 2", 1));
+    assert_eq!(render.deferred.join(" "), "shop");
+    assert_eq!(render.trigger.to_string(), "deferral of namespace shop");
+    let (text, render) = rendered().await;
+    assert_eq!((text.as_str(), render.output.timing.units_rendered), ("a 3, b 3, c 3, x 2", 0));
+    assert!(render.deferred.is_empty());
+    assert_eq!(render.trigger.to_string(), "deferred changes of namespace shop");
+}
+
 fn fixture(text: &str) -> (Arc<EventBus>, Subscription, ActiveConfig) {
+    fixture_with(compile(text), NAMESPACE_BUDGET)
+}
+
+fn fixture_with(compiled: CompiledConfig, budget: Duration) -> (Arc<EventBus>, Subscription, ActiveConfig) {
     let bus = EventBus::new();
     let kinds = [
         EventKind::ReconciliationStarted,
@@ -89,7 +150,7 @@ fn fixture(text: &str) -> (Arc<EventBus>, Subscription, ActiveConfig) {
         EventKind::ReconciliationCompleted,
     ];
     let events = bus.observe("test", &kinds);
-    let compiled = ActiveConfig::new(Arc::new(compile(text)));
+    let compiled = ActiveConfig::new(Arc::new(compiled));
     let coordinator = Coordinator::new(
         &bus,
         compiled.clone(),
@@ -97,7 +158,7 @@ fn fixture(text: &str) -> (Arc<EventBus>, Subscription, ActiveConfig) {
         WallClock::fixed(0),
         MinorVersion::new(3, 2),
     );
-    tokio::spawn(coordinator.run());
+    tokio::spawn(coordinator.with_namespace_budget(budget).run());
     bus.start();
     (bus, events, compiled)
 }

@@ -116,6 +116,18 @@ pub(super) enum Gate {
 }
 
 pub(super) fn deployed(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft {
+    let rollout = rolled_out(inputs, generation);
+    // The other reasons report failures, which matter more.
+    let is_healthy = [Reason::AllPodsServe, Reason::Deploying, Reason::ReloadScheduled]
+        .iter()
+        .any(|it| it.to_string() == rollout.reason);
+    match inputs.newest.as_ref().and_then(|newest| newest.describe_deferred()).filter(|_| is_healthy) {
+        Some(message) => ConditionDraft::new(Kind::Deployed, Unknown, Reason::Pending, message, generation),
+        None => rollout,
+    }
+}
+
+fn rolled_out(inputs: &StatusInputs, generation: Option<i64>) -> ConditionDraft {
     let draft =
         |status, reason, message: String| ConditionDraft::new(Kind::Deployed, status, reason, message, generation);
     let pending = |message| ConditionDraft::pending(Kind::Deployed, Reason::Pending, message, generation);

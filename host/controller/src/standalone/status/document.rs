@@ -184,7 +184,11 @@ impl Condition {
         if self.status != ConditionStatus::True {
             return self.clone();
         }
-        let message = "the newest render has not had a full check yet".to_owned();
+        self.pending("the newest render has not had a full check yet".to_owned(), now)
+    }
+
+    /// Returns the successor of this condition that has no result yet.
+    pub(super) fn pending(&self, message: String, now: Timestamp) -> Self {
         Self::new(ConditionStatus::Unknown, ConditionReason::Pending, message, self, now)
     }
 

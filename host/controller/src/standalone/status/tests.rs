@@ -6,7 +6,7 @@ use haptic_model::{Finding, FindingCode, Mode, ObjectRef, Verdict};
 use haptic_pipeline::{clock::WallClock, compiled::ActiveConfig, testing::compile};
 use haptic_stages::{
     bus::EventBus,
-    events::{Correlation, Event, GateOutcome},
+    events::{Correlation, Event, GateOutcome, Render},
     pod::{PodOutcome, PodReport},
     testing::{pod_report, rejected_verdict, render},
 };
@@ -76,12 +76,14 @@ async fn writes_status_files_with_findings_and_error_timestamps() {
 #[tokio::test]
 async fn deployed_is_true_only_when_pod_runs_newest_render() {
     let (old, newest) = (render(1, "a"), render(2, "b"));
-    for (reported, expected) in [
-        (None, ["False", "Deploying"]),
-        (Some((&old, PodOutcome::Serving)), ["False", "Deploying"]),
-        (Some((&newest, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
-        (Some((&newest, PodOutcome::Scheduled)), ["False", "ReloadScheduled"]),
-        (Some((&newest, PodOutcome::Serving)), ["True", "AllPodsServe"]),
+    let partial = Arc::new(Render { deferred: vec!["shop".into()], ..Render::clone(&newest) });
+    for (newest, reported, expected) in [
+        (&newest, None, ["False", "Deploying"]),
+        (&newest, Some((&old, PodOutcome::Serving)), ["False", "Deploying"]),
+        (&newest, Some((&newest, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
+        (&newest, Some((&newest, PodOutcome::Scheduled)), ["False", "ReloadScheduled"]),
+        (&newest, Some((&newest, PodOutcome::Serving)), ["True", "AllPodsServe"]),
+        (&partial, Some((&partial, PodOutcome::Serving)), ["Unknown", "Pending"]),
     ] {
         let (directory, bus, correlation) = (tempfile::tempdir().unwrap(), EventBus::new(), Correlation(1));
         let applier = StatusApplier::new(
@@ -103,6 +105,7 @@ async fn deployed_is_true_only_when_pod_runs_newest_render() {
         let config: serde_json::Value = serde_norway::from_str(&read(directory.path(), "config.yaml").await).unwrap();
         assert_eq!(config["accepted"]["status"], "True");
         assert_eq!([&config["deployed"]["status"], &config["deployed"]["reason"]], expected);
+        assert_eq!(config["observedPlan"].is_null(), !newest.deferred.is_empty());
     }
 }
 

@@ -1,0 +1,252 @@
+//! Keeps the expensive changes of one namespace from delaying those of others.
+//!
+//! If the units of a changed namespace use up its budget while another namespace has changes too, the render stops. The
+//! namespace is then *deferred*: renders see all its objects as the last render did, while a second memo renders its
+//! changes in the background. The next render adopts that memo.
+//!
+//! This only selects the snapshot to render. The output for a snapshot is always the same, and a namespace moves only
+//! forward and as a whole, so a route is never deployed without a policy that was stored before it in its namespace.
+
+use std::{
+    collections::{BTreeSet, HashMap, VecDeque},
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use haptic_model::{MinorVersion, ObjectRef};
+use haptic_plugin_host::thread_cpu_time;
+use haptic_render::{Inputs, Memo, UnitMeter};
+use haptic_store::Snapshot;
+use parking_lot::Mutex;
+
+use crate::{compiled::CompiledConfig, quarantine::Quarantine};
+
+/// The CPU time that the units of one namespace may use in a render while others wait.
+pub const NAMESPACE_BUDGET: Duration = Duration::from_millis(500);
+
+/// The deferred namespaces of one configuration.
+pub struct Deferrals {
+    budget: Duration,
+    compiled: Weak<CompiledConfig>,
+    /// The snapshot of the last render. The first render has none, and defers nothing.
+    base: Option<Arc<Snapshot>>,
+    /// The memo to return to after an interruption, because an interrupted one has lost the earlier outputs.
+    checkpoint: Option<Memo>,
+    /// The CPU time that returning to the checkpoint would repeat.
+    work_since_checkpoint: Duration,
+    /// The deferred namespaces, in the order in which they are prepared.
+    queue: VecDeque<Arc<str>>,
+    prepared: Option<Preparation>,
+}
+
+/// The background render of one deferred namespace.
+pub struct Preparation {
+    pub namespace: Arc<str>,
+    compiled: Arc<CompiledConfig>,
+    snapshot: Arc<Snapshot>,
+    memo: Memo,
+}
+
+/// The meter of one render.
+struct Budgets {
+    budget: Duration,
+    compiled: Arc<CompiledConfig>,
+    base: Arc<Snapshot>,
+    snapshot: Arc<Snapshot>,
+    usage: Mutex<Usage>,
+}
+
+#[derive(Default)]
+struct Usage {
+    /// The thread's CPU time at the start of the running unit.
+    started: Duration,
+    total: Duration,
+    by_namespace: HashMap<Arc<str>, Duration>,
+    /// The namespaces whose changes this render has. They are computed only when a budget is used up.
+    changed: Option<BTreeSet<Arc<str>>>,
+    /// The namespaces with changes that it lacks, as of `seen`.
+    waiting: BTreeSet<Arc<str>>,
+    seen: Option<Arc<Snapshot>>,
+    /// The namespace that has interrupted the render.
+    exceeded: Option<Arc<str>>,
+}
+
+/// The meter of a background render, which stops when the function returns true.
+struct Until<F>(F);
+
+// === impl Deferrals ===
+
+impl Deferrals {
+    pub fn new(budget: Duration) -> Self {
+        Self {
+            budget,
+            compiled: Weak::new(),
+            base: None,
+            checkpoint: None,
+            work_since_checkpoint: Duration::ZERO,
+            queue: VecDeque::new(),
+            prepared: None,
+        }
+    }
+
+    /// Makes the next render include all changes.
+    pub fn clear(&mut self) {
+        *self = Self::new(self.budget);
+    }
+
+    /// Returns the namespaces whose changes the last render lacks.
+    pub fn namespaces(&self) -> Vec<Arc<str>> {
+        self.queue.iter().cloned().collect()
+    }
+
+    /// Returns whether the last render lacks the changes of a namespace.
+    pub fn contains(&self, namespace: &str) -> bool {
+        self.queue.iter().any(|deferred| **deferred == *namespace)
+    }
+
+    /// Calls `render` with the store's objects, apart from the changes of deferred namespaces, until it is not
+    /// interrupted. Returns the last snapshot and its result. `memo` is that of `compiled`.
+    pub fn render<T>(
+        &mut self,
+        compiled: &Arc<CompiledConfig>,
+        memo: &mut Memo,
+        mut render: impl FnMut(&Arc<Snapshot>, &mut Memo) -> T,
+    ) -> (Arc<Snapshot>, T) {
+        if !std::ptr::eq(self.compiled.as_ptr(), Arc::as_ptr(compiled)) {
+            *self = Self { compiled: Arc::downgrade(compiled), ..Self::new(self.budget) };
+        }
+        self.adopt_prepared(compiled, memo);
+        let Some(base) = self.base.clone() else {
+            let snapshot = compiled.store.lock().snapshot();
+            self.base = Some(Arc::clone(&snapshot));
+            let result = render(&snapshot, memo);
+            return (snapshot, result);
+        };
+        // A copy costs as much as the memo has units, so it is made only after a budget's worth of work.
+        if self.checkpoint.is_none() || self.work_since_checkpoint > self.budget {
+            (self.checkpoint, self.work_since_checkpoint) = (Some(memo.clone()), Duration::ZERO);
+        }
+        loop {
+            let mut snapshot = compiled.store.lock().snapshot();
+            if !self.queue.is_empty() {
+                snapshot = Arc::new(snapshot.with_namespaces_of(&base, |namespace| self.contains(namespace)));
+            }
+            let budgets = Arc::new(Budgets {
+                budget: self.budget,
+                compiled: Arc::clone(compiled),
+                base: Arc::clone(&base),
+                snapshot: Arc::clone(&snapshot),
+                usage: Mutex::default(),
+            });
+            let before = memo.without_caches();
+            memo.set_meter(Some(budgets.clone()));
+            let result = render(&snapshot, memo);
+            memo.set_meter(None);
+            let Usage { total, exceeded, .. } = std::mem::take(&mut *budgets.usage.lock());
+            let Some(namespace) = exceeded else {
+                self.work_since_checkpoint += total;
+                self.base = Some(Arc::clone(&snapshot));
+                return (snapshot, result);
+            };
+            tracing::info!(%namespace, "the changes of a namespace exceed its render budget; others go first");
+            self.queue.push_back(namespace);
+            *memo = before;
+            memo.adopt(self.checkpoint.clone().unwrap_or_default(), None);
+            self.work_since_checkpoint = Duration::ZERO;
+        }
+    }
+
+    /// Returns the background render for the next deferred namespace. Only one may run at a time.
+    pub fn next_preparation(&self) -> Option<Preparation> {
+        let namespace = Arc::clone(self.queue.front().filter(|_| self.prepared.is_none())?);
+        let (compiled, base) = (self.compiled.upgrade()?, self.base.as_ref()?);
+        let latest = compiled.store.lock().snapshot();
+        let snapshot = Arc::new(base.with_namespaces_of(&latest, |other| *other == *namespace));
+        Some(Preparation { namespace, compiled, snapshot, memo: Memo::default() })
+    }
+
+    /// Makes the next render include the changes that a background render has prepared.
+    pub fn complete(&mut self, preparation: Preparation) {
+        self.prepared = Some(preparation);
+    }
+
+    fn adopt_prepared(&mut self, compiled: &Arc<CompiledConfig>, memo: &mut Memo) {
+        let prepared = self.prepared.take().filter(|prepared| Arc::ptr_eq(&prepared.compiled, compiled));
+        let (Some(prepared), Some(base)) = (prepared, &self.base) else { return };
+        // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
+        let base = base.with_namespaces_of(&prepared.snapshot, |other| *other == *prepared.namespace);
+        (self.base, self.checkpoint) = (Some(Arc::new(base)), None);
+        self.queue.retain(|deferred| *deferred != prepared.namespace);
+        memo.adopt(prepared.memo, Some(&prepared.namespace));
+    }
+}
+
+// === impl Preparation ===
+
+impl Preparation {
+    /// Renders the namespace's changes into a copy of the memo. This blocks, so call it on a blocking thread.
+    #[must_use]
+    pub fn run(
+        mut self,
+        quarantine: &Quarantine,
+        haproxy: MinorVersion,
+        is_cancelled: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.memo = self.compiled.memo.lock().clone();
+        self.memo.set_meter(Some(Arc::new(Until(is_cancelled))));
+        let quarantined = quarantine.still_quarantined(&self.snapshot);
+        let inputs = Inputs { snapshot: Arc::clone(&self.snapshot), quarantined, haproxy };
+        // The render that adopts the memo has the same error, and reports it.
+        if let Err(error) = self.compiled.pipeline.renderer.render(&inputs, &mut self.memo) {
+            tracing::debug!(namespace = %self.namespace, %error, "the background render failed");
+        }
+        self.memo.set_meter(None);
+        self
+    }
+}
+
+impl<F: Fn() -> bool + Send + Sync> UnitMeter for Until<F> {
+    fn start(&self, _: Option<&ObjectRef>) -> bool {
+        !(self.0)()
+    }
+}
+
+// === impl Budgets ===
+
+impl Budgets {
+    /// Returns whether this render has changes of the namespace, and another namespace has changes too.
+    fn delays_others(&self, usage: &mut Usage, namespace: &Arc<str>) -> bool {
+        let changed = usage.changed.get_or_insert_with(|| self.snapshot.changed_namespaces(&self.base));
+        if !changed.contains(namespace) {
+            return false;
+        }
+        let latest = self.compiled.store.lock().snapshot();
+        usage.waiting.extend(latest.changed_namespaces(usage.seen.as_ref().unwrap_or(&self.snapshot)));
+        usage.seen = Some(latest);
+        changed.iter().chain(&usage.waiting).any(|other| other != namespace)
+    }
+}
+
+impl UnitMeter for Budgets {
+    fn start(&self, object: Option<&ObjectRef>) -> bool {
+        let usage = &mut *self.usage.lock();
+        if let Some(namespace) = object.map(|object| &object.namespace).filter(|namespace| !namespace.is_empty())
+            && usage.exceeded.is_none()
+            && usage.by_namespace.get(namespace).is_some_and(|used| *used >= self.budget)
+            && self.delays_others(usage, namespace)
+        {
+            usage.exceeded = Some(Arc::clone(namespace));
+        }
+        usage.started = thread_cpu_time();
+        usage.exceeded.is_none()
+    }
+
+    fn finish(&self, object: Option<&ObjectRef>) {
+        let usage = &mut *self.usage.lock();
+        let used = thread_cpu_time().saturating_sub(usage.started);
+        usage.total += used;
+        if let Some(object) = object {
+            *usage.by_namespace.entry(Arc::clone(&object.namespace)).or_default() += used;
+        }
+    }
+}
