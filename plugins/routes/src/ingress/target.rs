@@ -94,7 +94,7 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
         policy.pattern = lookup.pattern.as_ref().map(|pattern| pattern.regex.clone());
         let has_blocks = [&policy.server, &policy.location] != [&Block::default(); 2];
         policy.path = has_blocks.then(|| lookup.pattern.as_ref().map_or(input.path.text, |it| &it.prefix).to_owned());
-        let text = serde_json::json!(policy).to_string().to_ascii_lowercase();
+        let text = serde_json::to_string(policy).unwrap_or_default().to_ascii_lowercase();
         policy.variables = input.service_variables().into_iter().filter(|[name, _]| text.contains(name)).collect();
     }
     target.guard = input.is_protected && !lookup.normalized().path.starts_with(CHALLENGE_PATH);
