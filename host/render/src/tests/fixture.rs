@@ -45,7 +45,7 @@ impl Fixture {
         }
     }
 
-    /// Creates a fixture from the frozen libraries, which need no plugin.
+    /// Creates a fixture from the frozen libraries, without the only snippets that need a plugin.
     pub(super) fn libraries() -> Self {
         let mut fixture = Self::new("", &[]);
         fixture.resources.clear();
@@ -67,6 +67,7 @@ impl Fixture {
             }
             extra.extend(spec.extra_context);
         }
+        fixture.set.snippets.retain(|name, _| !name.contains("unenforced"));
         fixture.set.extra_context = Value::Object(extra);
         fixture
     }

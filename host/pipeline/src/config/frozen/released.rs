@@ -19,7 +19,8 @@ const TEXTS: &str = "\
 
 /// Returns the bundled library of which this one has the released snippets. The object's name may have a prefix.
 pub(super) fn original_of((raw, library): &Library) -> Option<&'static BundledLibrary> {
-    let named = BUNDLED_LIBRARIES.iter().find(|bundled| raw.name.ends_with(bundled.name))?;
+    let named = BUNDLED_LIBRARIES.iter().filter(|bundled| raw.name.ends_with(bundled.name));
+    let named = named.max_by_key(|bundled| bundled.name.len())?;
     let parts =
         library.spec.template_snippets.iter().flat_map(|(name, it)| [name.as_str(), "\0", it.template.as_str(), "\0"]);
     is_listed(SNIPPETS, &parts.collect::<String>()).then_some(named)
