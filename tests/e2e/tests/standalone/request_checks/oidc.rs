@@ -3,9 +3,9 @@
 use std::{env, net::SocketAddr, path::PathBuf, process::Stdio, sync::Arc};
 
 use anyhow::{Context as _, Result, ensure};
-use haptic_e2e::{Browser, Haptic, Scripts, Shop, builds, eventually, ingress};
+use haptic_e2e::{Browser, Haptic, Scripts, Shop, builds, eventually, ingress, is_alive, service};
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, copy_bidirectional},
     net::{TcpListener, TcpStream},
@@ -36,7 +36,7 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
         protect(shop, &provider.issuer)?;
     }
     let [new, old] = ["3.4", "3.0"].map(|version| builds(&[version]).remove(0));
-    let (mut haptic, _other, browser) =
+    let (mut haptic, other, browser) =
         tokio::try_join!(Haptic::serve(&first, &new), Haptic::serve(&second, &old), Browser::start(Scripts::On))?;
     browser.ignore_certificate_errors().await?;
     for shop in [&first, &second] {
@@ -58,6 +58,9 @@ async fn a_session_survives_other_pods_restarts_and_refreshes_until_its_logout()
     let _haptic = Haptic::serve(&first, &new).await?;
     first.curl_tls(HOST, "/").until(401).await;
     wait_for_refresh(&browser).await?;
+    let worker = other.processes()?.worker;
+    refresh_with_an_error_page(&browser, &provider).await?;
+    assert!(is_alive(worker), "{:?}", other.lines_with(0, &["exited"]));
     pod.send(first.https())?;
     wait_for_refresh(&browser).await?;
     assert_eq!((provider.count("authorization_code"), provider.count("grant.error")), (1, 0));
@@ -92,9 +95,16 @@ fn protect(shop: &Shop, issuer: &str) -> Result<()> {
             "targetRefs": [{ "group": "networking.k8s.io", "kind": "Ingress", "name": "app" }],
             "oidcIssuer": issuer, "oidcClientId": "shop", "oidcSecret": "login", "oidcForwardToken": true,
             "oidcClaimHeaders": [{ "name": "X-User", "claim": "sub" }],
+            "fallbackService": "web", "errorStatuses": [404],
         },
     });
-    shop.apply("login", &[secret.to_string(), policy.to_string(), ingress("app", HOST, "/", &[], "web")])
+    // The provider doubles as a backend that responds with 404.
+    let missing = service("missing", issuer.trim_start_matches("http://").trim_end_matches('/').parse()?, None);
+    let mut app: Value = serde_json::from_str(&ingress("app", HOST, "/", &[], "web"))?;
+    let backend = json!({ "service": { "name": "missing", "port": { "number": 80 } } });
+    let paths = app["spec"]["rules"][0]["http"]["paths"].as_array_mut().context("the Ingress has no paths")?;
+    paths.push(json!({ "path": "/missing", "pathType": "Prefix", "backend": backend }));
+    shop.apply("login", &[secret.to_string(), policy.to_string(), app.to_string(), missing])
 }
 
 async fn log_in(browser: &Browser, user: &str, page: &str) -> Result<()> {
@@ -130,6 +140,19 @@ async fn wait_for_refresh(browser: &Browser) -> Result<String> {
     let before = token(&fetch(browser, 6).await?);
     let is_new = |result: &Result<String>| !result.as_ref().is_ok_and(|head| token(head) == before);
     eventually("a new access token", async || Some(fetch(browser, 6).await).filter(is_new)).await
+}
+
+/// Requests an error page until one of these requests refreshes the session.
+async fn refresh_with_an_error_page(browser: &Browser, provider: &Provider) -> Result<()> {
+    let before = provider.count("refresh_token");
+    eventually("a refresh", async || {
+        let page = browser.execute("return fetch('/missing', {cache: 'no-store'}).then(it => it.text())").await;
+        let is_page = page.as_ref().is_ok_and(|it| it.as_str().is_some_and(|text| text.starts_with("web-")));
+        assert!(is_page, "{page:?}");
+        (provider.count("refresh_token") > before).then_some(())
+    })
+    .await;
+    Ok(())
 }
 
 /// Forwards connections to the selected pod, and closes them when another one is selected.
