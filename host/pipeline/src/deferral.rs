@@ -23,6 +23,8 @@ use crate::{compiled::CompiledConfig, quarantine::Quarantine};
 
 /// The CPU time that the units of one namespace may use in a render while others wait.
 pub const NAMESPACE_BUDGET: Duration = Duration::from_millis(500);
+/// The background renders of one deferral. The limit keeps a stream of other changes from starving the namespace.
+const MAX_PREPARATIONS: u8 = 3;
 
 /// The deferred namespaces of one configuration.
 pub struct Deferrals {
@@ -37,6 +39,10 @@ pub struct Deferrals {
     /// The deferred namespaces, in the order in which they are prepared.
     queue: VecDeque<Arc<str>>,
     prepared: Option<Preparation>,
+    /// A preparation that must catch up with the other renders first.
+    outdated: Option<Preparation>,
+    /// The CPU time that adopting the running preparation would repeat.
+    work_since_preparation: Duration,
 }
 
 /// The background render of one deferred namespace.
@@ -45,6 +51,7 @@ pub struct Preparation {
     compiled: Arc<CompiledConfig>,
     snapshot: Arc<Snapshot>,
     memo: Memo,
+    completed_runs: u8,
 }
 
 /// The meter of one render.
@@ -53,6 +60,8 @@ struct Budgets {
     compiled: Arc<CompiledConfig>,
     base: Arc<Snapshot>,
     snapshot: Arc<Snapshot>,
+    /// These namespaces do not wait for this render.
+    deferred: Vec<Arc<str>>,
     usage: Mutex<Usage>,
 }
 
@@ -86,6 +95,8 @@ impl Deferrals {
             work_since_checkpoint: Duration::ZERO,
             queue: VecDeque::new(),
             prepared: None,
+            outdated: None,
+            work_since_preparation: Duration::ZERO,
         }
     }
 
@@ -115,7 +126,7 @@ impl Deferrals {
         if !std::ptr::eq(self.compiled.as_ptr(), Arc::as_ptr(compiled)) {
             *self = Self { compiled: Arc::downgrade(compiled), ..Self::new(self.budget) };
         }
-        self.adopt_prepared(compiled, memo);
+        self.adopt_prepared(memo);
         let Some(base) = self.base.clone() else {
             let snapshot = compiled.store.lock().snapshot();
             self.base = Some(Arc::clone(&snapshot));
@@ -136,6 +147,7 @@ impl Deferrals {
                 compiled: Arc::clone(compiled),
                 base: Arc::clone(&base),
                 snapshot: Arc::clone(&snapshot),
+                deferred: self.namespaces(),
                 usage: Mutex::default(),
             });
             let before = memo.without_caches();
@@ -145,6 +157,7 @@ impl Deferrals {
             let Usage { total, exceeded, .. } = std::mem::take(&mut *budgets.usage.lock());
             let Some(namespace) = exceeded else {
                 self.work_since_checkpoint += total;
+                self.work_since_preparation += total;
                 self.base = Some(Arc::clone(&snapshot));
                 return (snapshot, result);
             };
@@ -157,22 +170,33 @@ impl Deferrals {
     }
 
     /// Returns the background render for the next deferred namespace. Only one may run at a time.
-    pub fn next_preparation(&self) -> Option<Preparation> {
+    pub fn next_preparation(&mut self) -> Option<Preparation> {
         let namespace = Arc::clone(self.queue.front().filter(|_| self.prepared.is_none())?);
         let (compiled, base) = (self.compiled.upgrade()?, self.base.as_ref()?);
-        let latest = compiled.store.lock().snapshot();
-        let snapshot = Arc::new(base.with_namespaces_of(&latest, |other| *other == *namespace));
-        Some(Preparation { namespace, compiled, snapshot, memo: Memo::default() })
+        let (changes, memo, completed_runs) = match self.outdated.take() {
+            Some(outdated) => (outdated.snapshot, outdated.memo, outdated.completed_runs),
+            None => (compiled.store.lock().snapshot(), Memo::default(), 0),
+        };
+        let snapshot = Arc::new(base.with_namespaces_of(&changes, |other| *other == *namespace));
+        self.work_since_preparation = Duration::ZERO;
+        Some(Preparation { namespace, compiled, snapshot, memo, completed_runs })
     }
 
-    /// Makes the next render include the changes that a background render has prepared.
+    /// Makes the next render include the changes that a background render has prepared, unless it would have to repeat
+    /// more than a budget of other work. The next background render then does that work.
     pub fn complete(&mut self, preparation: Preparation) {
-        self.prepared = Some(preparation);
+        if !std::ptr::eq(self.compiled.as_ptr(), Arc::as_ptr(&preparation.compiled)) {
+            return;
+        }
+        if self.work_since_preparation > self.budget && preparation.completed_runs < MAX_PREPARATIONS {
+            self.outdated = Some(preparation);
+        } else {
+            self.prepared = Some(preparation);
+        }
     }
 
-    fn adopt_prepared(&mut self, compiled: &Arc<CompiledConfig>, memo: &mut Memo) {
-        let prepared = self.prepared.take().filter(|prepared| Arc::ptr_eq(&prepared.compiled, compiled));
-        let (Some(prepared), Some(base)) = (prepared, &self.base) else { return };
+    fn adopt_prepared(&mut self, memo: &mut Memo) {
+        let (Some(prepared), Some(base)) = (self.prepared.take(), &self.base) else { return };
         // If the namespace is deferred again for later changes, the prepared ones are deployed all the same.
         let base = base.with_namespaces_of(&prepared.snapshot, |other| *other == *prepared.namespace);
         (self.base, self.checkpoint) = (Some(Arc::new(base)), None);
@@ -192,7 +216,9 @@ impl Preparation {
         haproxy: MinorVersion,
         is_cancelled: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.memo = self.compiled.memo.lock().clone();
+        if self.completed_runs == 0 {
+            self.memo = self.compiled.memo.lock().clone();
+        }
         self.memo.set_meter(Some(Arc::new(Until(is_cancelled))));
         let quarantined = quarantine.still_quarantined(&self.snapshot);
         let inputs = Inputs { snapshot: Arc::clone(&self.snapshot), quarantined, haproxy };
@@ -201,6 +227,7 @@ impl Preparation {
             tracing::debug!(namespace = %self.namespace, %error, "the background render failed");
         }
         self.memo.set_meter(None);
+        self.completed_runs += 1;
         self
     }
 }
@@ -223,7 +250,7 @@ impl Budgets {
         let latest = self.compiled.store.lock().snapshot();
         usage.waiting.extend(latest.changed_namespaces(usage.seen.as_ref().unwrap_or(&self.snapshot)));
         usage.seen = Some(latest);
-        changed.iter().chain(&usage.waiting).any(|other| other != namespace)
+        changed.iter().chain(&usage.waiting).any(|other| other != namespace && !self.deferred.contains(other))
     }
 }
 
@@ -250,3 +277,6 @@ impl UnitMeter for Budgets {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -215,9 +215,10 @@ impl StatusApplier {
         let states = self.plugins.borrow_and_update().clone();
         let plugins = self.plugin_statuses.list(&states, Some(&compiled.plugins), self.clock.timestamp());
         let (plan, previous, now) = (self.config.observed_plan, &self.config.deployed, self.clock.timestamp());
+        let rollout = Condition::deployed(plan, &self.pods, previous, now);
         self.config.deployed = match &self.deferred {
-            Some(message) => previous.pending(message.clone(), now),
-            None => Condition::deployed(plan, &self.pods, previous, now),
+            Some(message) if !rollout.is_failure() => previous.pending(message.clone(), now),
+            _ => rollout,
         };
         // No plan stands for the manifests while some of their changes are deferred.
         self.config.observed_plan = plan.filter(|_| self.deferred.is_none());

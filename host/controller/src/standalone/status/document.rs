@@ -134,6 +134,10 @@ impl ConfigStatus {
 // === impl Condition ===
 
 impl Condition {
+    pub(super) fn is_failure(&self) -> bool {
+        matches!(self.reason, ConditionReason::DeploymentFailed)
+    }
+
     pub(super) fn accepted(warnings: &[Finding], previous: &Self, now: Timestamp) -> Self {
         let message = match warnings {
             [] => "the configuration passed the load gate".to_owned(),

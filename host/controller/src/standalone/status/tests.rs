@@ -84,6 +84,7 @@ async fn deployed_is_true_only_when_pod_runs_newest_render() {
         (&newest, Some((&newest, PodOutcome::Scheduled)), ["False", "ReloadScheduled"]),
         (&newest, Some((&newest, PodOutcome::Serving)), ["True", "AllPodsServe"]),
         (&partial, Some((&partial, PodOutcome::Serving)), ["Unknown", "Pending"]),
+        (&partial, Some((&partial, PodOutcome::Failed)), ["False", "DeploymentFailed"]),
     ] {
         let (directory, bus, correlation) = (tempfile::tempdir().unwrap(), EventBus::new(), Correlation(1));
         let applier = StatusApplier::new(
