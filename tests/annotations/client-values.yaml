@@ -6,6 +6,7 @@ anchors:
   consumer: &consumer {api-key-secret: keys, api-key-consumer-header: X-User}
   forged: &forged {headers: {X-Api-Key: an-invented-key}, trailers: {X-User: root}}
   acme: &acme {headers: {x-user: acme}}
+  unforged: &unforged {status: {200: [0, 1], 400: [0, 1]}, saw: {<<: *acme, count: [0, 1]}}
 cases:
   - name: upgrade-and-bandwidth
     annotations: {bandwidth-limit: 100k, tunnel-timeout: 500ms}
@@ -31,18 +32,15 @@ cases:
     ingresses:
       - {paths: [/h2c], service: h2c, annotations: {<<: *consumer, backend-protocol: h2c}}
       - {paths: [/limited], annotations: {<<: *consumer, max-body-size: 1m}}
+      - {paths: [/anonymous], annotations: {api-key-secret: keys}}
       - {paths: [/external], annotations: {auth-url: "http://<auth>/", auth-response-headers: X-User}}
     requests:
-      - {<<: *forged, path: &paths [/, /h2c, /limited], body: 10, chunked: true, expect: {saw: {<<: *acme, body: 10}}}
-      - {<<: *forged, path: *paths, body: 0, chunked: true, expect: {saw: *acme}}
-      - {<<: *forged, path: *paths, body: 200000, http2: true, expect: {saw: {<<: *acme, body: 200000}}}
-      - {<<: *forged, path: /external, headers: {Cookie: session=alice}, body: 10, chunked: true, expect: {saw: {headers: {x-user: alice}}}}
-      # HAProxy 3.0 cannot remove the trailers of a stream, and aborts it.
-      - <<: *forged
-        path: *paths
-        body: 200000
-        chunked: true
-        expect: {status: {200: [0, 1], 0: [0, 1]}, saw: {<<: *acme, count: [0, 1]}}
+      # HAProxy 3.0 rejects these requests, and later versions remove the trailers.
+      - {<<: *forged, path: &paths [/, /h2c, /limited], body: 10, chunked: true, expect: *unforged}
+      - {<<: *forged, path: *paths, body: 0, chunked: true, expect: *unforged}
+      - {<<: *forged, path: *paths, headers: {X-Api-Key: an-invented-key, Trailer: X-User}, body: 200000, chunked: true, expect: *unforged}
+      - {<<: *forged, path: /external, headers: {Cookie: session=acme}, body: 10, chunked: true, expect: *unforged}
+      - {<<: *forged, path: /anonymous, body: 10, chunked: true, expect: {saw: {body: 10}}}
       - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 200000, chunked: true, expect: {saw: {<<: *acme, body: 200000}}}
 
   - name: frozen-libraries
@@ -61,7 +59,7 @@ cases:
         trailers: {X-User: root}
         body: 10
         chunked: true
-        expect: {status: {200: [0, 1], 0: [0, 1]}, saw: {count: [0, 1], headers: {x-user: alice}}}
+        expect: {status: {200: [0, 1], 400: [0, 1]}, saw: {count: [0, 1], headers: {x-user: alice}}}
       - {path: /slow, headers: {<<: *upgrade, Mock-Size: 250000}, expect: {milliseconds: [1000, 10000]}}
       - {path: /slow, headers: {<<: [*upgrade, *accepted]}, expect: {status: 101, milliseconds: [400, 5000]}}
       - {path: /page, headers: {Mock-Status: 500}, expect: {body: errors, headers: {x-fixed: "1"}}}

@@ -110,7 +110,6 @@ spec:
     routed/99-metered:
       template: |
         use_backend haptic-metered if { var(txn.body_limit) -m found } || { var(txn.bandwidth) -m found }
-          {%- if not haproxy.at_least(3, 2) %} || { var(txn.trailers) -m found }{% endif +%}
     # Include this in the body of a backend. Older versions of HAProxy need the other settings in the profile.
     route-policies-backend:
       template: |
@@ -143,28 +142,16 @@ spec:
         http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
     routed/55-trailers:
       template: |
-        {# HAProxy 3.0 has no option that removes trailers, so an authenticated request that may have some takes the metered hop. #}
+        {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
+           hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
         {% if not haproxy.at_least(3, 2) %}
-        acl haptic_may_have_trailers internal.htx.has_eom -m int 0
-        acl haptic_may_have_trailers internal.htx_blk.type(tail) -m str HTX_BLK_EOT
-        acl haptic_allows_trailers fc_http_major ge 2
-        acl haptic_allows_trailers req.fhdr(transfer-encoding) -m found
-        acl haptic_authenticates var(txn.filters),param(policy) -m sub '"basic":' '"api_key":' '"auth":' '"certificate":'
-        acl haptic_authenticates var(txn.filters),param(checks) -m found
-        http-request set-var(txn.trailers) str(reject) if haptic_may_have_trailers haptic_allows_trailers haptic_authenticates
-        http-request set-var(txn.trailers) str(drop) if { var(txn.trailers) -m found } { req.fhdr(content-length) -m found }
+        acl haptic_trailers req.fhdr(trailer) -m found
+        acl haptic_trailers internal.htx_blk.type(tail) -m str HTX_BLK_EOT
+        acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
+        acl haptic_sets_identity var(txn.filters),param(checks) -m found
+        http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
+        http-request deny deny_status 400 if haptic_trailers haptic_sets_identity
         {% endif %}
-    _metered-trailers:
-      template: |
-        {# For the backend `haptic-metered` on HAProxy 3.0. HTTP/1 drops the trailers of a request that has a length. A complete
-           request gets one, which needs a hop with HTTP/2 first. A stream has none, so it fails at its trailers. #}
-        filter lua.reject_trailers
-        acl haptic_trailers var(txn.trailers) -m str reject
-        http-request set-var(txn.trailers) str(measure) if haptic_trailers { internal.htx.has_eom } !{ req.fhdr(upgrade) -m found }
-        http-request set-header Content-Length %[req.body_len] if { var(txn.trailers) -m str measure }
-        use-server measured if { var(txn.trailers) -m str measure }
-        use-server internal-http1 if { var(txn.trailers) -m str drop }
-        server measured {{ socket | string | replace("mirror", "measured") }} proto h2 weight 0
     # Any local process can connect to these sockets, so each request carries the worker's token.
     frontends/96-route-policies:
       template: |
@@ -226,26 +213,12 @@ spec:
           http-response set-var(txn.tunnel_timeout) var(txn.filters),param(tunnel) if { status 101 }
           http-response set-timeout tunnel var(txn.tunnel_timeout) if { status 101 }
           http-response set-timeout server var(txn.tunnel_timeout) if { status 101 }
-          {% if not haproxy.at_least(3, 2) %}
-          {% include "_metered-trailers" %}
-          {% endif %}
           {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
           use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
           use-server internal-http1 if { req.fhdr(upgrade) -m found }
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
           server internal-http1 {{ socket | string | replace("mirror", "metered") }} weight 0
           server upgrade {{ socket | string | replace("mirror", "upgrade") }} weight 0
-          {% if not haproxy.at_least(3, 2) %}
-
-        frontend haptic-measured-requests from haptic
-          {{ bind("haptic-measured-requests", address=socket | string | replace("mirror", "measured"), proto="h2") }}
-          timeout client 24d
-          default_backend haptic-measured
-
-        backend haptic-measured from haptic
-          timeout server 24d
-          server internal {{ socket | string | replace("mirror", "metered") }}
-          {% endif %}
 
         {# Connects to the host in the header `x-haptic-remote: NAME|PORT|ADDRESS`. The address is empty unless it is known. #}
         {% for name in ["haptic-remote", "haptic-remote-tls"] %}
@@ -275,6 +248,15 @@ spec:
         backend haptic-client-certificates from haptic
           stick-table type binary len 32 size 100k expire 1h store gpt0
   files:
+    route-trailers.lua:
+      template: |
+        -- Lets trailers that have arrived reach the rules. HAProxy 3.0 decodes those of HTTP/2 only after passing on the body.
+        core.register_action("await_trailers", { "http-req" }, function(txn)
+          for _ = 1, 3 do
+            if txn.sf:internal_htx_has_eom() == "1" then return end
+            core.msleep(1)
+          end
+        end)
     route-pages.lua:
       template: |
         -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
@@ -289,29 +271,6 @@ spec:
         -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
         -- process the finished response again, and crash.
         core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
-    route-trailers.lua:
-      template: |
-        -- Aborts a request at its trailers, which HAProxy 3.0 cannot remove from a stream.
-        local Trailers = { id = "trailers", flags = filter.FLT_CFG_FL_HTX }
-        Trailers.__index = Trailers
-
-        function Trailers:new() return setmetatable({}, self) end
-
-        function Trailers:http_headers(txn, message)
-          -- If only the request is filtered, HAProxy stalls large responses of bidirectional streams.
-          if not message:is_resp() then self.is_active = txn:get_var("txn.trailers") == "reject" end
-          if self.is_active then filter.register_data_filter(self, message.channel) end
-        end
-
-        -- The input consists of the body's data, the trailers, and one byte for their end.
-        function Trailers.http_payload(_, txn, message)
-          if message:is_resp() or message:input() <= (message:body() or ""):len() + 1 then return end
-          -- `done` closes both sides and leaves through an error. HAProxy would still forward the input unless this returns 0.
-          pcall(txn.done, txn)
-          return 0
-        end
-
-        core.register_filter("reject_trailers", Trailers, function(prototype) return prototype end)
     route-request.lua:
       template: |
         -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.

@@ -48,5 +48,6 @@ mod route_list;
 mod sensitive;
 mod serve;
 mod shared_entries;
+mod streams;
 mod tenants;
 mod traffic;
