@@ -53,6 +53,8 @@ struct Bench {
     shop: Shop,
     libraries: Vec<Value>,
     case: usize,
+    /// Whether backends must get the path as the client has sent it.
+    keeps_paths: bool,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -96,6 +98,7 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     frozen.retain(is_loaded);
     let mut pending = batches(&released, &current, &frozen);
     let mut bench = Bench::start(current).await?;
+    bench.keeps_paths = release == THIRD_RELEASE && set == LibrarySet::Full;
     ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
     let mut failures = Vec::new();
     while let Some(batch) = pending.pop() {
@@ -209,7 +212,7 @@ impl Bench {
         shop.apply("protected", &objects)?;
         write_config(&shop, &libraries, &[], 0)?;
         let haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
-        Ok(Self { haptic, shop, libraries, case: 0 })
+        Ok(Self { haptic, shop, libraries, case: 0, keeps_paths: false })
     }
 
     async fn check(&mut self, parts: &[Released]) -> Result<Protection> {
@@ -224,6 +227,9 @@ impl Bench {
         });
         let open = open.await.0.map_err(anyhow::Error::msg)?;
         ensure!(open.served_by().is_some(), "the open Ingress responds with {}", open.status);
+        if self.keeps_paths {
+            self.check_original_path(parts).await?;
+        }
         let mut protection = Protection::Enforced;
         for (name, _) in PROTECTED {
             let path = format!("/{name}/page");
@@ -241,6 +247,22 @@ impl Bench {
             }
         }
         Ok(protection)
+    }
+
+    /// Only the frozen libraries and a copy of a whole library may lose the original path, with a warning.
+    async fn check_original_path(&self, parts: &[Released]) -> Result<()> {
+        let request = self.shop.curl(HOST, "/a//b").header("X-Reflect: 1");
+        if eventually("a response", async || self.send(&request).await).await.body.starts_with("GET /a//b ") {
+            return Ok(());
+        }
+        let is_copy = matches!(parts, [Released::Library(_)]);
+        let is_reported = async || {
+            let status = self.haptic.status_text("config");
+            let is_frozen = status.contains("frozen libraries are in use");
+            (is_frozen || is_copy && status.contains("get the normalised path")).then_some(())
+        };
+        let reported = tokio::time::timeout(Duration::from_secs(10), eventually("a warning", is_reported));
+        reported.await.context("the backend gets the normalised path")
     }
 
     /// Requests the open Ingress without starting a process, because this is repeated during each load.
