@@ -67,7 +67,8 @@ impl Target {
     /// passing them to `declare_route` for each match. Invalid targets stay as they are, so that it rejects them.
     pub fn store_large(targets: &mut [Self]) -> Fragments {
         let mut fragments = Fragments::default();
-        if targets.iter().map(|target| target.encode("").len()).sum::<usize>() <= Self::MAX_PASSED_BYTES {
+        let remaining = |room: usize, target: &Self| room.checked_sub(target.encode("").len());
+        if targets.iter().try_fold(Self::MAX_PASSED_BYTES, remaining).is_some() {
             return fragments;
         }
         for target in targets.iter_mut().filter(|it| it.validate().and_then(|()| it.check_size("")).is_ok()) {

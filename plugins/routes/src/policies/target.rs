@@ -358,8 +358,9 @@ impl Layers {
             let policy = &mut target.policy;
             (policy.server, policy.location) = (default.server.clone(), default.location.clone());
             // The pattern is matched again on the decoded path, which may differ, so only groups are worth that.
-            let has_groups = regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string());
-            policy.pattern.take_if(|_| !has_groups);
+            if policy.pattern.is_some() && !regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string()) {
+                policy.pattern = None;
+            }
             let mut outer = self.outer.clone();
             for level in outer.iter_mut().filter(|it| it.filters.hsts.is_none() && target.filters.hsts.is_some()) {
                 // The route's own header must not replace the setting's in the responses of this level.
@@ -367,7 +368,8 @@ impl Layers {
             }
             target.enclose(&outer);
             if let Some(service) = &service {
-                let text = json!([target.policy, target.levels]).to_string().to_ascii_lowercase();
+                let text = serde_json::to_string(&(&target.policy, &target.levels)).unwrap_or_default();
+                let text = text.to_ascii_lowercase();
                 let variables = [pair("service_name", &service.name), pair("service_port", &service.port())];
                 target.policy.variables = variables.into_iter().filter(|[name, _]| text.contains(name)).collect();
                 target.update_shortcut();
