@@ -41,6 +41,8 @@ cases:
       - {<<: *forged, path: *paths, headers: {X-Api-Key: an-invented-key, Trailer: X-User}, body: 200000, chunked: true, expect: *unforged}
       - {<<: *forged, path: /external, headers: {Cookie: session=acme}, body: 10, chunked: true, expect: *unforged}
       - {<<: *forged, path: /anonymous, body: 10, chunked: true, expect: {saw: {body: 10}}}
+      - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 10, chunked: true, expect: {saw: {<<: *acme, body: 10}}}
+      - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 0, chunked: true, expect: {saw: *acme}}
       - {headers: {X-Api-Key: an-invented-key}, path: *paths, body: 200000, chunked: true, expect: {saw: {<<: *acme, body: 200000}}}
 
   - name: frozen-libraries

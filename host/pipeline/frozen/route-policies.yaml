@@ -145,12 +145,11 @@ spec:
         {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
            hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
         {% if not haproxy.at_least(3, 2) %}
-        acl haptic_trailers req.fhdr(trailer) -m found
-        acl haptic_trailers internal.htx_blk.type(tail) -m str HTX_BLK_EOT
         acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
         acl haptic_sets_identity var(txn.filters),param(checks) -m found
         http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
-        http-request deny deny_status 400 if haptic_trailers haptic_sets_identity
+        http-request deny deny_status 400 if { req.fhdr(trailer) -m found } haptic_sets_identity
+        http-request deny deny_status 400 if { internal.htx_blk.type(tail) -m str HTX_BLK_EOT } haptic_sets_identity !{ lua.has_trailers -m int 0 }
         {% endif %}
     # Any local process can connect to these sockets, so each request carries the worker's token.
     frontends/96-route-policies:
@@ -256,6 +255,13 @@ spec:
             if txn.sf:internal_htx_has_eom() == "1" then return end
             core.msleep(1)
           end
+        end)
+
+        -- Called for a request that ends with the marker of trailers, which a chunked body has even without any.
+        core.register_fetches("has_trailers", function(txn)
+          local last = txn.f:internal_htx_nbblks() - 1
+          local function block(position) return txn.sf:internal_htx_blk_type(tostring(position)) end
+          return block(last) ~= "HTX_BLK_EOT" or block(last - 1) == "HTX_BLK_TLR"
         end)
     route-pages.lua:
       template: |

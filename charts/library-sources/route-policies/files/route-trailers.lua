@@ -5,3 +5,10 @@ core.register_action("await_trailers", { "http-req" }, function(txn)
     core.msleep(1)
   end
 end)
+
+-- Called for a request that ends with the marker of trailers, which a chunked body has even without any.
+core.register_fetches("has_trailers", function(txn)
+  local last = txn.f:internal_htx_nbblks() - 1
+  local function block(position) return txn.sf:internal_htx_blk_type(tostring(position)) end
+  return block(last) ~= "HTX_BLK_EOT" or block(last - 1) == "HTX_BLK_TLR"
+end)
