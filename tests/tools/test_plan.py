@@ -42,9 +42,9 @@ TIERS = [
     # These need root, Go, plugin toolchains or a browser.
     (r"\S+/(cluster\w*|charts|api|tools) |plugin-fetch/fetching (?!web::)", Tier.TEST),
     (r"e2e/standalone annotations::(http3|oauth2_proxy)::", Tier.TEST),
-    (r"e2e/standalone request_checks::oidc::", Tier.TEST),
+    (r"e2e/standalone (request_checks::(changes|confinement|oidc)|streams)::", Tier.TEST),
     # These take too long for every edit.
-    (r"e2e/standalone (annotations::cases|compatibility::overrides|compiler|kill|large|latency|model|properties)", Tier.TEST),
+    (r"e2e/standalone (annotations::(cases|pairs)|compatibility::overrides|compiler|kill|large|latency|model|properties)", Tier.TEST),
     (r"e2e/standalone (fetch|gateway|plugin_commands|recovery|tenants::limits|traffic)::", Tier.TEST),
     (r"agent/it (crash|load::thousands)|haproxy/plan_worker (tls|limits)|haproxy/check_jail memory", Tier.TEST),
     (r"plugin-testing/conformance (first_party|fallible|outputs::bench)|plugin-host/host haproxy_verdicts", Tier.TEST),
