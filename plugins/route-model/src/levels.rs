@@ -58,6 +58,15 @@ impl OuterPolicy {
         self.guard != Guard::default() || !self.checks.is_empty() || self.has_blocks
     }
 
+    /// Returns whether it may ask for credentials, which a CORS preflight lacks.
+    pub fn has_login(&self) -> bool {
+        let Guard { basic, api_key, auth, .. } = &self.guard;
+        basic.is_some()
+            || api_key.is_some()
+            || auth.is_some()
+            || self.checks.iter().any(|check| !check.is_firewall() && check.name != "rate-limit")
+    }
+
     /// Returns whether inner options could come before it, or read what it removes.
     fn needs_level(&self) -> bool {
         self.has_access_control()

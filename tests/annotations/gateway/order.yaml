@@ -101,6 +101,7 @@ cases:
     routes: *routes
     secrets: *keys
     policies: [{<<: *jwt, targets: [Gateway/edge]}, *certificate, *https, *limit, *size, *cors, *headers, *variables]
+    findings: [UnsupportedValue its CORS for preflight requests, UnsupportedValue its HTTPS redirect before the outer login]
     requests:
       - {<<: *anonymous, expect: {status: 401, headers: {<<: *untouched, www-authenticate: ~Bearer}}}
       - {<<: *preflight, expect: 401}
@@ -259,3 +260,52 @@ cases:
     requests:
       - {path: [/rewrite/secret, /headers/secret], expect: {status: 403, headers: *untouched}}
       - {path: /rewrite/a, expect: {saw: {path: /new, headers: {x-path: /rewrite/a}}}}
+
+  # An older override of a script has this effect.
+  - name: default-snippet-holds-without-levels
+    without: [haproxytech, haproxy-ingress]
+    config: {templateSnippets: {_route-levels: {template: "{% macro has_levels() %}{{ returns(false) }}{% endmacro %}"}}}
+    settings:
+      default_annotations:
+        nginx.ingress.kubernetes.io/configuration-snippet: "allow <net>.7; deny all; proxy_set_header X-Path $uri;"
+    secrets: {users: {auth: "alice:<apr1>"}}
+    routes: [{rules: [{policy: any}]}]
+    policies: [{name: any, satisfy: any, basicAuthSecret: users}]
+    requests:
+      - {user: "alice:secret", expect: 403}
+      - {source: 7, expect: 401}
+      - {source: 7, user: "alice:secret", expect: {saw: {headers: {x-path: /}}}}
+
+  - name: preflights-pass-an-address-list
+    routes: [{<<: *tenant, rules: [{path: /cors, policy: cors}, {}]}]
+    policies: [{targets: [Gateway/edge], allowList: [<net>.7], cors: true, corsOrigins: ["https://app.test"]}, {<<: *tenant, name: cors, corsOrigins: ["https://elsewhere.test"]}]
+    forbidden_findings: [UnsupportedValue]
+    requests:
+      - {<<: *preflight, path: /cors, source: 7, expect: {status: 204, headers: {access-control-allow-origin: "https://elsewhere.test"}}}
+      - {method: OPTIONS, headers: *app, source: 7, expect: {status: 204, headers: *allowed}}
+      - {path: [/, /cors], method: OPTIONS, headers: *app, expect: {status: 403, headers: *allowed}}
+
+  - name: default-login-shares-cors
+    reload: true
+    settings:
+      default_annotations: {haptic.rs/jwt-issuer: issuer, haptic.rs/jwt-audiences: shop, haptic.rs/jwt-jwks-secret: shared/keys, haptic.rs/jwt-algorithms: HS256}
+    secrets: {shared/keys: {jwks.json: <jwks>}}
+    routes: [{}]
+    policies: [{targets: [Gateway/edge], cors: true}]
+    requests: &preflight-only [{method: OPTIONS, headers: *app, expect: 204}, {headers: *app, expect: {status: 401, headers: {access-control-allow-origin: "*"}}}]
+
+  - name: default-login-shares-cors-of-an-ingress
+    reload: true
+    gateway: null
+    settings:
+      default_annotations: {haptic.rs/jwt-issuer: issuer, haptic.rs/jwt-audiences: shop, haptic.rs/jwt-jwks-secret: shared/keys, haptic.rs/jwt-algorithms: HS256}
+    secrets: {shared/keys: {jwks.json: <jwks>}}
+    annotations: {haptic.rs/cors: true}
+    requests: *preflight-only
+
+  - name: readings-agree-with-and-without-levels
+    reload: true
+    secrets: *keys
+    routes: [{<<: *tenant, rules: [{path: /api, policy: headers}, {}]}]
+    policies: [{<<: *jwt, targets: [Gateway/edge]}, *headers]
+    requests: [{path: ["/api;jsessionid=1", /api%2Fx], headers: *alice, expect: {backend: app}}]

@@ -9,6 +9,8 @@ package.loaded["haptic.access"] = access
 -- An authentication URL may lead back to a route that needs authentication.
 local MAX_DEPTH = 3
 local CERTIFICATE_HEADERS = { "ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert" }
+-- An older override of route-request.lua lacks the list.
+local CONDITIONS = Request.conditions or { "addresses", "api_key", "auth", "basic", "certificate" }
 local NONE = {}
 
 -- Returns the 4 or 16 bytes of an address, or nil.
@@ -113,7 +115,7 @@ access.restrictions = Request.cached(function(text)
   for _, level in ipairs({ policy, table.unpack(policy.guards or {}) }) do
     local own = {}
     add(own, level.addresses and { level.addresses, level.address_header })
-    for _, field in ipairs(Request.conditions) do
+    for _, field in ipairs(CONDITIONS) do
       if field ~= "addresses" and field ~= "certificate" then add(own, level[field]) end
     end
     for _, item in ipairs(level.satisfy_any and own[2] and { table.concat(own) } or own) do table.insert(all, item) end
@@ -133,7 +135,7 @@ function access.check_rewrite(request, path)
   if not has_checks_of(request, target) then request:reply(403) end
   local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
   local own_block, other_block = own.location or {}, other.location or {}
-  for _, field in ipairs({ "guards", "access", "locations", "rules", table.unpack(Request.conditions) }) do
+  for _, field in ipairs({ "guards", "access", "locations", "rules", table.unpack(CONDITIONS) }) do
     local wanted = other_block[field] or field ~= "rules" and other[field]
     if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
   end
@@ -413,7 +415,8 @@ function access.enforce(request)
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")
   end
-  for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
+  -- With an older override of route-policy.lua, all levels share the blocks, which belong to the first.
+  for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
   local by_snippet = check_address(request, innermost)
   if by_snippet == 403 and request.in_location then request:reply(403) end
   local denied, challenge

@@ -10,14 +10,6 @@ local SHARED_HEADERS = { cookie = true, connection = true }
 
 local parse_levels = Request.cached(function(text) return (Request.parse_json(Request.decode(text), 1)) end)
 
-local function with_fields(original, fields)
-  local copy = {}
-  for _, source in ipairs({ original, fields }) do
-    for name, value in pairs(source) do copy[name] = value or nil end
-  end
-  return copy
-end
-
 -- Returns the items of one of the route's lists that no outer level has, or nil.
 local function own_items(request, name)
   local outer, own = ",", {}
@@ -32,18 +24,15 @@ end
 
 -- Gives each level its part of the route's filters, policy and checks.
 local function divide_policy(request)
-  local policy, route = request.policy, request.levels[rawlen(request.levels)]
+  local route = request.levels[rawlen(request.levels)]
   for index, description in ipairs(request.descriptions) do
     local level = request.levels[index]
     rawset(level, "description", description)
     rawset(level, "filters", Request.parse_filters((description.filters or "") .. "&" .. (description.checks or "")))
     level.claim_headers = level:filter("check_headers") or false
-    if description.has_blocks then
-      level.policy = with_fields(level.policy, { server = policy.server, location = policy.location })
-      route.policy = with_fields(policy, { server = false, location = false })
-    end
     if index == 1 and description.copy then
-      level.policy = with_fields(level.policy, { auth = with_fields(level.policy.auth, { copy = description.copy }) })
+      local auth = steps.with_fields(level.policy.auth, { copy = description.copy })
+      level.policy = steps.with_fields(level.policy, { auth = auth })
     end
   end
   request.check_level, route.claim_headers = route.number, own_items(request, "check_headers") or false

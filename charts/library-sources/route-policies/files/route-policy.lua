@@ -27,6 +27,15 @@ local function read_client_address(request, header)
   return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
 end
 
+-- Copies a table. A field that is `false` is removed.
+local function with_fields(original, fields)
+  local copy = {}
+  for _, source in ipairs({ original, fields }) do
+    for name, value in pairs(source) do copy[name] = value or nil end
+  end
+  return copy
+end
+
 -- A level is a view of the request with the policy of one object: each guard, and then the route.
 local function start_request(txn)
   local request = Request.new(txn)
@@ -42,6 +51,11 @@ local function start_request(txn)
   for index = 1, rawlen(policy.guards or NONE) + 1 do
     local own = policy.guards and policy.guards[index] or policy
     request.levels[index] = setmetatable({ policy = own, number = index, limit = false, claim_headers = false }, view)
+  end
+  if (request:filter("levels") or ""):find('"has_blocks":true', 1, true) then
+    local first, route = request.levels[1], request.levels[rawlen(request.levels)]
+    first.policy = with_fields(first.policy, { server = policy.server, location = policy.location })
+    route.policy = with_fields(policy, { server = false, location = false })
   end
   request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
   request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
@@ -141,7 +155,15 @@ local function check_blocks(level)
 end
 
 local function pass_levels(request, last)
-  for index = request.passed + 1, last do pass_level(request.levels[index]) end
+  for index = request.passed + 1, last do
+    local level = request.levels[index]
+    pass_level(level)
+    -- Without route-levels.lua, the edits of a guard's blocks follow those of the route.
+    if index < rawlen(request.levels) and (level.policy.server or level.policy.location) then
+      check_blocks(level)
+      request.outer_blocks = level.blocks
+    end
+  end
 end
 
 -- Continues after the levels that route-levels.lua has passed. Returns the request and whether it has limits.
@@ -277,6 +299,7 @@ local function finish_policy(request)
   pass_levels(request, rawlen(request.levels))
   if policy.guards then txn:set_var("txn.guards_passed", 1) end
   check_blocks(request.levels[request.passed])
+  for _, block in ipairs(request.outer_blocks or NONE) do table.insert(request.blocks, block) end
   request:prepare_response()
   remember_request(request)
   select_backend(request)
@@ -378,7 +401,7 @@ end))
 -- Exported for route-levels.lua.
 package.loaded["haptic.steps"] = {
   start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
-  check_blocks = check_blocks, apply_edits = apply_edits,
+  check_blocks = check_blocks, apply_edits = apply_edits, with_fields = with_fields,
 }
 
 core.register_service("reply", "http", function(applet)

@@ -58,6 +58,8 @@ local function guard_of(target)
   for _, name in ipairs({ "policy", "checks", "firewall" }) do
     guard = guard .. (target:match("[|&](" .. name .. "=[^&]*)") or "")
   end
+  -- Empty guards only give the levels their places.
+  guard = guard:gsub('^policy={"guards":%[[{},]*%]}', "")
   return guard ~= "" and guard or target
 end
 

@@ -29,7 +29,7 @@ impl IngressChecks {
         let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
         let mut default_filters = Filters::default();
         if options.contains_key(DEFAULT_CHECKS) {
-            let applies = |name: &str| name.starts_with("cors") || name.ends_with("response-headers");
+            let applies = |name: &str| name.ends_with("response-headers");
             let settings = Settings { https_redirect: false, public_https_port: 443, hsts: String::new() };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
             defaults = super::of_defaults(translation)?;
@@ -81,7 +81,10 @@ impl IngressChecks {
             let mut filters = Filters { body: target.filters.body, ..self.default_filters.clone() };
             outer::share_transport(&mut filters, &target.filters);
             let checks = super::without_details(&self.defaults);
-            target.enclose(&[OuterPolicy { checks, filters, ..OuterPolicy::default() }]);
+            let mut level = OuterPolicy { checks, filters, ..OuterPolicy::default() };
+            // The Ingress's options have the defaults' CORS, unless it replaces that.
+            outer::set_cors(&mut level, &target.filters);
+            target.enclose(&[level]);
         }
         for setting in super::limitations::list(target, &self.defaults, &self.own) {
             let message = format!("the Ingress is served without {setting}");

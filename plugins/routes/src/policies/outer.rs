@@ -1,6 +1,6 @@
 //! The filters and header edits that an object around a route applies on its own.
 
-use route_model::{Filters, Header, Match};
+use route_model::{Filters, Header, Match, OuterPolicy};
 use serde_json::json;
 use translation::{Query, Result, Translation, pair};
 
@@ -42,6 +42,46 @@ pub(crate) fn filters(given: &OptionMap, applies: impl Fn(&str) -> bool, setting
 /// Gives `default_annotations` the HTTPS redirect of a Gateway or Ingress, so that its login never uses plain HTTP there.
 pub(crate) fn share_transport(default: &mut Filters, inner: &Filters) {
     (default.https, default.https_port, default.hsts) = (inner.https, inner.https_port.clone(), inner.hsts.clone());
+}
+
+/// Gives a level the CORS of `source`. It answers preflights only before a login, and otherwise leaves them to the route.
+pub(crate) fn set_cors(level: &mut OuterPolicy, source: &Filters) {
+    let Filters { body, hsts, https, https_port, response_add, response_remove, .. } = level.filters.clone();
+    level.filters = Filters { body, hsts, https, https_port, response_add, response_remove, ..cors_of(source) };
+    if !level.has_login() && level.filters.cors.is_some() {
+        level.filters.cors_mode = Some("pass".to_owned());
+    }
+}
+
+fn cors_of(filters: &Filters) -> Filters {
+    Filters {
+        cors: filters.cors.clone(),
+        cors_pattern: filters.cors_pattern.clone(),
+        cors_mode: filters.cors_mode.clone(),
+        cors_methods: filters.cors_methods.clone(),
+        cors_headers: filters.cors_headers.clone(),
+        cors_expose: filters.cors_expose.clone(),
+        cors_credentials: filters.cors_credentials.clone(),
+        cors_max_age: filters.cors_max_age,
+        ..Filters::default()
+    }
+}
+
+/// Returns phrases that complete "served without", for the filters of a route that come too late for an outer login.
+pub(super) fn late_filters(levels: &[OuterPolicy], route: &Filters) -> Vec<String> {
+    let Some(login) = levels.iter().find(|level| level.has_login()) else { return Vec::new() };
+    let redirects = |filters: &Filters| filters.https.is_some_and(|status| status > 0);
+    let late = [
+        (
+            route.cors.is_some() && cors_of(route) != cors_of(&login.filters),
+            "its CORS for preflight requests, because an outer login comes first; set cors beside that login",
+        ),
+        (
+            redirects(route) && !redirects(&login.filters),
+            "its HTTPS redirect before the outer login; set httpsRedirect in the Gateway's RoutePolicy",
+        ),
+    ];
+    late.into_iter().filter(|(applies, _)| *applies).map(|(_, phrase)| phrase.to_owned()).collect()
 }
 
 /// Returns an object's edits of the request. A fixed `Host` is a filter, which no inner option can follow.

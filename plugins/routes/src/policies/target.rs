@@ -206,10 +206,10 @@ fn policy_of_parent(parents: &[Reading], request: &Request, settings: &Settings)
     for outer in further.iter().rev() {
         merge::inherit(&mut merged, outer);
     }
-    // Without a login to pass, `cors` is only a default for the routes.
-    let has_cors = policy.has_access_control();
-    let applies = |name: &str| outer::is_early(name) || (has_cors && name.starts_with("cors"));
-    policy.filters = outer::filters(&merged.options, applies, settings)?;
+    policy.filters = outer::filters(&merged.options, outer::is_early, settings)?;
+    if policy.has_access_control() {
+        outer::set_cors(&mut policy, &outer::filters(&merged.options, |name| name.starts_with("cors"), settings)?);
+    }
     Ok(policy)
 }
 
@@ -285,7 +285,9 @@ impl Layers {
             ..OuterPolicy::default()
         };
         if first.has_access_control() {
-            first.filters = outer::filters(defaults.options, |name| name.starts_with("cors"), settings)?;
+            let gateway = readings.first().filter(|_| !defaults.options.contains_key("cors"));
+            let options = gateway.map_or(defaults.options, |it| &it.options);
+            outer::set_cors(&mut first, &outer::filters(options, |name| name.starts_with("cors"), settings)?);
             if let Some(parent) = levels.first() {
                 outer::share_transport(&mut first.filters, &parent.filters);
             }
@@ -361,6 +363,7 @@ impl Layers {
             if policy.pattern.is_some() && !regex!(r"\$\{?[0-9]").is_match(&json!(policy).to_string()) {
                 policy.pattern = None;
             }
+            self.effect.limited.extend(outer::late_filters(&self.outer, &target.filters));
             let mut outer = self.outer.clone();
             for level in outer.iter_mut().filter(|it| it.filters.hsts.is_none() && target.filters.hsts.is_some()) {
                 // The route's own header must not replace the setting's in the responses of this level.
