@@ -164,10 +164,13 @@ spec:
         {# Loaded from the start, so that selecting one of them needs no reload on HAProxy 3.4. #}
         {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] %}
           {% for options in [{}, {"affinity-cookie": true}, {"outlier-errors": 1}, {"affinity-cookie": true, "outlier-errors": 1}] %}
-            {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
-              {% include "ingress-retries" %}
-              {% with visible = [options] %}{% include "_backend-rules" %}{% endwith %}
-            {% endcall %}
+            {% for original_path_at in [none, "backend"] %}
+              {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
+                {% include "ingress-retries" %}
+                {% with visible = [options] %}{% include "_backend-rules" %}{% endwith %}
+                {% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}
+              {% endcall %}
+            {% endfor %}
           {% endfor %}
         {% endfor %}
     defaults/30-affinity:

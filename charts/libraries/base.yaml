@@ -737,7 +737,6 @@ spec:
             {% set text.rules = text.rules | replace("#shortcut:" ~ kind, kind) %}
           {% endfor %}
           {{- text.rules }}
-          {% if "#shortcut:http-request" in text.rules %}{% include "_original-path" ignore missing %}{% endif %}
         {% endmacro %}
     global/10-normalize-path:
       template: |

@@ -6,6 +6,18 @@ metadata:
 spec:
   revision: '1'
   templateSnippets:
+    _gateway-early-claims:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "early_claims", item.kind) %}
+    _gateway-early-name:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "early_name") %}
+    _gateway-early-offer:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "early_offer", item.kind) %}
     _gateway-existing-service:
       template: |
         {% set id = item | dig("metadata", "annotations", "haptic.rs/gateway") %}
@@ -59,6 +71,20 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "shared_tenant", item.kind) %}
+    frontends/80-gateway-tenants:
+      template: |
+        {# A listener takes its host name from the wider ones, so routes and ListenerSets claim their names before any is programmed. #}
+        {% set classes = collected_keys("gateway-classes") | map("first") | list %}
+        {% if untrusted_tenants and classes %}
+          {{ render_each("_gateway-early-offer", resources.gateways.select("spec.gatewayClassName", classes)) }}
+          {% if collected("_gateway-early-gateways") | length %}
+            {{ render_each("_gateway-early-offer", resources.listenersets.list() if resources.listenersets is defined else []) }}
+            {% for name in ["listenersets", "httproutes", "grpcroutes", "tlsroutes"] if resources[name] is defined %}
+              {{ render_each("_gateway-early-claims", resources[name].list()) }}
+            {% endfor %}
+            {{ render_each("_gateway-early-name", collected_keys("_gateway-early-names")) }}
+          {% endif %}
+        {% endif %}
     gateway-binds:
       template: |
         {# `binds([gateway, port], frontend, wanted)` prints the bind lines for the modes in `wanted`. Each port is a unit, so that one

@@ -21,10 +21,79 @@ spec:
             {{ emit("_gateway-route-problems", key=[user.resource, user.namespace, user.name], value=problem[1]) }}
           {% endif %}
         {% endfor %}
+    _gateway-closed-route:
+      template: |
+        {# Closes the route `item` after its unit has failed, if it is protected. Each step is more exact and costs more than the
+           one before, which holds if it fails too. #}
+        {% from "_gateway" import run_stage %}
+        {% from "route-declarations" import declare_route %}
+        {% macro listed(value) %}{{ returns(value if value is sequence and value is not mapping else []) }}{% endmacro %}
+        {% set own, hosts = item.metadata.namespace, result_of(listed, item | dig("spec", "hostnames")) %}
+        {% set rules = result_of(listed, item | dig("spec", "rules")) or [{}] %}
+
+        {# Closes the namespace's routes for the hosts. It needs no plugin. #}
+        {% macro close_namespace() %}
+          {{ map_entry("closed-namespaces.map", key=own, value="true", guard=true) }}
+          {% for host in hosts if host is string and host | regex_match("^[a-z0-9.-]{1,253}$") %}
+            {{ map_entry("closed-paths.map", key=[own, "|", host, "/"], value="true", guard=true) }}
+          {% endfor %}
+          {% set has_wildcard = not hosts or hosts | select("string") | select("startingwith", "*") | list %}
+          {% for parent in result_of(listed, item | dig("spec", "parentRefs")) if has_wildcard %}
+            {% set key = [parent | dig("kind") or "Gateway", parent | dig("namespace") or own, parent | dig("name")] | map("string") | list %}
+            {% for listener in collected("gateway-listeners", key) | first | default(none) | dig("listeners") or [] %}
+              {{ map_entry("closed-paths.map", key=(own ~ "|" ~ listener.id ~ "|") | lower, value="true", guard=true) }}
+            {% endfor %}
+          {% endfor %}
+        {% endmacro %}
+
+        {% macro filter_types(owner) %}
+          {{ returns(result_of(listed, owner | dig("filters")) | map("dig", "type") | select("string") | list) }}
+        {% endmacro %}
+
+        {# Translates a copy of the route that has only these rules and the types of its filters. #}
+        {% macro closed_with(matching, types) %}
+          {% set spec = dict(select_keys(item.spec or {}, ["parentRefs", "hostnames"]), rules=[dict(matching[0], filters=types)] + matching[1:]) %}
+          {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp", "annotations"]) %}
+          {{ run_stage("closed_route", item.kind, {"metadata": metadata, "spec": spec}) }}
+        {% endmacro %}
+
+        {% macro declare(closed, overrides={}) %}
+          {% for rule in closed.rules %}{% for match in rule.matches %}{% for place in rule.places %}
+            {{ declare_route(dict(place, match=match, targets=rule.targets, **overrides)) }}
+          {% endfor %}{% endfor %}{% endfor %}
+        {% endmacro %}
+
+        {% macro type_of(name) %}{{ returns({"type": name}) }}{% endmacro %}
+        {% macro matches_of(rule) %}{{ returns({"matches": rule | dig("matches")}) }}{% endmacro %}
+
+        {% call on_failure() %}{{ close_namespace() }}{% endcall %}
+        {% set found = namespace(types=[]) %}
+        {% for rule in rules %}{% for owner in [rule] + result_of(listed, rule | dig("backendRefs")) | list %}
+          {% set found.types = (found.types + result_of(filter_types, owner)) | unique | list %}
+        {% endfor %}{% endfor %}
+        {% set types = results_of(type_of, found.types) %}
+        {% set whole_hosts = result_of(closed_with, [{}], types) %}
+        {% if whole_hosts %}
+          {{ warn("the route is closed with 403, because its access control cannot be enforced", reason="RouteClosed",
+              hint="fix the other findings of this route") }}
+          {% call on_failure() %}{{ declare(whole_hosts, {"yields": true}) }}{% endcall %}
+          {% set closed = result_of(closed_with, results_of(matches_of, rules), types) %}
+          {{ declare(closed) }}
+          {% if closed.has_invalid_match %}{{ close_namespace() }}{% endif %}
+        {% endif %}
     _gateway-host-claims:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "host_claims") %}
+    _gateway-host-guard:
+      template: |
+        {# Ends the search for a route at the name `item[1]`. The candidate follows all routes of the line `/`. #}
+        {% from "_gateway" import run_stage %}
+        {% for listener, target in result_of(run_stage, "host_guard") %}
+          {{ map_entry("routes.map", key=[listener, "|", item[1], "|/"], value=target, join="^", order=[2], guard=true,
+              overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
+          {% if item[1] is startingwith("*.") %}{{ emit("routing-wildcards", key=["routes.map", listener]) }}{% endif %}
+        {% endfor %}
     _gateway-missing-parents:
       template: |
         {# Reports the parents of the route `item` that do not exist, because no controller gives it a status for them. Without a
@@ -39,6 +108,10 @@ spec:
                 hint="create it, or fix spec.parentRefs") }}
           {% endif %}
         {% endfor %}
+    _gateway-neighbours:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "neighbours") %}
     _gateway-patterns:
       template: |
         {% from "_gateway" import run_stage %}
@@ -179,6 +252,7 @@ spec:
     gateway-route:
       template: |
         {# Declares the route `item` of the given `kind`. #}
+        {% if kind in ["HTTPRoute", "GRPCRoute"] %}{{ on_failure(render="_gateway-closed-route") }}{% endif %}
         {% from "_gateway" import run_stage %}
         {% from "route-declarations" import declare_route %}
         {% for rule in result_of(run_stage, "route", kind) %}
@@ -208,6 +282,11 @@ spec:
         {% for name in ["httproutes", "grpcroutes", "tlsroutes"] if untrusted_tenants and resources[name] is defined %}
           {{ render_each("_gateway-host-claims", resources[name].list()) }}
         {% endfor %}
+    units/59-gateway-host-wildcards:
+      template: |
+        {% if untrusted_tenants %}
+          {{ render_each("_gateway-host-guard", collected_keys("_gateway-claimed-names")) }}
+        {% endif %}
     units/68-gateway-backend-problems:
       template: |
         {# A unit that fails emits nothing, so its backend is found by its absence. An older override of the snippet emits nothing at all. #}
@@ -218,6 +297,7 @@ spec:
         {{ render_each("_gateway-route-problem", results_of(route_of, collected_keys("_gateway-route-problems"))) }}
     units/68-gateway-patterns:
       template: |
-        {# Compares the access control of path patterns with that of the prefixes which they name. #}
+        {# Compares path patterns and the redirect paths of logins with other routes, and reports the routes that have a problem. #}
+        {{ render_each("_gateway-neighbours", collected_keys("_gateway-guarded-patterns")) }}
         {% macro route_of(key) %}{{ returns(resources[key[0]].get_single(key[1], key[2])) }}{% endmacro %}
-        {{ render_each("_gateway-patterns", results_of(route_of, collected_keys("_gateway-guarded-patterns"))) }}
+        {{ render_each("_gateway-patterns", results_of(route_of, collected_keys("_gateway-reported-routes"))) }}

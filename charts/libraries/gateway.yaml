@@ -528,7 +528,7 @@ spec:
         {% from "_filters" import translate %}
 
         {# Runs a stage of the plugin `gateway-api` for `item`, and returns its value. #}
-        {% macro run_stage(name, kind=none) %}
+        {% macro run_stage(name, kind=none, item=item) %}
           {{ translate("haptic_gateway_" ~ name, {"item": item, "kind": kind, "settings": {"namespace": installation.namespace,
               "controller": gateway_controller, "bind_address": bind_address, "untrusted_tenants": untrusted_tenants,
               "unenforced_access_control": unenforced_access_control,

@@ -732,16 +732,19 @@ spec:
   templateSnippets:
     _original-path:
       template: |
-        {# Restores the path that the client has sent, unless a rule has edited it. Rules that run later must not test it. #}
-        {% set fetch = ".*[\\s{](?:path|pathq|url|base)(?:_\\w+)?[\\s,(]" %}
-        {% set in_backends = find_templates("(?m)^\\s*(?:http-request|acl|use-server)\\s" ~ fetch)
-            | map("regex_replace", "^(?:frontend[a-z-]*|routing-path|routed|filters)/.*", "") | select | list %}
-        {% set in_frontends = find_templates("(?m)^\\s*(?:use_backend|acl)\\s" ~ fetch) | reject("eq", "frontend/00-health") | list %}
-        {% if not (in_backends or in_frontends) %}
-        {% if is_shortcut is defined %}#shortcut:{% endif %}http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
-        {% elif is_shortcut is defined and nginx_defaults.original_path %}
-        {{ warn("backends get the normalised path, because these templates may test it: " ~ (in_backends + in_frontends) | unique | join(", "),
-            hint="test `var(txn.path)` instead, or set nginx_defaults.original_path to false") }}
+        {# Every rule sees the normalised path, because only the last rule of a backend restores the one that the client has sent.
+           A path that a rule has edited stays as it is. Variables do not cross a hop, so a header carries the original there. #}
+        {% macro is_unedited() %}{ var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }{% endmacro %}
+        {% set place = original_path_at | default(none) %}
+        {% if place == "backend" %}
+        http-request set-pathq %[var(txn.sent_target)] if {{ is_unedited() }}
+        {% elif place == "before-hop" %}
+        http-request del-header x-haptic-target
+        http-request add-header x-haptic-target %[var(txn.sent_target)] if {{ is_unedited() }} { var(txn.sent_target),length le 8192 }
+        {% elif place == "behind-hop" %}
+        http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
+        http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
+        http-request del-header x-haptic-target
         {% endif %}
     filters/69-ingress-nginx:
       template: |
@@ -772,8 +775,14 @@ spec:
         http-request unset-var(txn.buffered) if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
     filters/99-ingress-nginx:
       template: |
-        {# Every rule sees the normalised path. `with_shortcuts` moves this one behind any that follow. #}
-        {% with is_shortcut = true %}{% include "_original-path" %}{% endwith %}
+        {# Other libraries restore the original path, which their copies from release 0.2.0 cannot do. #}
+        {% from "route-declarations" import restores_path as in_declarations %}
+        {% from "ingress-backend" import restores_path as in_backend %}
+        {% from "_routing-hops" import restores_path as behind_hops %}
+        {% for library, restores in [["ingress", in_declarations or in_backend], ["routing", behind_hops]] if nginx_defaults.original_path and not restores %}
+        {{ warn("backends may get the normalised path, because snippets of the library " ~ library ~ " are from an older release",
+            hint="use the bundled snippets or export them again, or set nginx_defaults.original_path to false") }}
+        {% endfor %}
     frontend/00-allow-raw-urls:
       template: |
         {# The option that admits bytes above 127 also turns off other checks, so these rules repeat them. #}

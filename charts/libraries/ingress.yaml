@@ -312,6 +312,43 @@ spec:
             {{ apply(result.calls) }}{{ returns(result.value) }}
           {% endif %}
         {% endmacro %}
+    _ingress-closed:
+      template: |
+        {# Closes a protected Ingress whose unit has failed before it could declare the paths to close, such as for its size. #}
+        {% set own, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
+        {% from "_ingress-filters" import close_paths %}
+        {% macro listed(value) %}{{ returns(value if value is sequence and value is not mapping else []) }}{% endmacro %}
+        {% set rules = result_of(listed, item | dig("spec", "rules")) or [{}] %}
+        {% set summary = collected("ingress-options", own, item.metadata.name) | first | default(none) %}
+        {% set has_policies = collected("_route-policy-targets", own, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
+
+        {# Closes the namespace's routes for a host. It needs no plugin. #}
+        {% macro close_host(rule) %}
+          {% set host = (rule | dig("host") or "") | string %}
+          {% if host | regex_match("^[a-z0-9.*-]{0,253}$") %}
+            {{ map_entry("closed-namespaces.map", key=own, value="true", guard=true) }}
+            {{ map_entry("closed-paths.map", key=[own, "|", host, "/"], value="true", guard=true) }}
+          {% endif %}
+        {% endmacro %}
+
+        {% if (summary.guarded if summary else has_policies or annotations or default_annotations) %}
+          {% call on_failure() %}{% for rule in rules %}{{ close_host(rule) }}{% endfor %}{% endcall %}
+          {% if summary or has_policies or result_of(close_paths, {}, "failed-and-restricted") %}
+            {{ warn("routes are closed with 403, because their access control cannot be enforced", reason="RouteClosed",
+                hint="fix the other findings of this Ingress") }}
+            {% for rule in rules %}
+              {% if untrusted_tenants and collected("ingress-host-owners", (rule | dig("host") or "") | string) | first | default(none) != own %}
+                {{ close_host(rule) }}
+              {% else %}
+                {# A few paths at a time stay within the plugin's limits. #}
+                {% for paths in result_of(listed, rule | dig("http", "paths")) | batch(32) | list or [[]] %}
+                  {% do result_of(close_paths, {"rules": [{"host": rule | dig("host"), "http": {"paths": paths}}],
+                      "defaultBackend": item | dig("spec", "defaultBackend")}, "now") %}
+                {% endfor %}
+              {% endif %}
+            {% endfor %}
+          {% endif %}
+        {% endif %}
     _ingress-filters:
       template: |
         {# Calls the filters of the plugin `routes` for the Ingress `item`. #}
@@ -586,10 +623,9 @@ spec:
         {% from "_filters" import translate %}
         {% do result_of(translate, "haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
             "targets": item | dig("spec", "targetRefs"), "controller": ingress_controller}) %}
-    _route-policy:
+    _route-policy-targets:
       template: |
-        {# The targets are emitted apart from the options, and leniently, so that a policy with an error closes its routes. #}
-        {% from "_filters" import translate %}
+        {# Emits the targets of the RoutePolicy `item`, leniently, so that a policy with an error closes its routes. #}
         {% set listed = item | dig("spec", "targetRefs") or item | dig("spec", "targetRef") or [] %}
         {% for target in (listed if listed is sequence and listed is not mapping else [listed]) if target is mapping %}
           {% set kind, section = (target.kind or "") | string | lower, (target.sectionName or "") | string %}
@@ -597,6 +633,12 @@ spec:
               value={"name": item.metadata.name, "section": section}) }}
           {% if kind == "ingress" %}{{ emit("_route-policy-kinds", key=[kind]) }}{% endif %}
         {% endfor %}
+    _route-policy:
+      template: |
+        {# Reads the RoutePolicy `item`. Its targets remain if the unit fails, and are then closed. #}
+        {{ on_failure(render="_route-policy-targets") }}
+        {% from "_filters" import translate %}
+        {% include "_route-policy-targets" %}
         {% call try_part(field="spec") %}
           {% set known = namespace(settings=none) %}
           {% if annotation_vocabularies is defined %}{% from "_annotations" import settings %}{% set known.settings = settings %}{% endif %}
@@ -699,10 +741,17 @@ spec:
     backends/50-ingress:
       template: |
         {# Loaded from the start, so that an Ingress without annotations never needs a reload on HAProxy 3.4. #}
-        {% call profile(from="haptic", balance="roundrobin") %}{% endcall %}
+        {% for original_path_at in [none, "backend"] %}
+          {% call profile(from="haptic", balance="roundrobin") %}{% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}{% endcall %}
+        {% endfor %}
     backends/51-ingress-retries:
       template: |
-        {% call profile(from="haptic", balance="roundrobin") %}{% include "ingress-retries" %}{% endcall %}
+        {% for original_path_at in [none, "backend"] %}
+          {% call profile(from="haptic", balance="roundrobin") %}
+            {% include "ingress-retries" %}
+            {% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}
+          {% endcall %}
+        {% endfor %}
     ingress-annotations:
       template: |
         {# Reads the haptic.rs/ annotations into `balance`, `check` and `settings`, the body of every backend of the Ingress. #}
@@ -731,6 +780,7 @@ spec:
       template: |
         {# `declare(name, ref)` declares a backend, unless an earlier path of the Ingress has declared it. #}
         {% if declare_backend is undefined %}{% from "route-declarations" import declare_backend %}{% endif %}
+        {% set restores_path = true %}
         {% macro declare(name, ref) %}
           {% if "passthrough" in state.policy %}
             {# A client that sent another SNI name must connect again. #}
@@ -742,6 +792,8 @@ spec:
                 {% if not has_own_retries %}{% include "ingress-retries" %}{% endif %}
                 {{ settings }}
                 {{ servers(ref) }}
+                {# Only an older override of `route-declarations` leaves this to the caller. #}
+                {% if not state.restores_path %}{% with original_path_at = "backend" %}{% include "_original-path" ignore missing %}{% endwith %}{% endif %}
               {% endcall %}
             {% endmacro %}
             {% set found = namespace() %}
@@ -1044,6 +1096,7 @@ spec:
       template: |
         {# Renders one Ingress, `item`. It prints nothing; it declares backends, map entries and certificates.
            Each `ingress-*` snippet can be overridden on its own. It sees the variables and macros that are defined above its import. #}
+        {{ on_failure(render="_ingress-closed") }}
         {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
         {% set policies = collected("_route-policy-targets", namespace_name, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
         {% if policies %}
@@ -1066,6 +1119,8 @@ spec:
           {% do result_of(close_paths, spec, "failed") %}
           {% set state.closed, state.policy = true, {} %}
         {% endif %}
+        {# The paths to close are declared by now. #}
+        {{ on_failure(render=none) }}
         {% if annotations %}
           {% include "ingress-unhandled-annotations" %}
           {% set state.policy = {} if state.closed else state.policy %}
@@ -1117,7 +1172,7 @@ spec:
             {% for key in candidate["keys"] %}
               {{ map_entry("routes.map", key=key, value=candidate.value, join="^", guard=declared.guard, backends=declared.backends,
                   order=candidate.order or declared.order, shadowed_by_guards=candidate.shadowed_by_guards is true,
-                  overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
+                  condition=candidate.condition, overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
             {% endfor %}
           {% endfor %}
           {% for key in declared.fragments or [] %}{{ map_entry("routes.map", key=key, value=declared.fragments[key]) }}{% endfor %}
@@ -1126,12 +1181,18 @@ spec:
           {% endif %}
         {% endmacro %}
 
+        {# For `filters/99-ingress-nginx`. An Ingress, which defines `name_of`, gets the original path whatever its overrides. #}
+        {% set restores_path = true %}
+
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
         {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http", options={}) %}
           {% if caller is defined %}
-            {% set body = caller %}
+            {% set body, is_for_ingress = caller, name_of is defined and state is defined and mode == "http" %}
+            {% if is_for_ingress %}{% set state.restores_path = true %}{% endif %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
-                hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}{% endcall %}
+                hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}
+              {% if is_for_ingress %}{% with original_path_at = "backend" %}{% include "_original-path" ignore missing %}{% endwith %}{% endif %}
+            {% endcall %}
           {% else %}
             {% from "_service-backend" import declare_service %}{{ declare_service(name, service, protocol, balance, mode, options) }}
           {% endif %}

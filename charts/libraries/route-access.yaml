@@ -8,10 +8,11 @@ spec:
   extraContext:
     request_checks:
       allowed_urls: []
+      preload: true
     firewall_agents: {}
   extraContextSchema:
     request_checks:
-      description: The limits for the checks of the request host.
+      description: The settings for the checks of the request host.
       type: object
       properties:
         allowed_urls:
@@ -22,6 +23,9 @@ spec:
             type: string
             maxLength: 2048
             pattern: ^https?://[^/?#@ ]+(/[^?# ]*)?$
+        preload:
+          description: Loads the rules for checks while no route has one. With `false`, the first check and the removal of the last reload HAProxy.
+          type: boolean
     firewall_agents:
       description: The SPOE agents of web application firewalls, by name. The option `firewall` selects one of their applications.
       type: object
@@ -67,6 +71,9 @@ spec:
 
         -- An authentication URL may lead back to a route that needs authentication.
         local MAX_DEPTH = 3
+        local CERTIFICATE_HEADERS = { "ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert" }
+        -- An older override of route-request.lua lacks the list.
+        local CONDITIONS = Request.conditions or { "addresses", "api_key", "auth", "basic", "certificate" }
         local NONE = {}
 
         -- Returns the 4 or 16 bytes of an address, or nil.
@@ -171,7 +178,9 @@ spec:
           for _, level in ipairs({ policy, table.unpack(policy.guards or {}) }) do
             local own = {}
             add(own, level.addresses and { level.addresses, level.address_header })
-            for _, field in ipairs({ "basic", "api_key", "auth" }) do add(own, level[field]) end
+            for _, field in ipairs(CONDITIONS) do
+              if field ~= "addresses" and field ~= "certificate" then add(own, level[field]) end
+            end
             for _, item in ipairs(level.satisfy_any and own[2] and { table.concat(own) } or own) do table.insert(all, item) end
             add(all, level.certificate)
           end
@@ -189,7 +198,7 @@ spec:
           if not has_checks_of(request, target) then request:reply(403) end
           local own, other = request.policy, Request.parse_policy(target:match("[|&]policy=([^&]*)") or "{}")
           local own_block, other_block = own.location or {}, other.location or {}
-          for _, field in ipairs({ "guards", "addresses", "basic", "api_key", "auth", "certificate", "access", "locations", "rules" }) do
+          for _, field in ipairs({ "guards", "access", "locations", "rules", table.unpack(CONDITIONS) }) do
             local wanted = other_block[field] or field ~= "rules" and other[field]
             if wanted and not is_equal(wanted, other_block[field] and own_block[field] or own[field]) then request:reply(403) end
           end
@@ -220,21 +229,44 @@ spec:
         end
 
         -- The map has digests, so the time of the lookup reveals nothing about a key.
+        local function find_consumer(request, secret, key)
+          if key == "" then return false end
+          local converters, consumers = request.txn.sc, request.consumers or {}
+          local entry = secret .. "|" .. converters:hex(converters:sha2(key)):lower()
+          if consumers[entry] == nil then consumers[entry] = credentials:lookup(entry) or false end
+          request.consumers = consumers
+          return consumers[entry]
+        end
+
+        -- Looks up the credentials that a request needs after it may have waited, when the map can belong to a later policy.
+        function access.find_credentials(request)
+          local find_hash = package.loaded["haptic.find_hash"]
+          for index, level in ipairs(request.levels) do
+            local basic, key = level.policy.basic, level.policy.api_key
+            if basic and index > 1 and find_hash then find_hash(request, basic.secret) end
+            if key and (index > 1 or basic) then find_consumer(request, key.secret, request:header(key.header) or "") end
+          end
+        end
+
         local function check_api_key(request)
-          local wanted, converters = request.policy.api_key, request.txn.sc
+          local wanted = request.policy.api_key
           if not wanted then return nil end
-          local key = take_key(request, wanted.header)
-          local consumer = key ~= "" and credentials:lookup(wanted.secret .. "|" .. converters:hex(converters:sha2(key)):lower())
+          local consumer = find_consumer(request, wanted.secret, take_key(request, wanted.header))
           if not consumer then return 401 end
           if wanted.consumer then request:set_header(wanted.consumer, Request.decode(consumer)) end
           return 200
         end
 
+        -- Records the headers that a level decides on: those that `auth` copies, given the `headers` of its response.
+        local function reserve(request, auth, headers)
+          request.authentications = request.authentications or {}
+          table.insert(request.authentications, { auth = auth, headers = headers or NONE })
+        end
+
         -- Removes the client's own identity header, and keeps later authentication services from setting it.
         local function reserve_header(request, name)
           request:set_header(name)
-          request.authentications = request.authentications or {}
-          table.insert(request.authentications, { auth = { copy = { name } }, headers = {} })
+          reserve(request, { copy = { name } })
         end
 
         -- Returns the method and the headers for Gateway API's external authorization, which gets the request's own method and path.
@@ -280,8 +312,10 @@ spec:
           local result = request.result
           request.result, request.path, request.query = nil, path, query
           if result then return result.status, {} end
-          local depth = headers["x-haptic-depth"] and math.max(0, math.tointeger(request:header("x-haptic-depth")) or 0) + 1 or 1
-          if depth > MAX_DEPTH then return nil end
+          -- Each call adds this pod's mark, which a client cannot compute.
+          local marks, converters = request.txn.sf:req_fhdr("x-haptic-depth"), request.txn.sc
+          local mark = converters:hex(converters:sha2(request.txn:get_var("proc.mirror_token") .. "|depth")):sub(1, 16)
+          if select(2, marks:gsub(mark, "")) >= MAX_DEPTH then return nil end
           local method, may_have_spellings = auth.method or "GET", has_spellings(request)
           if request.hidden_password then headers.authorization = { request.hidden_password } end
           if auth.only then
@@ -295,7 +329,7 @@ spec:
               set_header(headers, header[1]:lower(), Request.header_value(request:expand(header[2])), may_have_spellings)
             end
           end
-          headers["x-haptic-depth"] = { tostring(depth) }
+          headers["x-haptic-depth"] = { marks .. mark }
           return request:subrequest(auth.destination, method, headers, auth.relay)
         end
 
@@ -323,13 +357,18 @@ spec:
           return false
         end
 
+        -- Returns whether one of the first `count` reservations covers a header.
+        local function is_reserved(request, name, count)
+          for index = 1, count do
+            local earlier = request.authentications[index]
+            if is_copied(earlier.auth, name, earlier.headers[dashed(name)]) then return true end
+          end
+          return false
+        end
+
         -- A header that an earlier authentication decides on stays as it is.
         local function may_copy(request, auth, name, returned)
-          if not is_copied(auth, name, returned) then return false end
-          for _, earlier in ipairs(request.authentications or NONE) do
-            if is_copied(earlier.auth, name, earlier.headers[dashed(name)]) then return false end
-          end
-          return true
+          return is_copied(auth, name, returned) and not is_reserved(request, name, rawlen(request.authentications or NONE))
         end
 
         -- Removes the client's own headers with the names that the service may set.
@@ -345,23 +384,40 @@ spec:
           end
         end
 
-        -- Runs before any rule, so that no variable, service or check can read an API key or an identity that the client has forged.
-        function access.hide_keys(request)
-          local reserved = request:filter("check_headers")
-          if reserved then
-            for name in reserved:gmatch("[^,]+") do reserve_header(request, name) end
-          end
-          local checks_after = tonumber(request:filter("checks_after"))
-          for index, level in ipairs(request.levels) do
-            local key, auth = level.policy.api_key, level.policy.auth
-            if key then take_key(request, key.header) end
-            if key and key.consumer then request:set_header(key.consumer) end
-            for name in pairs(auth and index > (checks_after or index) and request.txn.http:req_get_headers() or NONE) do
-              -- A check may verify these two itself.
-              if name ~= "authorization" and name ~= "cookie" and is_copied(auth, name) then request.txn.http:req_del_header(name) end
+        local function copy_headers(request, auth, headers)
+          for name, values in pairs(auth.copy and headers or NONE) do
+            if may_copy(request, auth, name, true) then
+              local value, used = table.concat(values, ", "), (request.early_headers or NONE)[dashed(name)]
+              -- With a lone `*`, it is known only now that a rule has read a forged identity.
+              if used and used ~= value then request:reply(400) end
+              request:set_header(name, value)
             end
           end
         end
+
+        local function hide_key(request, key)
+          if key then take_key(request, key.header) end
+          if key and key.consumer then request:set_header(key.consumer) end
+        end
+
+        -- Runs first on each level, so that no variable, service or check can read its API key or an identity that the client has forged.
+        function access.hide_identity(request, claim_headers)
+          local policy = request.policy
+          for name in (claim_headers or ""):gmatch("[^,]+") do reserve_header(request, name) end
+          hide_key(request, policy.api_key)
+          for _, name in ipairs(policy.certificate and CERTIFICATE_HEADERS or NONE) do request:set_header(name) end
+          if policy.auth and policy.auth.copy then remove_forged_headers(request, policy.auth) end
+        end
+
+        -- An override of route-policy.lua may call this instead, once for all levels.
+        function access.hide_keys(request)
+          for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
+          for _, level in ipairs(request.levels) do hide_key(request, level.policy.api_key) end
+        end
+
+        -- Exported for route-levels.lua.
+        access.reserve, access.is_reserved = reserve, is_reserved
+        access.remove_forged_headers, access.copy_headers = remove_forged_headers, copy_headers
 
         local function is_exempt(auth, path)
           return auth.exempt and path:sub(1, auth.exempt:len()) == auth.exempt
@@ -380,9 +436,7 @@ spec:
             for _, item in ipairs(block.auth_set or NONE) do request.variables[item[1]] = request:expand(item[2]) end
           end
           if status >= 200 and status < 300 then
-            for name, values in pairs(auth.copy and headers or NONE) do
-              if may_copy(request, auth, name, true) then request:set_header(name, table.concat(values, ", ")) end
-            end
+            copy_headers(request, auth, headers)
             return 200
           end
           if auth.relay then
@@ -424,6 +478,7 @@ spec:
             -- A proxy behind HAProxy would drop the identity headers that a client lists here.
             request:set_header("connection", request:header("upgrade") and "upgrade")
           end
+          -- With an older override of route-policy.lua, all levels share the blocks, which belong to the first.
           for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
           local by_snippet = check_address(request, innermost)
           if by_snippet == 403 and request.in_location then request:reply(403) end
@@ -440,9 +495,7 @@ spec:
             end
           end
           if denied then deny(request, denied, challenge) end
-          if not policy.auth then return end
-          request.authentications = request.authentications or {}
-          table.insert(request.authentications, { auth = policy.auth, headers = request.auth_headers or {} })
+          if policy.auth then reserve(request, policy.auth, request.auth_headers) end
         end
     route-passwords.lua:
       template: |
@@ -542,13 +595,23 @@ spec:
           request:set_header("authorization", header)
         end
 
-        -- Returns whether the request has a valid user name and password of the Secret.
-        package.loaded["haptic.passwords"] = function(request, secret)
+        -- Returns the user's hash in the Secret, as the request has first found it, and then the user name and the password.
+        local function find_hash(request, secret)
           local txn = request.txn
           local header = request.authorization or txn.sf:req_fhdr("authorization")
           local encoded = header:match("^[Bb][Aa][Ss][Ii][Cc] +([%w+/=]+)$")
           local user, password = (encoded and txn.sc:b64dec(encoded) or ""):match("^([^:]+):([^\0]*)$")
-          local hash = user and credentials:lookup(secret .. "|" .. Request.encode(user, "[^%w._~-]"))
+          if not user then return nil end
+          local entry, hashes = secret .. "|" .. Request.encode(user, "[^%w._~-]"), request.hashes or {}
+          if hashes[entry] == nil then hashes[entry] = credentials:lookup(entry) or false end
+          request.hashes = hashes
+          return hashes[entry], user, password
+        end
+        package.loaded["haptic.find_hash"] = find_hash
+
+        -- Returns whether the request has a valid user name and password of the Secret.
+        package.loaded["haptic.passwords"] = function(request, secret)
+          local txn, hash, user, password = request.txn, find_hash(request, secret)
           if not hash or password:len() > MAX_PASSWORD_BYTES then return false end
           local attempt = attempts(txn.sc:sha2(hash .. "|" .. password))
           if attempt.valid == nil then verify(request, attempt, secret:match("^[^/]*"), hash, password) end
@@ -576,22 +639,22 @@ spec:
         end
 
         -- `txn.rates` has lines of the form ZONE|CLIENT|INTERVAL:BURST,… with the interval between two requests in microseconds.
-        -- `txn.limited` gets the number of the first line whose limit is reached.
+        -- `txn.limited` gets the number of the first line whose limit is reached. The lines before it count the request.
         core.register_action("limit_rate", { "http-req" }, function(txn)
           local time = core.now()
-          local now, admitted, number = time.sec * 1000000 + time.usec, {}, 0
+          local now, number = time.sec * 1000000 + time.usec, 0
           for name, client, rates in txn:get_var("txn.rates"):gmatch("([^|\n]*)|([^|]*)|([^\n]*)") do
+            local admitted = {}
             number = number + 1
             for rate, interval, burst in rates:gmatch("((%d+):(%d+))") do
               local zone = find_zone(name .. "|" .. rate, now, tonumber(interval) * (tonumber(burst) + 1))
               local due = math.max(now, zone.current[client] or zone.previous[client] or 0)
               if due - now > tonumber(interval) * tonumber(burst) then return txn:set_var("txn.limited", number) end
-              admitted[zone] = { client, due + tonumber(interval) }
+              admitted[zone] = due + tonumber(interval)
             end
-          end
-          for zone, entry in pairs(admitted) do
-            local client, due = table.unpack(entry)
-            zone.size, zone.current[client] = zone.size + (zone.current[client] and 0 or 1), due
+            for zone, due in pairs(admitted) do
+              zone.size, zone.current[client] = zone.size + (zone.current[client] and 0 or 1), due
+            end
           end
           if now - swept < SWEEP_MICROSECONDS then return end
           swept = now
@@ -628,9 +691,35 @@ spec:
           args method=method path=path query=query version=req.ver headers=req.hdrs body=req.body
         spoe-group coraza-req
           messages coraza-req
+    _firewall-rules:
+      template: |
+        {# Sends the request to each application in `txn.firewalls`, and removes those that admit it from the list. #}
+        http-request wait-for-body time 10s if { var(txn.firewalls) -m found }
+        {% for name, agent in firewall_agents | dictsort %}
+        {% for application in agent.applications | unique %}
+        {% set selected %}{ var(txn.firewalls) -m sub ,{{ application }}, }{% endset %}
+        {% if agent.partial_body | default("Reject") == "Reject" %}
+        http-request deny deny_status 413 if {{ selected }} !{ internal.htx.has_eom }
+        {% endif %}
+        http-request set-var(txn.firewall_application) str({{ application }}) if {{ selected }}
+        http-request unset-var(txn.firewall.id) if {{ selected }}
+        http-request send-spoe-group haptic-firewall-{{ name }} coraza-req if {{ selected }}
+        http-request deny deny_status 403 if {{ selected }} { var(txn.firewall.action) -m found }
+        {# SPOE fails open. The agent sets `id` for every request that it has inspected. #}
+        http-request deny deny_status 503 if {{ selected }} !{ var(txn.firewall.id) -m found }
+        http-request set-var(txn.firewalls) "var(txn.firewalls),regsub(',{{ application }},',',')" if {{ selected }}
+        {% endfor %}
+        {% endfor %}
+    _request-check-rules:
+      template: |
+        {# Returns whether the rules for checks can be loaded. An override from an older release lacks its part of them. #}
+        {% macro has_rules() %}
+          {{ returns(find_templates("include \"_request-host-rule[s]\"") and find_templates("lua-load.* general/route-hos[t]\\.lua")) }}
+        {% endmacro %}
     _request-checks:
       template: |
         {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach a filter plugin. #}
+        {% from "_request-check-rules" import has_rules %}
         {% from "_secrets" import find, read %}
 
         {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. Without `keys`, it reads all, as REFERENCE/KEY. #}
@@ -646,7 +735,9 @@ spec:
             {{ returns(label ~ " has no text under the key `" ~ key ~ "`"
                 if not result_of(entry, key)[1] and (keys is not none or data[key]) else none) }}
           {% endmacro %}
-          {{ returns({"entries": results_of(entry, used),
+          {# The check's ID is a published digest of the entries. With the UID, it cannot confirm a guess of a weak Secret. #}
+          {% set uid = secret | dig("metadata", "uid") %}
+          {{ returns({"entries": results_of(entry, used) + ([[reference ~ "/:uid", uid]] if uid else []),
               "error": results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
         {% endmacro %}
 
@@ -661,6 +752,7 @@ spec:
           {# With this line after ours, HAProxy would stay in the directory of the SPOE file and reject the whole configuration. #}
           {% set conflicts = find_templates("(?m)^[ \\t]*default-path[ \\t]+config\\b") | reject("eq", "haproxy.cfg") | list %}
           {% set error = "the operator must change the snippet `" ~ conflicts[0] ~ "` to `default-path current`" if conflicts
+              else "the operator must update the overrides of `filters/65-policy` and `global/91-route-policies`" if not result_of(has_rules)
               else secrets | map(attribute="error") | select | first | default(none) %}
           {% set result = {"error": error} if error else declare_request_check(dict(
               select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
@@ -726,27 +818,13 @@ spec:
         {% if not emitted_anywhere("_request-checks") %}
         {% include "_compression-filter" %}
         {% endif %}
-        http-request set-var-fmt(txn.firewalls) ,%[var(txn.filters),param(firewall)], if { var(txn.filters),param(firewall) -m found }
-        http-request wait-for-body time 10s if { var(txn.firewalls) -m found }
-        {% endif %}
         {% for name, agent in firewall_agents | dictsort %}
         {% set messages %}{% include "_firewall-messages" %}{% endset %}
         filter spoe engine haptic-firewall-{{ name }} config {{ file("spoe-firewall-" ~ name ~ ".conf", messages) }}
-        {% for application in agent.applications | unique %}
-        {% set selected = "haptic_firewall_" ~ application %}
-        acl {{ selected }} var(txn.firewalls) -m sub ,{{ application }},
-        {% if agent.partial_body | default("Reject") == "Reject" %}
-        http-request deny deny_status 413 if {{ selected }} !{ internal.htx.has_eom }
+        {% endfor %}
+        http-request set-var-fmt(txn.firewalls) ,%[var(txn.filters),param(firewall)], if { var(txn.filters),param(firewall) -m found }
+        {% include "_firewall-rules" %}
         {% endif %}
-        http-request set-var(txn.firewall_application) str({{ application }}) if {{ selected }}
-        http-request unset-var(txn.firewall.id) if {{ selected }}
-        http-request send-spoe-group haptic-firewall-{{ name }} coraza-req if {{ selected }}
-        http-request deny deny_status 403 if {{ selected }} { var(txn.firewall.action) -m found }
-        {# SPOE fails open. The agent sets `id` for every request that it has inspected. #}
-        http-request deny deny_status 503 if {{ selected }} !{ var(txn.firewall.id) -m found }
-        http-request set-var(txn.firewalls) "var(txn.firewalls),regsub(',{{ application }},',',')" if {{ selected }}
-        {% endfor %}
-        {% endfor %}
         {# During a change of the setting, a route can name an application that this worker lacks. #}
         http-request deny deny_status 500 if { var(txn.filters),param(firewall) -m found } !{ var(txn.firewalls) -m len 1 }
     global/05-spoe-path:
@@ -762,4 +840,14 @@ spec:
         {% if collected_keys("password-hashes") %}
         userlist haptic-passwords
         {{ render_each("annotation-password", collected_keys("password-hashes")) }}
+        {% endif %}
+    units/62-preload-checks:
+      template: |
+        {# Loads the rules for checks before any route has one, so that no tenant causes a reload with its first or last. HAProxy rejects
+           those rules after another `default-path`, and beside a cache without its own `filter` line. #}
+        {% from "_request-check-rules" import has_rules %}
+        {% set has_other_path = find_templates("(?m)^[ \\t]*default-path[ \\t]+(config|parent|origin)\\b") | reject("eq", "haproxy.cfg") | list %}
+        {% set has_implicit_cache = find_templates("(?m)^[ \\t]*http-\\w+[ \\t]+cache-(use|store)\\b") and not find_templates("(?m)^[ \\t]*filter[ \\t]+cache\\b") %}
+        {% if request_checks.preload is not false and result_of(has_rules) and not has_other_path and not has_implicit_cache %}
+        {{ emit("_request-checks", key=["all"]) }}
         {% endif %}

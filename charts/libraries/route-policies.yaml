@@ -34,6 +34,279 @@ spec:
           local body = txn:get_var("txn.checks.body")
           request:reply(txn:get_var("txn.checks.status"), headers, body ~= "" and body or nil)
         end)
+    route-levels.lua:
+      template: |
+        -- Applies the policies around a route one by one, the outermost first, and keeps their headers against inner edits.
+        -- The parameter `levels` describes the first guards. While one of them runs, `txn.filters` has only its filters, so the rules
+        -- give its responses nothing of the route. docs/route-policies.md states the order.
+        local Request = require("haptic.request")
+        local access, checks, steps = require("haptic.access"), require("haptic.checks"), require("haptic.steps")
+
+        local NONE = {}
+        -- Inner logins and affinity edit their own cookies, and each level edits `connection`.
+        local SHARED_HEADERS = { cookie = true, connection = true }
+
+        local parse_levels = Request.cached(function(text) return (Request.parse_json(Request.decode(text), 1)) end)
+
+        -- Returns the items of one of the route's lists that no outer level has, or nil.
+        local function own_items(request, name)
+          local outer, own = ",", {}
+          for _, description in ipairs(request.descriptions) do
+            outer = outer .. (Request.parse_filters(description.checks or "")[name] or "") .. ","
+          end
+          for item in (request:filter(name) or ""):gmatch("[^,]+") do
+            if not outer:find("," .. item .. ",", 1, true) then table.insert(own, item) end
+          end
+          return own[1] and table.concat(own, ",")
+        end
+
+        -- Gives each level its part of the route's filters, policy and checks.
+        local function divide_policy(request)
+          local route = request.levels[rawlen(request.levels)]
+          for index, description in ipairs(request.descriptions) do
+            local level = request.levels[index]
+            rawset(level, "description", description)
+            rawset(level, "filters", Request.parse_filters((description.filters or "") .. "&" .. (description.checks or "")))
+            level.claim_headers = level:filter("check_headers") or false
+            if index == 1 and description.copy then
+              local auth = steps.with_fields(level.policy.auth, { copy = description.copy })
+              level.policy = steps.with_fields(level.policy, { auth = auth })
+            end
+          end
+          request.check_level, route.claim_headers = route.number, own_items(request, "check_headers") or false
+        end
+
+        local function use_filters(request, filters, hsts)
+          local txn = request.txn
+          txn:set_var("txn.filters", filters)
+          if hsts then txn:set_var("txn.hsts", hsts) else txn:unset_var("txn.hsts") end
+          txn:unset_var("txn.cors_headers")
+        end
+
+        -- Expands the level's response headers. They can be multiple, so all removals come first.
+        local function prepare_response(level)
+          local edits, headers = {}, level.description.response or NONE
+          for _, header in ipairs(headers) do table.insert(edits, { "set", header[1], "" }) end
+          for _, header in ipairs(headers) do
+            table.insert(edits, { "always", header[1], Request.header_value(level:expand(header[2])) })
+          end
+          level.outer_edits[level.number] = edits
+          return edits
+        end
+
+        -- An object without an authentication service can ask for further headers of the one in `default_annotations`.
+        local function copy_default_headers(request, names)
+          local auth, headers = { copy = names }, request.default_headers or NONE
+          access.remove_forged_headers(request, auth)
+          access.copy_headers(request, auth, headers)
+          access.reserve(request, auth, headers)
+        end
+
+        local function enter(level)
+          if level.entered >= level.number then return end
+          local txn, hsts, limit = level.txn, level:filter("hsts"), tonumber(level:filter("body"))
+          hsts = hsts and txn:get_var("txn.scheme") == "https" and Request.decode(hsts) or level.route_hsts
+          -- The rules reject a request with the parameter `policy` unless the route's own steps admit it.
+          use_filters(level, (level.description.filters or "") .. "&policy={}", hsts)
+          level.blocks, level.early_headers = NONE, nil
+          if level.number > 1 and level.description.copy then copy_default_headers(level, level.description.copy) end
+          prepare_response(level)
+          if level:filter("cors") then require("haptic.cors")(txn) end
+          if txn:get_var("txn.cors_preflight") then level:reply(204) end
+          if limit and math.max(txn.f:req_body_size(), txn.f:req_body_len(), txn.f:req_hdr_val("content-length") or 0) > limit then
+            level:reply(413)
+          end
+          steps.enter_level(level)
+        end
+
+        -- Stops the script until the rules have done a step.
+        local function wait_for(request, step)
+          request.txn:set_var("txn.waits", step)
+          core.done()
+        end
+
+        local function start_checks(level)
+          local txn = level.txn
+          txn:set_var("txn.check_ids", level:filter("checks"))
+          txn:set_var("txn.check_client", level.client)
+          prepare_response(level)
+          wait_for(level, level:filter("checks_body") and "check-body" or "check")
+        end
+
+        local function take_result(txn, name)
+          local value = txn:get_var("txn.checks." .. name)
+          txn:unset_var("txn.checks." .. name)
+          return value or "\0"
+        end
+
+        local function reserve(request, name)
+          access.reserve(request, { copy = { name } })
+        end
+
+        -- Applies the result of the level's checks. Returns false if they respond, which the rules of `filters/65-policy` do.
+        local function finish_checks(level)
+          local txn, result = level.txn, level.txn:get_var("txn.checks.result")
+          txn:unset_var("txn.check_ids")
+          if result == "respond" then return false end
+          if not (result or level:filter("checks_optional")) then level:reply(503) end
+          txn:unset_var("txn.checks.result")
+          -- A header that the checks only add to may also have the client's values, so they do not decide on it.
+          for name in checks.read_headers(take_result(txn, "request_remove")) do
+            txn.http:req_del_header(name)
+            reserve(level, name)
+          end
+          checks.add_headers(txn, "req", take_result(txn, "request_add"))
+          local edits = {}
+          for name in checks.read_headers(take_result(txn, "response_remove")) do table.insert(edits, { "set", name, "" }) end
+          for name, value in checks.read_headers(take_result(txn, "response_add"), true) do
+            table.insert(edits, { "always", name, value })
+          end
+          rawset(level, "check_edits", edits)
+          return true
+        end
+
+        -- Returns the request's headers that the first `count` reservations cover.
+        local function reserved_headers(request, count)
+          local headers = count > 0 and request.txn.http:req_get_headers() or {}
+          for name in pairs(headers) do
+            if SHARED_HEADERS[name] or not access.is_reserved(request, name, count) then headers[name] = nil end
+          end
+          return headers
+        end
+
+        -- Reverts the edits of the headers that the earlier levels have decided on.
+        local function restore_headers(request)
+          for name in pairs(reserved_headers(request, request.kept_count)) do request.txn.http:req_del_header(name) end
+          for name, values in pairs(request.kept_headers) do
+            for index = 0, rawlen(values) do checks.add_header(request.txn, "req", name, values[index]) end
+          end
+        end
+
+        -- Inner logins and redirects need the client's `Host`, so that header is set last.
+        local function edit_request(level)
+          local edits, edited = {}, {}
+          for _, block in ipairs({ level.description, table.unpack(level.blocks) }) do
+            for _, header in ipairs(block.request or NONE) do table.insert(edits, { header[1], level:expand(header[2]), block }) end
+          end
+          for _, edit in ipairs(edits) do
+            local name, value, block = edit[1]:lower(), edit[2], edit[3]
+            if name == "host" then
+              level.kept_host = level.kept_host or value
+            elseif edited[name] == block and value ~= "" then
+              checks.add_header(level.txn, "req", name, Request.header_value(value))
+            else
+              level:set_header(name, value)
+              reserve(level, name)
+            end
+            edited[name] = block
+          end
+        end
+
+        -- Applies the edits of a level that has admitted the request, and records them.
+        local function leave(level)
+          steps.check_blocks(level)
+          level:prepare_response()
+          local edits = prepare_response(level)
+          for _, more in ipairs({ level.response_edits, level.check_edits }) do
+            table.move(more, 1, rawlen(more), rawlen(edits) + 1, edits)
+          end
+          level.response_edits, level.cookies, level.cookie_edit = nil, {}, nil
+          level.txn:unset_var("txn.edits_response")
+          edit_request(level)
+          for _, name in ipairs(level.policy.address_header and { "x-forwarded-for", "x-real-ip" } or NONE) do reserve(level, name) end
+          restore_headers(level)
+          if level.number == 1 then level.default_headers = level.auth_headers end
+          level.kept_count = rawlen(level.authentications or NONE)
+          level.kept_headers = reserved_headers(level, level.kept_count)
+        end
+
+        -- Gives the rules the route's filters, without the checks that have run.
+        local function start_route(request)
+          local txn = request.txn
+          local filters = ("&" .. txn:get_var("txn.route_filters")):gsub("&([%l_]+)=[^&]*", function(name)
+            if name ~= "checks" and name ~= "firewall" then return nil end
+            local own = own_items(request, name)
+            return own and "&" .. name .. "=" .. own or ""
+          end)
+          use_filters(request, filters:sub(2), request.route_hsts)
+          txn:unset_var("txn.firewalls")
+          request.blocks, request.early_headers = NONE, nil
+          if request.descriptions[1].copy then copy_default_headers(request, request.policy.guards[1].auth.copy) end
+          request.started = true
+        end
+
+        local function pass_levels(request)
+          local firewalls = ""
+          for index = 1, rawlen(request.descriptions) do
+            local level = request.levels[index]
+            if index > request.passed then
+              enter(level)
+              steps.pass_level(level)
+              if level:filter("checks") then start_checks(level) end
+              leave(level)
+            end
+            if level:filter("firewall") then firewalls = firewalls .. level:filter("firewall") .. "," end
+          end
+          if firewalls == "" then return start_route(request) end
+          request.txn:set_var("txn.firewalls", "," .. firewalls)
+          wait_for(request, "firewall")
+        end
+
+        core.register_action("start_levels", { "http-req" }, function(txn)
+          txn:set_var("txn.route_filters", txn:get_var("txn.filters"))
+          local request = steps.start_request(txn)
+          request.descriptions, request.route_hsts = parse_levels(request:filter("levels")), txn:get_var("txn.hsts")
+          request.outer_edits, request.kept_headers, request.kept_count = {}, NONE, 0
+          divide_policy(request)
+          enter(request.levels[1])
+          if steps.start_limits(request, rawlen(request.descriptions)) then wait_for(request, "limits") end
+          pass_levels(request)
+        end)
+
+        core.register_action("continue_levels", { "http-req" }, function(txn)
+          local request, step = Request.resume(txn), txn:get_var("txn.waits")
+          txn:unset_var("txn.waits")
+          txn:unset_var("txn.rates")
+          if step == "firewall" then return start_route(request) end
+          if step ~= "limits" then
+            local level = request.levels[request.passed]
+            if not finish_checks(level) then return end
+            leave(level)
+          end
+          pass_levels(request)
+        end)
+
+        core.register_action("keep_request_headers", { "http-req" }, checks.editing(function(txn)
+          local request = Request.resume(txn)
+          restore_headers(request)
+          if request.kept_host then request:set_header("host", request.kept_host) end
+        end))
+
+        core.register_action("keep_response_headers", { "http-after-res" }, checks.editing(function(txn)
+          local request = Request.resume(txn)
+          for index = rawlen(request.outer_edits or NONE), 1, -1 do
+            -- No edit may make a response with the session cookie of an inner login cacheable.
+            local is_secret = txn.sf:res_fhdr("cache-control") == "no-store"
+            steps.apply_edits(request, request.outer_edits[index])
+            if is_secret and txn.f:res_fhdr("set-cookie") then txn.http:res_set_header("cache-control", "no-store") end
+          end
+          local caching = txn:get_var("txn.check_caching")
+          if caching then txn.http:res_set_header("cache-control", caching) end
+        end))
+    route-pages.lua:
+      template: |
+        -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
+        --
+        -- `txn:done(reply)` evaluates the `http-after-response` rules before it returns, and a script that they start cannot run in
+        -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
+        -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
+        core.register_action("send_error_page", { "http-res" }, function(txn)
+          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = txn:get_var("txn.reply") }))
+        end)
+
+        -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
+        -- process the finished response again, and crash.
+        core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
     route-policy.lua:
       template: |
         -- The actions that apply a route's policy to a request and to its response.
@@ -65,130 +338,170 @@ spec:
           return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
         end
 
-        -- Returns a view of the request for each guard, and then the request itself. A guard sees the path as it has arrived, and the
-        -- client's address as the earlier guards have found it. The rules of the blocks belong to the first.
-        local function find_levels(request)
-          local levels, policy = {}, request.policy
-          for index = 1, rawlen(policy.guards or NONE) + 1 do
-            local guard = policy.guards and policy.guards[index]
-            local header = (guard or policy).address_header
-            local address = header and read_client_address(request, header)
-            request.client = address or request.client
-            levels[index] = not guard and request or setmetatable({
-              policy = guard, client = request.client, path = request.path, query = request.query, has_address = false, is_inner = false,
-            }, { __index = request, __newindex = request })
-            levels[index].has_address, levels[index].is_inner = address ~= nil, index > 1
+        -- Copies a table. A field that is `false` is removed.
+        local function with_fields(original, fields)
+          local copy = {}
+          for _, source in ipairs({ original, fields }) do
+            for name, value in pairs(source) do copy[name] = value or nil end
           end
-          return levels
+          return copy
         end
 
-        -- Takes a password for a guard out of the request, so that no variable or service of an inner level can read it.
-        local function hide_password(request)
-          if not request.policy.guards then return end
-          local header = request.txn.sf:req_fhdr("authorization")
-          for index, guard in ipairs(request.policy.guards) do
-            if guard.basic and header:lower():find("^basic ") then
-              request.authorization = header
-              for outer = 1, index do rawset(request.levels[outer], "hidden_password", header) end
-              return request:set_header("authorization")
-            end
-          end
-        end
-
-        local function forward_address(level)
-          if not level.has_address then return end
-          level:set_header("x-forwarded-for", level.client)
-          level:set_header("x-real-ip", level.client)
-        end
-
-        -- All levels share one counter of connections. Each has its own line of rates.
-        local function start_limits(request)
-          local txn, lines = request.txn, {}
-          request.limits = {}
-          for index, level in ipairs(request.levels) do
-            local limits = level.policy.limits
-            if limits and not (limits.exempt and access.includes(limits.exempt, level.client)) then
-              local route = txn:get_var("txn.route")
-              if limits.connections and not txn:get_var("txn.connection_key") then
-                txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. level.client))
-              end
-              table.insert(request.limits, limits)
-              table.insert(lines, route .. " " .. index .. "|" .. level.client .. "|" .. (limits.rates or ""))
-              if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
-            end
-          end
-        end
-
-        local function check_limits(request)
-          for index, limits in ipairs(request.limits) do
-            local count = limits.connections and (request.txn:get_var("txn.connection_count") or request.txn.f:sc_conn_cur(3))
-            local is_full = count and count > limits.connections
-            if is_full or request.txn:get_var("txn.limited") == index then request:reply(limits.status) end
-          end
-        end
-
-        local function start_policy(txn)
+        -- A level is a view of the request with the policy of one object: each guard, and then the route.
+        local function start_request(txn)
           local request = Request.new(txn)
           local policy = request.policy
           -- Only subrequests and copies need the loop guards.
           if policy.auth or policy.guards or policy.errors or request:filter("mirror") then
-            txn:set_var("txn.depth", math.max(0, math.tointeger(txn.sf:req_fhdr("x-haptic-depth")) or 0))
-            if txn.f:req_fhdr("x-haptic-copy") then txn:set_var("txn.is_copy", 1) end
+            txn:set_var("txn.depth", txn.sf:req_fhdr("x-haptic-depth"))
+            txn:set_var("txn.copy_marks", txn.sf:req_fhdr("x-haptic-copy"))
           end
           if policy.silent then txn:set_loglevel(-1) end
-          request.levels = find_levels(request)
-          hide_password(request)
-          if access.hide_keys then access.hide_keys(request) end
-          forward_address(request.levels[1])
-          for _, level in ipairs(request.levels) do
-            if level.policy.certificate then
-              redirect_to_https(request)
-              access.check_certificate(level, level.policy.certificate)
-            end
+          local view = { __index = request, __newindex = request }
+          request.levels, request.entered, request.passed = {}, 0, 0
+          for index = 1, rawlen(policy.guards or NONE) + 1 do
+            local own = policy.guards and policy.guards[index] or policy
+            request.levels[index] = setmetatable({ policy = own, number = index, limit = false, claim_headers = false }, view)
           end
+          if (request:filter("levels") or ""):find('"has_blocks":true', 1, true) then
+            local first, route = request.levels[1], request.levels[rawlen(request.levels)]
+            first.policy = with_fields(first.policy, { server = policy.server, location = policy.location })
+            route.policy = with_fields(policy, { server = false, location = false })
+          end
+          request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
+          request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
+          if access.find_credentials then access.find_credentials(request) end
+          -- An override of route-access.lua may have only the older function.
+          if not access.hide_identity and access.hide_keys then access.hide_keys(request) end
+          return request
+        end
+
+        -- Takes a guard's password out of the request, so that no variable or service of an inner level can read it.
+        local function hide_password(level)
+          local header = level.txn.sf:req_fhdr("authorization")
+          if level.authorization or not header:lower():find("^basic ") then return end
+          level.authorization = header
+          rawset(level, "hidden_password", header)
+          level:set_header("authorization")
+        end
+
+        local function run_rules(level)
+          local policy = level.policy
           if policy.pattern then
             -- An encoded slash can make the decoded path leave the route.
-            request.groups = Request.match(policy.pattern, request.path, request.budget) or request:reply(400)
+            level.groups = Request.match(policy.pattern, level.path, level.budget) or level:reply(400)
           end
-          if (policy.rules or policy.server or policy.location) and request.path:find("\0", 1, true) then request:reply(400) end
-          rules.apply(request)
-          if request.result and not policy.guards then rules.respond(request) end
-          request.pending_result, request.result = request.result, nil
-          if request.server_path then access.check_rewrite(request, Request.encode(request.server_path, UNSAFE_IN_PATH)) end
-          start_limits(request)
+          if not (policy.rules or policy.server or policy.location) then return end
+          if level.path:find("\0", 1, true) then level:reply(400) end
+          level.read_headers = {}
+          rules.apply(level)
+          level.early_headers, level.read_headers = level.read_headers, nil
+          if level.result then rules.respond(level) end
+          if level.server_path then access.check_rewrite(level, Request.encode(level.server_path, UNSAFE_IN_PATH)) end
+        end
+
+        -- Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
+        local function enter_level(level)
+          if level.entered >= level.number then return end
+          local policy = level.policy
+          level.entered, level.blocks = level.number, { policy }
+          level.auth_headers, level.early_headers, level.in_location, level.server_path = nil, nil, nil, nil
+          local address = policy.address_header and read_client_address(level, policy.address_header)
+          level.client = address or level.client
+          if policy.basic and level.number < rawlen(level.levels) then hide_password(level) end
+          if access.hide_identity then access.hide_identity(level, level.claim_headers) end
+          if address then
+            level:set_header("x-forwarded-for", address)
+            level:set_header("x-real-ip", address)
+          end
+          if policy.certificate then
+            redirect_to_https(level)
+            access.check_certificate(level, policy.certificate)
+          end
+          run_rules(level)
+          redirect_to_https(level)
+        end
+
+        -- Prepares the limits from the current level up to `last`, and returns whether there are any for HAProxy's rules to count.
+        -- All levels share one counter of connections. Each has its own line of rates.
+        local function start_limits(request, last)
+          local txn, client, lines = request.txn, request.client, {}
+          for index = request.entered, last do
+            local level = request.levels[index]
+            local header, limits = index > request.entered and level.policy.address_header, level.policy.limits
+            client = header and read_client_address(request, header) or client
+            if limits and not (limits.exempt and access.includes(limits.exempt, client)) then
+              local route = txn:get_var("txn.route")
+              if limits.connections and not txn:get_var("txn.connection_key") then
+                txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. client))
+              end
+              table.insert(lines, route .. " " .. index .. "|" .. client .. "|" .. (limits.rates or ""))
+              level.limit = rawlen(lines)
+              if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
+            end
+          end
+          return lines[1] ~= nil
+        end
+
+        -- Runs the steps of a level up to its checks.
+        local function pass_level(level)
+          local txn, policy = level.txn, level.policy
+          enter_level(level)
+          if level.limit then
+            local most = policy.limits.connections
+            local is_full = most and (txn:get_var("txn.connection_count") or txn.f:sc_conn_cur(3)) > most
+            if is_full or txn:get_var("txn.limited") == level.limit then level:reply(policy.limits.status) end
+          end
+          access.enforce(level)
+          level.passed = level.number
+        end
+
+        -- Rejects a request that has passed the access control of a level, but that its blocks do not serve.
+        local function check_blocks(level)
+          -- Conditions see only the resolved path, but the backend may not resolve it.
+          if (level.policy.server or level.policy.location) and Request.decode(level.txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
+            level:reply(400)
+          end
+          if level.not_found then level:reply(404) end
+        end
+
+        local function pass_levels(request, last)
+          for index = request.passed + 1, last do
+            local level = request.levels[index]
+            pass_level(level)
+            -- Without route-levels.lua, the edits of a guard's blocks follow those of the route.
+            if index < rawlen(request.levels) and (level.policy.server or level.policy.location) then
+              check_blocks(level)
+              request.outer_blocks = level.blocks
+            end
+          end
+        end
+
+        -- Continues after the levels that route-levels.lua has passed. Returns the request and whether it has limits.
+        local function start_policy(txn)
+          local is_known = txn:get_var("txn.route_filters")
+          local request = is_known and Request.resume(txn) or start_request(txn)
+          if is_known and not request.started then return request end
+          -- After an error, `finish_policy` must not admit the request.
+          request.started = false
+          enter_level(request.levels[request.passed + 1])
+          local has_limits = start_limits(request, rawlen(request.levels))
           request.started = true
-          return request
+          return request, has_limits
         end
 
         core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
-        -- A redirect needs no access to the backend, so it comes before the route's own access control, but after the guards.
-        -- It continues after the levels that an earlier call has checked.
-        local function check_access(request, last)
-          if not request.checked then check_limits(request) end
-          for index = (request.checked or 0) + 1, last do
-            local level = request.levels[index]
-            if level == request and request.pending_result then
-              request.result = request.pending_result
-              rules.respond(request)
-            end
-            if level.is_inner then forward_address(level) end
-            access.enforce(level)
-          end
-          request.checked = last
-        end
-
-        -- The request host's checks follow the other access control of the outermost level that has one.
+        -- The request host's checks follow the other access control of their level.
         core.register_action("reach_checks", { "http-req" }, function(txn)
           local ids = txn:get_var("txn.check_ids")
           txn:unset_var("txn.check_ids")
           local request = Request.resume(txn)
           if not request.started then return end
-          -- After an error, `finish_policy` must not admit the request.
           request.started = false
-          check_access(request, math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels)))
+          pass_levels(request, request.check_level)
           request.started = true
-          txn:set_var("txn.check_client", request.levels[request.checked].client)
+          txn:set_var("txn.check_client", request.client)
           txn:set_var("txn.check_ids", ids)
         end)
 
@@ -294,28 +607,24 @@ spec:
           if request.replied or not request.started then return end
           -- After an error, a second call must not admit the request.
           request.started = false
-          check_access(request, rawlen(request.levels))
+          pass_levels(request, rawlen(request.levels))
           if policy.guards then txn:set_var("txn.guards_passed", 1) end
-          -- Conditions see only the resolved path, but the backend may not resolve it.
-          if (policy.server or policy.location) and Request.decode(txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
-            request:reply(400)
-          end
-          if request.not_found then request:reply(404) end
+          check_blocks(request.levels[request.passed])
+          for _, block in ipairs(request.outer_blocks or NONE) do table.insert(request.blocks, block) end
           request:prepare_response()
           remember_request(request)
           select_backend(request)
-          if policy.bandwidth and not request:header("upgrade") then txn:set_var("txn.bandwidth", policy.bandwidth) end
+          if policy.bandwidth then txn:set_var("txn.bandwidth", policy.bandwidth) end
           edit_request(request)
           txn:set_var("txn.admitted", 1)
         end
 
         core.register_action("finish_policy", { "http-req" }, function(txn) finish_policy(Request.resume(txn)) end)
 
-        -- Starts the policy, and also finishes it unless a limit, a check or the HTTPS redirect has rules that must run first.
+        -- Starts the policy, and also finishes it unless a limit or a check has rules that must run first.
         core.register_action("apply_policy", { "http-req" }, function(txn)
-          local request = start_policy(txn)
-          local may_redirect = request:filter("https") and txn:get_var("txn.scheme") ~= "https"
-          if not (request.limits[1] or request:filter("checks") or may_redirect) then finish_policy(request) end
+          local request, has_limits = start_policy(txn)
+          if not (has_limits or request:filter("checks")) then finish_policy(request) end
         end)
 
         core.register_action("replace_error", { "http-res" }, function(txn)
@@ -376,6 +685,16 @@ spec:
           end
         end
 
+        local function apply_edits(request, edits)
+          local txn, reply = request.txn, request.replied
+          local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
+          for _, edit in ipairs(edits) do
+            local operation, name, value = table.unpack(edit)
+            if operation == "set" or operation == "hide" and not reply then txn.http:res_del_header(name) end
+            if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
+          end
+        end
+
         core.register_action("edit_response", { "http-after-res" }, checks.editing(function(txn)
           local request = Request.resume(txn)
           if not request.replied and (request.policy.affinity or request.policy.replace) then edit_backend_headers(request) end
@@ -387,13 +706,14 @@ spec:
               for _, value in ipairs(values) do checks.add_header(txn, "res", name, value) end
             end
           end
-          local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
-          for _, edit in ipairs(request.response_edits) do
-            local operation, name, value = table.unpack(edit)
-            if operation == "set" or operation == "hide" and not request.replied then txn.http:res_del_header(name) end
-            if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
-          end
+          apply_edits(request, request.response_edits)
         end))
+
+        -- Exported for route-levels.lua.
+        package.loaded["haptic.steps"] = {
+          start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
+          check_blocks = check_blocks, apply_edits = apply_edits, with_fields = with_fields,
+        }
 
         core.register_service("reply", "http", function(applet)
           local body = applet:get_var("txn.reply")
@@ -406,26 +726,8 @@ spec:
           if applet.method ~= "HEAD" then applet:send(body) end
         end)
 
-        -- The response's other scripts cannot run inside of `txn:done`, so this one applies their headers.
-        core.register_action("send_page", { "http-res" }, function(txn)
-          local request = Request.resume(txn)
-          local status, body = request.replied.status, txn:get_var("txn.reply")
-          local reply = txn:reply({ status = status, body = body, headers = request.replied.headers })
-          for name, value in (txn:get_var("txn.cors_headers") or ""):gmatch("([^:\n]+):([^\n]*)") do
-            if name ~= "vary" then reply:del_header(name) end
-            reply:add_header(name, value)
-          end
-          for _, edit in ipairs(request.response_edits) do
-            local operation, name, value = edit[1], edit[2]:lower(), edit[3]
-            if operation == "set" then reply:del_header(name) end
-            if value ~= "" and (operation ~= "add" or ADD_HEADER_STATUSES:find(tostring(status), 1, true)) then
-              reply:add_header(name, value)
-            end
-          end
-          txn:unset_var("txn.edits_response")
-          txn:unset_var("txn.cors_headers")
-          txn:done(reply)
-        end)
+        -- An override of `filters/65-policy` may name this action. `filters/65-policy-pages` sends the page.
+        core.register_action("send_page", { "http-res" }, function() end)
 
         -- Passes on what the backend's rules need after the second hop.
         core.register_action("describe_metered", { "http-req" }, function(txn)
@@ -571,6 +873,13 @@ spec:
           for name, inner in names:gmatch("([%w_*]+):?(%l*)") do TYPES[kind][tonumber(name) or name] = inner end
         end
 
+        -- The fields of a guard that can deny a client. A new field counts unless it is excluded here.
+        Request.conditions = {}
+        for name in pairs(TYPES.guard) do
+          if name ~= "address_header" and name ~= "satisfy_any" and name ~= "limits" then table.insert(Request.conditions, name) end
+        end
+        table.sort(Request.conditions)
+
         -- An unknown field may be a restriction, so it raises an error, and the request is rejected.
         local function check_fields(value, kind)
           for name, field in pairs(value) do
@@ -634,6 +943,9 @@ spec:
           for name, value in text:gmatch("([^&=]*)=?([^&]*)") do filters[name] = filters[name] or value end
           return filters
         end)
+
+        -- Exported for route-levels.lua.
+        Request.parse_json, Request.parse_filters = parse_json, parse_filters
 
         function Request.new(txn)
           local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
@@ -753,13 +1065,21 @@ spec:
           return find_pair(self:header("cookie") or "", "([^=;%s]+)%s*(=?)%s*([^;]*)", name:lower())
         end
 
+        -- While rules run, `read_headers` records what they have read.
+        local function read_header(request, item)
+          local name = item:gsub("_", "-")
+          local value = request:header(name) or find_spelling(request, item)
+          if request.read_headers then request.read_headers[name] = value end
+          return value
+        end
+
         function Request:variable(name)
           if VARIABLES[name] then return VARIABLES[name](self) or "" end
           if self.variables[name] then return self.variables[name] end
           local family, item = name:match("^(upstream_%l+)_(.*)$")
           if not family then family, item = name:match("^(%l+)_(.*)$") end
           local upstream = self.auth_headers or {}
-          return family == "http" and (self:header((item:gsub("_", "-"))) or find_spelling(self, item))
+          return family == "http" and read_header(self, item)
             or family == "cookie" and self:cookie(item)
             or family == "arg" and find_pair(self.query, "([^&=]+)(=?)([^&]*)", item)
             or family == "upstream_http" and table.concat(upstream[item:gsub("_", "-")] or {}, ", ")
@@ -909,7 +1229,8 @@ spec:
             token .. "|" .. destination.backend .. "|" .. method .. (page and "|page=1|" or "|-|") .. self.namespace .. "/|"
               .. max_subrequests,
           }
-          if self.txn:get_var("txn.is_copy") then headers["x-haptic-copy"] = { "1" } end
+          local marks = self.txn:get_var("txn.copy_marks") or ""
+          headers["x-haptic-copy"] = marks ~= "" and { marks } or nil
           local response = core.httpclient():get({
             url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
           })
@@ -923,6 +1244,22 @@ spec:
           end
           return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
         end
+    route-trailers.lua:
+      template: |
+        -- Lets trailers that have arrived reach the rules. HAProxy 3.0 decodes those of HTTP/2 only after passing on the body.
+        core.register_action("await_trailers", { "http-req" }, function(txn)
+          for _ = 1, 3 do
+            if txn.sf:internal_htx_has_eom() == "1" then return end
+            core.msleep(1)
+          end
+        end)
+
+        -- Called for a request that ends with the marker of trailers, which a chunked body has even without any.
+        core.register_fetches("has_trailers", function(txn)
+          local last = txn.f:internal_htx_nbblks() - 1
+          local function block(position) return txn.sf:internal_htx_blk_type(tostring(position)) end
+          return block(last) ~= "HTX_BLK_EOT" or block(last - 1) == "HTX_BLK_TLR"
+        end)
   templateSnippets:
     _own-pattern:
       template: |
@@ -963,6 +1300,7 @@ spec:
         spoe-message {{ name }}
           args checks=var(txn.check_ids) method=method scheme=var(txn.scheme) target=pathq headers=req.hdrs_bin
           args client=var(txn.check_client) route=var(txn.route)
+          args more=var(txn.waits) claims=var(txn.checks.claims) log=var(txn.checks.log) time_us=var(txn.checks.time_us)
           {% if name == "check-body" %}
           args body=req.body complete=internal.htx.has_eom
           {% endif %}
@@ -996,6 +1334,10 @@ spec:
         http-request del-header connection if { var(txn.checks.request_remove) -m sub connection }
         http-request set-header connection upgrade if { var(txn.checks.request_remove) -m sub connection } { req.fhdr(upgrade) -m found }
         {% endif %}
+    _route-levels:
+      template: |
+        {# route-levels.lua builds on four other scripts. With an older override of one, guards run among the route's own steps. #}
+        {% macro has_levels() %}{{ returns(find_templates("Exported for route-levels[.]lua") | length >= 4) }}{% endmacro %}
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
@@ -1003,6 +1345,12 @@ spec:
         backend haptic-request-host from haptic-tcp
           mode {{ "spop" if haproxy.at_least(3, 2) else "tcp" }}
           server host "${HAPTIC_REQUEST_SOCKET-unix@/nonexistent}"{% if haproxy.at_least(3, 2) %} pool-low-conn 16{% endif +%}
+        {% endif %}
+    defaults/35-trailers:
+      template: |
+        {# Some backends merge trailers into the headers, where a client could forge an identity. For 3.0, see `routed/55-trailers`. #}
+        {% if haproxy.at_least(3, 2) %}
+        option http-drop-request-trailers
         {% endif %}
     filters/00-early-policy:
       template: |
@@ -1022,6 +1370,30 @@ spec:
         acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
         acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
         http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
+    filters/60-containing-levels:
+      template: |
+        {# The policies around a route run before all of its filters. `txn.waits` names what the script needs from these rules. #}
+        {% from "_route-levels" import has_levels %}
+        {% if result_of(has_levels) %}
+        http-request lua.start_levels if { var(txn.filters),param(levels) -m found }
+        acl haptic_outer_limits var(txn.waits) -m str limits
+        http-request track-sc3 var(txn.connection_key) table haptic-connections if haptic_outer_limits
+        http-request set-var(txn.connection_count) sc_conn_cur(3) if haptic_outer_limits { var(txn.connection_key) -m found }
+        http-request lua.limit_rate if haptic_outer_limits { var(txn.rates) -m found }
+        http-request lua.continue_levels if haptic_outer_limits
+        {% if emitted_anywhere("_request-checks") %}
+        {% for object in ["default_annotations", "Gateway", "ListenerSet"] %}
+        http-request wait-for-body time 10s if { var(txn.waits) -m str check-body }
+        http-request send-spoe-group haptic-checks check-body if { var(txn.waits) -m str check-body }
+        http-request send-spoe-group haptic-checks check if { var(txn.waits) -m str check }
+        http-request lua.continue_levels if { var(txn.waits) -m beg check }
+        {% endfor %}
+        {% endif %}
+        {% if firewall_agents is defined and firewall_agents %}
+        {% include "_firewall-rules" %}
+        http-request lua.continue_levels if { var(txn.waits) -m str firewall } { var(txn.firewalls) -m len 1 }
+        {% endif %}
+        {% endif %}
     filters/61-body-size:
       template: |
         http-request set-var(txn.body_limit) var(txn.filters),param(body) if !{ internal.htx.has_eom } || { req.body_len gt 0 }
@@ -1063,6 +1435,13 @@ spec:
         http-request set-var(txn.backend) var(req.native_backend) if haptic_native
         {# The later rules see a route without a policy. #}
         http-request set-var(txn.filters) var(txn.filters),regsub(&policy=,&applied=) if haptic_native
+    filters/65-policy-pages:
+      template: |
+        {# From 3.2 on, `65-policy` sends an error page itself. In both cases, `edit_response` sets its status and headers. #}
+        {% if not haproxy.at_least(3, 2) %}
+        http-response lua.send_error_page if { var(txn.reply) -m found }
+        http-response lua.end_response if { var(txn.reply) -m found }
+        {% endif %}
     filters/65-policy:
       template: |
         {# HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit. #}
@@ -1092,8 +1471,6 @@ spec:
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
         {% if haproxy.at_least(3, 2) %}
         http-response return status 500 content-type text/plain lf-string %[var(txn.reply)] if { var(txn.reply) -m found }
-        {% else %}
-        http-response lua.send_page if { var(txn.reply) -m found }
         {% endif %}
         http-after-response lua.edit_response if { var(txn.edits_response) -m found }
     filters/66-target:
@@ -1116,6 +1493,18 @@ spec:
 
         http-after-response set-header cache-control %[var(txn.check_caching)] if { var(txn.check_caching) -m found }
         {% endif %}
+    filters/77-containing-levels:
+      template: |
+        {# The headers of the policies around a route win over the edits of its filters and checks. #}
+        {% from "_route-levels" import has_levels %}
+        {% if result_of(has_levels) %}
+        http-request lua.keep_request_headers if { var(txn.route_filters) -m found }
+        http-after-response lua.keep_response_headers if { var(txn.route_filters) -m found }
+        {% endif %}
+    filters/86-metered-tunnels:
+      template: |
+        {# The backend `haptic-metered` has filters, so HAProxy 3.0 applies the client and server timeouts to its tunnels. #}
+        http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
     frontend/00-accept-tls:
       template: |
         {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
@@ -1175,9 +1564,13 @@ spec:
           http-response return status 200 content-type text/plain lf-string '%[var(txn.headers)]%[var(txn.page),base64]' hdr x-haptic-result '%[var(txn.head)]'
           use_backend %[var(txn.backend)]
 
-        frontend haptic-metered-requests from haptic
-          {{ bind("haptic-metered-requests", address=socket | string | replace("mirror", "metered"), proto="h2") }}
+        {# HAProxy 3.0 ignores the tunnel timeout of a stream that has a filter, so upgrades have a frontend without one. #}
+        {% for name in ["metered", "upgrade"] %}
+        frontend haptic-{{ name }}-requests from haptic
+          {{ bind("haptic-" ~ name ~ "-requests", address=socket | string | replace("mirror", name)) }}
+          {% if name == "metered" %}
           filter lua.limit_body abort
+          {% endif %}
           http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
           http-request set-var(txn.backend) {{ field(2) }}
           http-request set-var(txn.filters) {{ field(3) }}
@@ -1195,6 +1588,7 @@ spec:
           use_backend %[var(txn.backend)]
           default_backend haptic-default
 
+        {% endfor %}
         backend haptic-metered from haptic
           filter lua.limit_body mark
           filter bwlim-out bandwidth default-limit 1m default-period 1s
@@ -1208,8 +1602,17 @@ spec:
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
           {% include "routing-backend" %}
           {{ outlast_attempts() }}
-          http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found }
+          http-response set-bandwidth-limit bandwidth limit var(txn.bandwidth) if { var(txn.bandwidth) -m found } !{ status 101 }
+          http-response set-var(txn.tunnel_timeout) be_tunnel_timeout if { status 101 }
+          http-response set-var(txn.tunnel_timeout) var(txn.filters),param(tunnel) if { status 101 }
+          http-response set-timeout tunnel var(txn.tunnel_timeout) if { status 101 }
+          http-response set-timeout server var(txn.tunnel_timeout) if { status 101 }
+          {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
+          use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
+          use-server internal-http1 if { req.fhdr(upgrade) -m found }
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
+          server internal-http1 {{ socket | string | replace("mirror", "metered") }} weight 0
+          server upgrade {{ socket | string | replace("mirror", "upgrade") }} weight 0
 
         {% set own = namespace(ports=[]) %}
         {% for gateway, port, mode in collected_keys("gateway-sockets") if mode in ["http", "https"] %}
@@ -1257,6 +1660,18 @@ spec:
         lua-load-per-thread general/route-host.lua
         {% endif %}
         lua-load general/route-rates.lua
+    global/92-route-levels:
+      template: |
+        {% from "_route-levels" import has_levels %}
+        {% if result_of(has_levels) %}
+        lua-load-per-thread general/route-levels.lua
+        {% endif %}
+    global/93-older-haproxy:
+      template: |
+        {% if not haproxy.at_least(3, 2) %}
+        lua-load general/route-pages.lua
+        lua-load-per-thread general/route-trailers.lua
+        {% endif %}
     route-policies-backend:
       template: |
         {# Include this in the body of a backend. Older versions of HAProxy need the other settings in the profile. #}
@@ -1278,6 +1693,17 @@ spec:
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
+    routed/55-trailers:
+      template: |
+        {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
+           hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
+        {% if not haproxy.at_least(3, 2) %}
+        acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
+        acl haptic_sets_identity var(txn.filters),param(checks) -m found
+        http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
+        http-request deny deny_status 400 if { req.fhdr(trailer) -m found } haptic_sets_identity
+        http-request deny deny_status 400 if { internal.htx_blk.type(tail) -m str HTX_BLK_EOT } haptic_sets_identity !{ lua.has_trailers -m int 0 }
+        {% endif %}
     routed/99-metered:
       template: |
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. Requests

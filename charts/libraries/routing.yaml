@@ -325,7 +325,7 @@ spec:
 
         -- Without a mode, this follows Gateway API. With one, `*` is sent as it is, a wildcard stands for one label, and every
         -- response has all headers. In the mode `options`, any OPTIONS request counts as a preflight, and in `pass` none does.
-        core.register_action("cors_request", { "http-req" }, checks.editing(function(txn)
+        local cors_request = checks.editing(function(txn)
           local origin, mode, allowed, lines = txn.f:req_fhdr("origin"), parameter(txn, "cors_mode"), parameter(txn, "cors"), {}
           local function add(name, value)
             if value and value ~= "" then table.insert(lines, "access-control-" .. name .. ":" .. value) end
@@ -349,7 +349,10 @@ spec:
           table.insert(lines, "vary:Origin")
           txn:set_var("txn.cors_headers", table.concat(lines, "\n"))
           if preflight then txn:set_var("txn.cors_preflight", 1) end
-        end))
+        end)
+        core.register_action("cors_request", { "http-req" }, cors_request)
+        -- Exported for route-levels.lua.
+        package.loaded["haptic.cors"] = cors_request
 
         -- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.
         core.register_action("cors_response", { "http-after-res" }, checks.editing(function(txn)
@@ -378,16 +381,22 @@ spec:
         end
 
         -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route. `txn.depth` and
-        -- `txn.is_copy` hold the loop guards from before the route's header edits.
+        -- `txn.copy_marks` hold the loop guards from before the route's header edits.
         local function send_copy(txn, tenant, backend, body, host, path, remote)
           local headers = {}
           for name, values in pairs(txn.http:req_get_headers()) do
             headers[name] = table.move(values, 0, rawlen(values), 1, {})
           end
           for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
-          if host and (headers["x-haptic-copy"] or txn:get_var("txn.is_copy")) then return end
-          if txn:get_var("txn.depth") then headers["x-haptic-depth"] = { tostring(txn:get_var("txn.depth")) } end
-          if host then headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { "1" } end
+          local depth = txn:get_var("txn.depth")
+          if depth then headers["x-haptic-depth"] = depth ~= "" and { tostring(depth) } or nil end
+          if host then
+            -- Only the route's own mark prevents a copy. Neither a client nor another route's mirror can compute it.
+            local marks = txn:get_var("txn.copy_marks") or txn.sf:req_fhdr("x-haptic-copy")
+            local mark = txn.sc:hex(txn.sc:sha2(txn:get_var("proc.mirror_token") .. "|copy|" .. txn:get_var("txn.route"))):sub(1, 16)
+            if marks:find(mark, 1, true) then return end
+            headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { marks .. mark }
+          end
           -- The client has few methods, so the receiving frontend restores the real one.
           headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
           local request = {
@@ -477,6 +486,8 @@ spec:
           for _, name in ipairs({ "policy", "checks", "firewall" }) do
             guard = guard .. (target:match("[|&](" .. name .. "=[^&]*)") or "")
           end
+          -- Empty guards only give the levels their places.
+          guard = guard:gsub('^policy={"guards":%[[{},]*%]}', "")
           return guard ~= "" and guard or target
         end
 
@@ -507,8 +518,8 @@ spec:
         end)
 
         -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
-        -- control than the route, or leaves the root. Snippets, checks and authentication services get the normalised path,
-        -- so they allow no dot segments.
+        -- control than the route, or lies elsewhere than the normalised path, which is all that a user's own rules have tested.
+        -- Snippets, checks and authentication services get the normalised path too, so they allow no `.` segments either.
         core.register_action("check_sent_target", { "http-req" }, function(txn)
           local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
           if sent == normal then return end
@@ -516,9 +527,8 @@ spec:
           local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
           local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":')
             or guard:find("checks=") or guard:find("firewall="))
-          -- Backends disagree on whether `..` removes an empty segment.
-          if segments:find("//.") and segments:find("/%.%./") then return end
-          if reads_path and segments:find("/%.%.?/") or not resolve_dots("/\0" .. segments):find("^/\0") then return end
+          -- A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
+          if segments:find("/%.%./") or segments:find("^//+[^/]+/+[^/]") or reads_path and segments:find("/%./") then return end
           for _, reading in ipairs(other_readings(path, txn:get_var("txn.path"))) do
             local other = guard_of(readings.ingress(txn, reading) or "")
             if other and other ~= guard then return end
@@ -949,9 +959,13 @@ spec:
         {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
             ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"]] %}
 
+        {# For `filters/99-ingress-nginx`. #}
+        {% set restores_path = true %}
+
         {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
         {% macro report_server() %}
         http-request set-timeout client 24d
+        {% with original_path_at = "behind-hop" %}{% include "_original-path" ignore missing %}{% endwith %}
         {% for name, fetch in reported %}
         http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
         {% endfor %}
@@ -960,6 +974,7 @@ spec:
 
         {# For the backend before a hop. Its own termination state counts unless the other side has failed before responding. #}
         {% macro read_report() %}
+        {% with original_path_at = "before-hop" %}{% include "_original-path" ignore missing %}{% endwith %}
         http-response set-var(txn.hop) res.fhdr(x-haptic-hop)
         http-response del-header x-haptic-hop
         {% for name, _ in reported %}
