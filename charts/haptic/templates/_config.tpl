@@ -48,6 +48,11 @@ libraries:
 {{- range $name, $resource := .Values.config.watchedResources -}}
 {{- $_ := set $watched $name $resource -}}
 {{- end -}}
+{{- /* A user's library may be an older copy of `ingress`, to which the controller adds this watch. */ -}}
+{{- if and $watched.ingresses .Values.config.libraryRefs (not $watched.haptic_routepolicies) -}}
+{{- $ingress := .Files.Get "libraries/ingress.yaml" | fromYaml -}}
+{{- $_ := set $watched "haptic_routepolicies" $ingress.spec.watchedResources.haptic_routepolicies -}}
+{{- end -}}
 {{- /* RoutePolicies are watched only where their targets are, so that a release that is limited to namespaces stays so. */ -}}
 {{- if and $watched.haptic_routepolicies (not (.Values.config.watchedResources).haptic_routepolicies) -}}
 {{- $namespaces := list -}}
