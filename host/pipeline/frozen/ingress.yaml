@@ -123,7 +123,7 @@ spec:
           {{ emit("_unenforced-kinds", key=[kind]) }}
         {% endfor %}
         {{ warn("the policy is not enforced and its routes are closed, because the frozen libraries are in use", reason="Invalid",
-            hint="update the snippet that the warning about the frozen libraries names") }}
+            hint="update your copy of the library ingress, or the snippet that selects the frozen libraries") }}
     _unenforced:
       template: |
         {# Returns the policies for a section of an object. One for an unknown section counts for all. #}
@@ -144,7 +144,7 @@ spec:
 
         {% macro report(kind, causes) %}
           {% set message = "routes are closed, because the frozen libraries cannot enforce " ~ causes | unique | sort | join(", ") %}
-          {{ warn(message, reason="RouteClosed", hint="update the snippet that the warning about the frozen libraries names") }}
+          {{ warn(message, reason="RouteClosed", hint="update your copy of the library ingress, or the snippet that selects the frozen libraries") }}
           {{ emit("_closed-" ~ kind, key=[item.metadata.namespace, item.metadata.name], value=message) }}
         {% endmacro %}
 

@@ -42,15 +42,19 @@ const FOUNDATIONS: [Foundation; 3] = [
 ];
 /// The snippet that adds the sections which the first release's main template lacks.
 const SECTIONS: &str = "sections/99-older-main-template";
+/// The only watch that a copy gets, because each further one needs a permission.
+const POLICIES: &str = "haptic_routepolicies";
 
-/// Puts the parts that the copies lack before `libraries`. Copies that are used without any current library need none.
+/// Puts the parts that the copies lack before `libraries`.
 pub(super) fn completed(libraries: Vec<Library>, edition: Edition) -> Vec<Library> {
     let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
-    let mut all: Vec<_> =
-        FOUNDATIONS.iter().filter_map(|foundation| foundation.missing_from(&specs, edition)).collect();
+    let missing = |edition| FOUNDATIONS.iter().filter_map(|it| it.missing_from(&specs, edition)).collect::<Vec<_>>();
+    let mut all = missing(edition);
     let builds_on_others = |library| edition.unchanged(library).is_some_and(|bundled| bundled.name != "metrics");
     if !all.is_empty() && !libraries.iter().any(builds_on_others) {
-        all.clear();
+        // The copies of one release work without further parts, but an older `ingress` would ignore newer protection.
+        let has_older_ingress = all.iter().any(|(raw, _)| *raw.name == *"ingress");
+        all = if has_older_ingress { missing(Edition::Frozen) } else { Vec::new() };
     }
     all.extend(libraries);
     all
@@ -75,10 +79,11 @@ impl Foundation {
         files.retain(|name, _| !loaded.iter().any(|spec| spec.files.contains_key(name)));
         // A value for a setting of the copy stays as valid as it was.
         let is_new = |name: &String| !loaded.iter().any(|spec| spec.extra_context.contains_key(name));
-        // The snippets that close what a copy cannot enforce need the current watches and plugins.
+        // The snippets that close what a copy cannot enforce need the RoutePolicies and the current plugins.
         let current = Edition::Current.find(self.name)?.spec();
         let mut watched_resources = current.watched_resources.clone();
-        watched_resources.retain(|name, _| !loaded.iter().any(|spec| spec.watched_resources.contains_key(name)));
+        let is_watched = |name: &str| loaded.iter().any(|spec| spec.watched_resources.contains_key(name));
+        watched_resources.retain(|name, _| name == POLICIES && !is_watched(name));
         library.spec = HAProxyTemplateLibrarySpec {
             requires: current.requires.clone(),
             watched_resources,

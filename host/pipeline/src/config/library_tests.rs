@@ -127,7 +127,12 @@ fn the_frozen_libraries_replace_the_copies_of_the_last_release() {
 
 #[test]
 fn an_older_copy_of_ingress_gets_what_closes_unenforced_routes() {
-    let candidate = load("base ingress annotations", &[exported("735fefbb", "ingress")], json!({})).unwrap();
-    assert!(candidate.templates.snippets.contains_key("units/47-unenforced-ingresses"));
-    assert!(candidate.watched.contains_key("haptic_routepolicies"));
+    for release in ["64ddbf7", "735fefbb"] {
+        let copies = ["ingress", "base"].map(|name| exported(release, name));
+        for (names, copies) in [("base ingress annotations", &copies[..1]), ("base ingress", &copies[..])] {
+            let candidate = load(names, copies, json!({})).unwrap();
+            assert!(candidate.templates.snippets.contains_key("units/47-unenforced-ingresses"), "{release}: {names}");
+            assert!(candidate.watched.contains_key("haptic_routepolicies"), "{release}: {names}");
+        }
+    }
 }

@@ -27,6 +27,9 @@ const PROTECTED: [(&str, (&str, &str)); 2] = [
     ("with-password", ("haptic.rs/basic-auth-secret", "admin-users")),
     ("with-addresses", ("haptic.rs/allow-list", ALLOWED)),
 ];
+/// Ingresses with protection that the first two releases lack. Their text may close these, but must not open them.
+const NEWER: [(&str, &[(&str, &str)]); 2] =
+    [("with-key", &[("haptic.rs/api-key-secret", "keys")]), ("with-policy", &[])];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LibrarySet {
@@ -209,6 +212,16 @@ impl Bench {
         for (name, annotation) in PROTECTED {
             objects.push(ingress(name, HOST, &format!("/{name}"), &[annotation], "web"));
         }
+        objects.extend(NEWER.map(|(name, annotations)| ingress(name, HOST, &format!("/{name}"), annotations, "web")));
+        let metadata = json!({ "name": "keys", "namespace": "shop" });
+        let keys =
+            json!({ "apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": { "ann": "a-key" } });
+        let target = json!({ "group": "networking.k8s.io", "kind": "Ingress", "name": "with-policy" });
+        let policy = json!({
+            "apiVersion": "haptic.rs/v1alpha1", "kind": "RoutePolicy", "metadata": metadata,
+            "spec": { "targetRefs": [target], "allowList": [ALLOWED] },
+        });
+        objects.extend([keys.to_string(), policy.to_string()]);
         shop.apply("protected", &objects)?;
         write_config(&shop, &libraries, &[], 0)?;
         let haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
@@ -230,12 +243,14 @@ impl Bench {
         if self.keeps_paths {
             self.check_original_path(parts).await?;
         }
+        for name in PROTECTED.iter().map(|(name, _)| name).chain(NEWER.iter().map(|(name, _)| name)) {
+            let anonymous = self.shop.curl(HOST, &format!("/{name}/page"));
+            let anonymous = eventually("a response", async || self.send(&anonymous).await).await;
+            ensure!(anonymous.served_by().is_none(), "the Ingress `{name}` is served unprotected");
+        }
         let mut protection = Protection::Enforced;
         for (name, _) in PROTECTED {
             let path = format!("/{name}/page");
-            let anonymous = self.shop.curl(HOST, &path);
-            let anonymous = eventually("a response", async || self.send(&anonymous).await).await;
-            ensure!(anonymous.served_by().is_none(), "the Ingress `{name}` is served unprotected");
             let permitted = self.shop.curl(HOST, &path).source(ALLOWED).arguments(&["--user", ADMIN]);
             let permitted = eventually("a response", async || self.send(&permitted).await).await;
             if permitted.served_by().is_none() {
