@@ -13,6 +13,8 @@ const GATEWAY_PORT: u16 = 8090;
 const LIBRARIES: [&str; 6] = ["tcp", "ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "metrics"];
 /// The limit for the rules that a request and its response pass in each frontend, with the access log.
 const MAX_RULES: [(&str, usize); 3] = [("http", 89), ("https", 89), ("gateway", 104)];
+/// HAProxy cannot add a filter at run time. Without this idle one, a tenant's first check would cause a reload.
+const PRELOADED_FILTER: &str = "filter spoe engine haptic-checks config general/request-host.conf";
 
 /// Adds the fetch `has_run`, which returns whether an action, fetch or converter has run since its last call.
 const MARKER: &str = r#"
@@ -65,6 +67,7 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     for (frontend, limit) in MAX_RULES {
         let rules = passed_rules(&config, frontend)?;
         assert!(rules.len() <= limit, "{} rules in {frontend}: {rules:#?}", rules.len());
+        assert_eq!(filters(&config, frontend)?, [PRELOADED_FILTER], "a filter slows down every request");
     }
 
     let http = || shop.curl(HOST, "/a?b");
@@ -92,9 +95,15 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
         let rules = "http-request set-header X-Real-IP own\nhttp-request set-header Own_Name 1\n";
         spec["templateSnippets"]["frontend/05-own"] = json!({ "template": rules });
     })?;
-    reconfigure(&shop, json!({})).await?;
+    reconfigure(&shop, json!({ "request_checks": { "preload": false } })).await?;
     let received = http().reflect().await?;
     assert!(received.header("x-real-ip") != Some("own") && received.header("own_name").is_none(), "{received:?}");
+
+    let config = haptic.config()?;
+    for (frontend, _) in MAX_RULES {
+        let filters = filters(&config, frontend)?;
+        assert!(filters.is_empty(), "a filter slows down every request: {filters:?}");
+    }
     Ok(())
 }
 
@@ -103,14 +112,20 @@ on_haproxy!(plain_route:
     passes_few_rules_and_no_lua_on_3_4 = "3.4",
 );
 
-/// Returns the filters of a frontend, and its rules of each kind up to the first `allow`.
-fn passed_rules<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
+fn lines_of<'a>(config: &'a str, frontend: &str) -> Result<impl Iterator<Item = &'a str>> {
     let (_, rest) = config.split_once(&format!("\nfrontend {frontend} ")).context("the frontend is missing")?;
-    let section = rest.lines().skip(1).take_while(|line| !line.starts_with(char::is_alphabetic)).map(str::trim);
+    Ok(rest.lines().skip(1).take_while(|line| !line.starts_with(char::is_alphabetic)).map(str::trim))
+}
+
+fn filters<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
+    Ok(lines_of(config, frontend)?.filter(|line| line.starts_with("filter ")).collect())
+}
+
+/// Returns a frontend's rules of each kind up to the first `allow`.
+fn passed_rules<'a>(config: &'a str, frontend: &str) -> Result<Vec<&'a str>> {
     let (mut rules, mut kinds) =
         (Vec::new(), vec!["http-request", "http-response", "http-after-response", "use_backend"]);
-    for line in section {
-        assert!(!line.starts_with("filter "), "a filter slows down every request: {line}");
+    for line in lines_of(config, frontend)? {
         let (kind, action) = line.split_once(' ').unwrap_or_default();
         if kinds.contains(&kind) {
             rules.push(line);
