@@ -1348,9 +1348,20 @@ spec:
         {% endif %}
     defaults/35-trailers:
       template: |
-        {# Some backends merge trailers into the headers, where a client could forge an identity. For 3.0, see `routed/55-trailers`. #}
+        {# Some backends merge trailers into the headers, where a client could forge an identity. 3.0 has `filters/00-deny-trailers`. #}
         {% if haproxy.at_least(3, 2) %}
         option http-drop-request-trailers
+        {% endif %}
+    filters/00-deny-trailers:
+      template: |
+        {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
+           hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
+        {% if not haproxy.at_least(3, 2) %}
+        acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
+        acl haptic_sets_identity var(txn.filters),param(checks) -m found
+        http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
+        http-request deny deny_status 400 if { req.fhdr(trailer) -m found } haptic_sets_identity
+        http-request deny deny_status 400 if { internal.htx_blk.type(tail) -m str HTX_BLK_EOT } haptic_sets_identity !{ lua.has_trailers -m int 0 }
         {% endif %}
     filters/00-early-policy:
       template: |
@@ -1693,17 +1704,6 @@ spec:
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
-    routed/55-trailers:
-      template: |
-        {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
-           hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
-        {% if not haproxy.at_least(3, 2) %}
-        acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
-        acl haptic_sets_identity var(txn.filters),param(checks) -m found
-        http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
-        http-request deny deny_status 400 if { req.fhdr(trailer) -m found } haptic_sets_identity
-        http-request deny deny_status 400 if { internal.htx_blk.type(tail) -m str HTX_BLK_EOT } haptic_sets_identity !{ lua.has_trailers -m int 0 }
-        {% endif %}
     routed/99-metered:
       template: |
         {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. Requests

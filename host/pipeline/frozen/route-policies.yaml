@@ -132,7 +132,7 @@ spec:
         {% endif %}
     defaults/35-trailers:
       template: |
-        {# Some backends merge trailers into the headers, where a client could forge an identity. For 3.0, see `routed/55-trailers`. #}
+        {# Some backends merge trailers into the headers, where a client could forge an identity. 3.0 has `filters/00-deny-trailers`. #}
         {% if haproxy.at_least(3, 2) %}
         option http-drop-request-trailers
         {% endif %}
@@ -140,7 +140,7 @@ spec:
       template: |
         {# The backend `haptic-metered` has filters, so HAProxy 3.0 applies the client and server timeouts to its tunnels. #}
         http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
-    routed/55-trailers:
+    filters/00-deny-trailers:
       template: |
         {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
            hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
