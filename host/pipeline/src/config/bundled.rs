@@ -31,7 +31,7 @@ macro_rules! libraries {
         /// The libraries in load order.
         pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] =
             [$(libraries!($name, $summary, "<bundled>/", "../../../../charts/libraries/")),*];
-        static FROZEN_LIBRARIES: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<frozen>/", "../../frozen/")),*];
+        static FROZEN_LIBRARIES: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<frozen>/", "../../editions/v1/")),*];
     };
     ($name:literal, $summary:literal, $shown:literal, $directory:literal) => {
         BundledLibrary {

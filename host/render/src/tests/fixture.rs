@@ -51,7 +51,7 @@ impl Fixture {
         fixture.resources.clear();
         let mut extra = serde_json::Map::new();
         for name in ["base", "ssl", "ingress"] {
-            let path = format!("{}/../pipeline/frozen/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+            let path = format!("{}/../pipeline/editions/v1/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
             let text = std::fs::read_to_string(path).unwrap();
             let library: api::HAProxyTemplateLibrary = serde_norway::from_str(&text).unwrap();
             let spec = library.spec;

@@ -37,7 +37,7 @@ on_haproxy!(pairs_pass: pairs_pass_on_3_0 = "3.0", pairs_pass_on_3_2 = "3.2", pa
 /// `txn:done(reply)` runs the scripts for responses, and HAProxy crashes if one of them has the caller's Lua context.
 #[test]
 fn no_script_for_responses_shares_a_context_with_one_that_responds() -> Result<()> {
-    for directory in ["charts/libraries", "host/pipeline/frozen"] {
+    for directory in ["charts/libraries", "host/pipeline/editions/v1"] {
         let libraries = libraries_in(&repository(directory))?;
         let entries = |field: &'static str| {
             let all = libraries.iter().filter_map(move |library| library["spec"][field].as_object()).flatten();

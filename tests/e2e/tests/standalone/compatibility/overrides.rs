@@ -97,7 +97,7 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let mut released = libraries_in(&fixture(release, "libraries"))?;
     current.retain(is_loaded);
     released.retain(is_loaded);
-    let mut frozen = libraries_in(&root().join("host/pipeline/frozen"))?;
+    let mut frozen = libraries_in(&root().join("host/pipeline/editions/v1"))?;
     frozen.retain(is_loaded);
     let mut pending = batches(&released, &current, &frozen);
     let mut bench = Bench::start(current).await?;

@@ -103,7 +103,7 @@ fn add_overrides(shop: &Shop) -> Result<()> {
 
 /// Returns the enforced restrictions, and every key with the flag `access` that the frozen tables lack.
 fn restrictions() -> Result<Map<String, Value>> {
-    let frozen = rows("host/pipeline/frozen")?;
+    let frozen = rows("host/pipeline/editions/v1")?;
     let mut newer = rows("charts/libraries")?;
     newer.retain(|key, row| row["access"] == true && !frozen.contains_key(key));
     ensure!(newer.contains_key("haptic.rs/firewall"), "the tables have no newer restrictions");

@@ -134,7 +134,7 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
     // A configuration that needs a retired snippet gets the frozen libraries, which `overrides` tests.
-    let frozen = checkout().join("host/pipeline/frozen");
+    let frozen = checkout().join("host/pipeline/editions/v1");
     for library in if frozen.exists() { libraries::libraries_in(&frozen)? } else { Vec::new() } {
         let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(Map::keys);
         names.extend(snippets.map(|snippet| format!("{} snippet {snippet}", text(&library["metadata"]["name"]))));
