@@ -114,6 +114,7 @@ build-bench: toolchain announce-dist plugins
 plugins: toolchain ## Build the built-in plugins
 	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
 	plugins/build.sh $(HAPTIC_PLUGINS_DIR)
+	plugins/precompile.sh $(HAPTIC_PLUGINS_DIR)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load
@@ -342,6 +343,11 @@ bench-requests: bench-tools haproxies build-bench guests ## Benchmark requests a
 bench-kubernetes: bench-tools haproxies cluster-tools helm-tools conformance-tools build-bench ## Benchmark the chart in a cluster (needs root); see ARGS=--help
 	$(if $(NEEDS_BASELINE),tests/tools/install-previous-release.sh $(BASELINE) release)
 	HAPTIC_BASELINE=$(BASELINE) $(BENCH) kubernetes $(ARGS)
+
+.PHONY: bench-start
+bench-start: haproxies build ## Compare a cold render, its memory and a start without a cache with the previous release
+	tests/tools/install-previous-release.sh $(BASELINE) release
+	tests/tools/bench-start.py $(RELEASE) $(BASELINE)/haptic $(ARGS)
 
 .PHONY: bench-gateway
 bench-gateway: ## Run the scenarios of bench-kubernetes that compare HTTPRoutes with Ingresses

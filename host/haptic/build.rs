@@ -1,5 +1,5 @@
-//! Embeds the first-party plugins, so that `builtin` modules need no extra files and no digest. They are taken from
-//! `HAPTIC_PLUGINS_DIR` if it is set, and built from `plugins/` otherwise.
+//! Embeds the first-party plugins with their machine code, so that `builtin` modules need no extra files, no digest and
+//! no compilation. They are taken from `HAPTIC_PLUGINS_DIR` if it is set, and built from `plugins/` otherwise.
 //!
 //! Also embeds the SDK, its templates and the WIT contract, so that `haptic plugin new` needs only the binary, and the
 //! manual for `haptic docs`.
@@ -117,7 +117,7 @@ fn embed_plugins(repository: &Path, out: &Path) -> Result<(), String> {
         }
         None => build_plugins(&sources, out)?,
     };
-    let mut table = String::from("pub(crate) const EMBEDDED: &[(&str, &[u8])] = &[\n");
+    let mut table = String::from("static EMBEDDED: &[(&str, &[u8], &[u8])] = &[\n");
     for name in plugin_names(&sources)? {
         let module = directory.join(format!("{name}.wasm"));
         let path = module.canonicalize().map_err(|error| {
@@ -127,7 +127,12 @@ fn embed_plugins(repository: &Path, out: &Path) -> Result<(), String> {
                 module.display()
             )
         })?;
-        writeln!(table, "    ({name:?}, include_bytes!({:?})),", path.display().to_string())
+        let image = path.with_file_name(format!("images/{name}.image"));
+        if fs::read(image.with_extension("module")).ok() != fs::read(&path).ok() {
+            return Err(format!("{} is missing or outdated\nrun `make plugins`", image.display()));
+        }
+        let [path, image] = [path, image].map(|path| path.display().to_string());
+        writeln!(table, "    ({name:?}, include_bytes!({path:?}), include_bytes!({image:?})),")
             .expect("writing to a String cannot fail");
     }
     table.push_str("];\n");
@@ -140,12 +145,17 @@ fn build_plugins(sources: &Path, out: &Path) -> Result<PathBuf, String> {
     // The SDK and the WIT contract are tracked as part of `AUTHORING`.
     println!("cargo::rerun-if-changed={}", sources.display());
     let modules = out.join("plugins");
-    let output = Command::new("bash")
-        .args([&sources.join("build.sh"), &modules, &out.join("target")])
-        .output()
-        .map_err(|error| format!("cannot run bash to build the built-in plugins: {error}; install bash"))?;
-    if !output.status.success() {
-        return Err(format!("cannot build the built-in plugins:\n{}", String::from_utf8_lossy(&output.stderr)));
+    println!("cargo::rerun-if-changed={}", sources.join("../host/wasm-engine").display());
+    println!("cargo::rerun-if-changed={}", sources.join("../Cargo.lock").display());
+    for (script, triple) in [("build.sh", None), ("precompile.sh", env::var_os("TARGET"))] {
+        let output = Command::new("bash")
+            .args([&sources.join(script), &modules, &out.join("target")])
+            .args(triple)
+            .output()
+            .map_err(|error| format!("cannot run bash to build the built-in plugins: {error}; install bash"))?;
+        if !output.status.success() {
+            return Err(format!("cannot build the built-in plugins:\n{}", String::from_utf8_lossy(&output.stderr)));
+        }
     }
     Ok(modules)
 }

@@ -28,7 +28,6 @@ SUITE_TIMEOUT_SECONDS = 30 * 60
 # On a full disk, a test cluster does not start and every test waits for it.
 MIN_FREE_BYTES = 2 << 30
 SLOWEST_SHOWN = 10
-POD_USER = 65532
 
 
 @dataclass(frozen=True)
@@ -134,26 +133,6 @@ def report_times(tests: list[TestResult]) -> None:
     print(f"\nthe slowest tests, in seconds; {LOGS / 'times.tsv'} has all:", *rows[:SLOWEST_SHOWN], sep="\n")
 
 
-def compile_plugins() -> None:
-    """Fills the plugin caches that the end-to-end tests share, so that the first ones do not all compile the same modules."""
-    binary, plugins = os.environ.get("HAPTIC_BIN"), os.environ.get("HAPTIC_PLUGINS_DIR")
-    if not binary or not plugins:
-        return
-    shared = Path(binary).with_name("e2e-plugin-cache")
-    shared.mkdir(mode=0o700, exist_ok=True)
-    with tempfile.TemporaryDirectory() as cache:
-        (Path(cache) / "haptic").mkdir()
-        (Path(cache) / "haptic/plugin-cache").symlink_to(shared.resolve())
-        for name in ("routes", "gateway-api", "explain"):
-            command = [binary, "plugin", "inspect", f"{plugins}/{name}.wasm"]
-            subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stdout=subprocess.DEVNULL, check=True)
-    if os.geteuid() == 0:
-        # A cache must belong to its user, so the controllers in clusters get a copy.
-        pods = shutil.copytree(shared, shared.with_name("e2e-pod-plugin-cache"), dirs_exist_ok=True)
-        for path in (pods, *pods.rglob("*")):
-            os.chown(path, POD_USER, POD_USER)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--local", action="store_true", help="run only the tests of `make check`")
@@ -169,8 +148,6 @@ def main() -> None:
     for directory in (LOGS, tempfile.gettempdir()):
         if shutil.disk_usage(directory).free < MIN_FREE_BYTES:
             sys.exit(f"error: the tests need {MIN_FREE_BYTES >> 30} GiB of free space in {directory}: try `make clean`")
-    if any(suite.label.startswith("e2e") for suite in suites):
-        compile_plugins()
     print(f"running {len(suites)} suites; their output is in {LOGS}", flush=True)
 
     started = time.monotonic()

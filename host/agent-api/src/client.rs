@@ -166,6 +166,19 @@ impl AgentClient {
         }
     }
 
+    /// Stores the machine code of a module with `PUT /v1/modules/DIGEST/image`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the agent is unreachable or too old for it.
+    pub async fn put_module_image(&self, digest: Digest, image: Bytes) -> Result<(), ClientError> {
+        let path = format!("/v1/modules/{digest}/image");
+        match self.request(&Method::PUT, &path, "application/octet-stream", image, self.timeouts.apply).await? {
+            (StatusCode::NO_CONTENT, _) => Ok(()),
+            (status, response) => Err(unexpected("PUT", &path, status, &response)),
+        }
+    }
+
     /// Sends `POST /v1/keys`. Returns `None` if the agent is too old for it.
     ///
     /// # Errors

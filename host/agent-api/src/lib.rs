@@ -61,6 +61,8 @@ pub const FEATURE_CHUNKS: &str = "chunks";
 pub const FEATURE_MAP_RETAIN: &str = "map_retain";
 /// Maximum size of a Wasm module, in bytes.
 pub const MAX_MODULE_BYTES: usize = 64 << 20;
+/// Maximum size of the machine code of a module, in bytes.
+pub const MAX_IMAGE_BYTES: usize = 128 << 20;
 /// Maximum number of files in one set.
 pub const MAX_FILES: usize = 50_000;
 /// Maximum number of operations in one apply. A diff with more requests a reload instead.

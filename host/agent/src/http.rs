@@ -11,7 +11,8 @@ use axum::{
     routing::{get, post, put},
 };
 use haptic_agent_api::{
-    ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_KEY_EXCHANGE_BYTES, MAX_MODULE_BYTES, MAX_TRAFFIC_BACKENDS,
+    ApplyBody, ErrorBody, MAX_BODY_BYTES, MAX_IMAGE_BYTES, MAX_KEY_EXCHANGE_BYTES, MAX_MODULE_BYTES,
+    MAX_TRAFFIC_BACKENDS,
 };
 use haptic_model::{Digest, PlanId};
 use haptic_util::ErrorChain;
@@ -47,6 +48,7 @@ impl Agent {
             .route("/v1/apply", post(apply).layer(DefaultBodyLimit::max(MAX_BODY_BYTES)))
             .route("/v1/plan", put(put_plan).layer(DefaultBodyLimit::max(MAX_PLAN_BYTES)))
             .route("/v1/modules/{digest}", put(put_module).layer(DefaultBodyLimit::max(MAX_MODULE_BYTES)))
+            .route("/v1/modules/{digest}/image", put(put_image).layer(DefaultBodyLimit::max(MAX_IMAGE_BYTES)))
             .route("/v1/keys", post(exchange_keys).layer(DefaultBodyLimit::max(MAX_KEY_EXCHANGE_BYTES)))
             .route("/v1/checks", get(|State(agent): State<Self>| async move { Json(agent.check_totals()) }))
             .route("/v1/backends", post(backends))
@@ -125,6 +127,17 @@ async fn put_module(
     match agent.put_module(digest, module).await {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error @ AgentError::ModuleDigest(_)) => failure(StatusCode::BAD_REQUEST, error.to_string()),
+        Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
+    }
+}
+
+async fn put_image(
+    State(agent): State<Agent>,
+    Path(digest): Path<Digest>,
+    CompleteBody(image): CompleteBody,
+) -> Response {
+    match agent.put_module_image(digest, image).await {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
         Err(error) => failure(StatusCode::SERVICE_UNAVAILABLE, ErrorChain(&error).to_string()),
     }
 }

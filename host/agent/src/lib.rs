@@ -281,6 +281,12 @@ impl Agent {
         self.call(|reply| Request::PutPlan { plan_id, document, reply }).await?
     }
 
+    /// Stores the controller's machine code for a module.
+    pub async fn put_module_image(&self, digest: Digest, image: bytes::Bytes) -> Result<(), AgentError> {
+        let store = self.modules.clone();
+        tokio::task::spawn_blocking(move || store.put_image(digest, &image)).await.map_err(|_| AgentError::Stopped)?
+    }
+
     /// Verifies and stores a Wasm module for the checks of a later apply.
     pub async fn put_module(&self, digest: Digest, module: bytes::Bytes) -> Result<(), AgentError> {
         let store = self.modules.clone();

@@ -75,23 +75,24 @@ pub(crate) fn host() -> anyhow::Result<PluginHost> {
 
 /// Returns [`host()`] and the cache directory that it uses.
 fn host_and_cache() -> anyhow::Result<(PluginHost, Option<PathBuf>)> {
-    let host = match PluginHost::with_compiler(cache_dir(), compiler()) {
+    let host = match host_with_cache(cache_dir()) {
         Err(HostError::Cache(error)) => {
             output::print_error(&format!(
                 "warning: compiled plugins will not be cached: {:#}",
                 anyhow::Error::from(error)
             ));
-            PluginHost::with_compiler(None, compiler()).map(|host| (host, None))
+            host_with_cache(None).map(|host| (host, None))
         }
         host => host.map(|host| (host, cache_dir())),
     };
     host.context("setting up the plugin host")
 }
 
-/// Returns a compiler that runs `/proc/self/exe`, which works even if the binary was replaced or deleted.
-pub(crate) fn compiler() -> Compiler {
-    let program = PathBuf::from("/proc/self/exe");
-    Compiler::Process(CompilerProcess::new(program, vec!["compile-plugin".into()], CompileLimits::default()))
+pub(crate) fn host_with_cache(cache: Option<PathBuf>) -> Result<PluginHost, HostError> {
+    // This path works even if the binary was replaced or deleted.
+    let compiler =
+        CompilerProcess::new("/proc/self/exe".into(), vec!["compile-plugin".into()], CompileLimits::default());
+    Ok(PluginHost::with_compiler(cache, Compiler::Process(compiler))?.with_embedded(crate::builtin::images()))
 }
 
 /// Returns the compilation cache directory, or `None` if there is no home directory.

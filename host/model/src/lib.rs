@@ -37,7 +37,8 @@ pub use plan::{
     PLAN_SCHEMA_VERSION, Plan, ProfileRecord, ProxyMode, SectionKind, SectionRecord, ServerAddress, ServerRecord,
 };
 pub use rendered::{
-    DeclaredPart, EntryPart, Origin, OutputOwners, Rendered, RequestModules, ServerLines, SourceMap, SourceSpans,
+    CompiledModule, DeclaredPart, EntryPart, ModuleCode, Origin, OutputOwners, Rendered, RequestModules, ServerLines,
+    SourceMap, SourceSpans,
 };
 pub use set_hash::SetHash;
 pub use shared_list::SharedList;

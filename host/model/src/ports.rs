@@ -41,6 +41,11 @@ pub struct DeclaredCheck {
 
 pub trait FilterSession: Send {
     fn call(&mut self, call: FilterCall<'_>) -> Result<String, FilterError>;
+
+    /// Calls a filter whose arguments are unlikely to recur.
+    fn call_uncached(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
+        self.call(call)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -29,7 +29,25 @@ pub struct Rendered {
 }
 
 /// The modules of all loaded request plugins, by the digest with which the files of request checks name them.
-pub type RequestModules = Arc<BTreeMap<Digest, Bytes>>;
+pub type RequestModules = Arc<BTreeMap<Digest, ModuleCode>>;
+
+/// A request plugin's module, and the machine code that saves a pod its compilation.
+#[derive(Clone, Debug)]
+pub struct ModuleCode {
+    pub wasm: Bytes,
+    pub compiled: Option<Arc<dyn CompiledModule>>,
+}
+
+pub trait CompiledModule: Debug + Send + Sync {
+    /// Copies the machine code, which may have tens of megabytes.
+    fn image(&self) -> Option<Bytes>;
+}
+
+impl ModuleCode {
+    pub fn uncompiled(wasm: impl Into<Bytes>) -> Self {
+        Self { wasm: wasm.into(), compiled: None }
+    }
+}
 
 /// Attributes pieces of a render to their units. The lookups are linear, so use them only after an error.
 pub trait OutputOwners: Debug + Send + Sync {

@@ -6,7 +6,7 @@ use std::{borrow::Cow, collections::BTreeMap, ops::Bound, sync::Arc};
 
 use haptic_api::PluginReason;
 use haptic_model::{
-    Digest, File, FileKind, FilePath, FileSet, RequestModules,
+    Digest, File, FileKind, FilePath, FileSet, ModuleCode, RequestModules,
     ports::{DeclaredCheck, RequestChecks},
 };
 use haptic_request::{CHECKS_DIRECTORY, CheckKind, CheckSpec, FailureMode};
@@ -79,7 +79,8 @@ pub(crate) fn without_checks(files: &FileSet) -> Cow<'_, FileSet> {
 
 impl CheckCatalog {
     pub(crate) fn add(&mut self, plugin: RequestPlugin) {
-        Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), plugin.module.clone());
+        let code = ModuleCode { wasm: plugin.module.clone(), compiled: Some(plugin.loaded.clone()) };
+        Arc::make_mut(&mut self.modules).insert(plugin.loaded.digest(), code);
         self.plugins.insert(plugin.loaded.name().clone(), Ok(plugin));
     }
 

@@ -2,8 +2,7 @@
 //!
 //! Wasmtime executes an image without validating it, so the cache must only return images that this host wrote. The
 //! directory and its key are owner-only, and each image has a MAC over the module digest, the engine's compatibility
-//! hash and the image. On any mismatch, the module is recompiled and the image replaced. Images are never accepted from
-//! another source.
+//! hash and the image. On any mismatch, the module is recompiled and the image replaced.
 //!
 //! The MAC is keyed BLAKE3, because HMAC-SHA256 would account for a third of the load time.
 

@@ -29,9 +29,10 @@ pub(crate) type CompiledOnce = Mutex<Weak<Component>>;
 // === impl PluginHost ===
 
 impl PluginHost {
-    /// Returns whether the cache has an image of the module. A load still compiles the module if the image is invalid.
+    /// Returns whether the host has an image of the module. A load still compiles the module if the image is invalid.
     pub fn is_cached(&self, bytes: &[u8]) -> bool {
-        self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::of(bytes)).is_file())
+        self.embedded.iter().any(|embedded| embedded.module == bytes)
+            || self.cache.as_ref().is_some_and(|cache| cache.image_path(&Digest::of(bytes)).is_file())
     }
 
     pub(crate) fn component(&self, digest: Digest, bytes: &[u8]) -> Result<(Arc<Component>, Origin), LoadErrorReason> {
@@ -47,7 +48,7 @@ impl PluginHost {
         if let Some(component) = slot.upgrade() {
             return Ok((component, Origin::Shared));
         }
-        let cached = self.cache.as_ref().and_then(|cache| cache.get(&self.engine, &digest));
+        let cached = self.embedded(bytes).or_else(|| self.cache.as_ref()?.get(&self.engine, &digest));
         let (component, origin) = match cached {
             Some(component) => (component, Origin::Cache),
             None => {
@@ -62,6 +63,12 @@ impl PluginHost {
         let component = Arc::new(component);
         *slot = Arc::downgrade(&component);
         Ok((component, origin))
+    }
+
+    fn embedded(&self, bytes: &[u8]) -> Option<Component> {
+        let image = self.embedded.iter().find(|embedded| embedded.module == bytes)?.image;
+        let loaded = TrustedImage::assume_trusted(image).component(&self.engine);
+        loaded.inspect_err(|error| tracing::warn!(%error, "ignoring the embedded plugin image; compiling")).ok()
     }
 }
 

@@ -1,11 +1,9 @@
 //! Configuration of the process-wide Wasmtime engine.
 
-use wasmtime::{Config, Enabled, Engine, InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig};
+use haptic_wasm_engine::config;
+use wasmtime::{Enabled, Engine, InstanceAllocationStrategy, PoolingAllocationConfig};
 
 use crate::limits::{MAX_INSTANCES, MAX_MEMORIES, MAX_TABLES};
-
-/// Maximum guest stack size. [`crate::stack`] ensures that the host stack has room for it.
-pub(crate) const MAX_WASM_STACK_BYTES: usize = 512 << 10;
 
 /// Maximum number of memories across all live instances, each reserving 4 GiB of address space. This is never reached:
 /// a typical component has one memory, concurrent calls are limited by the cores, and a render has one instance per
@@ -46,20 +44,6 @@ pub(crate) fn engine() -> wasmtime::Result<Engine> {
 /// [`engine`]. Each memory reserves 4 GiB of address space, so 47 address bits suffice for about 30,000.
 pub(crate) fn on_demand_engine() -> wasmtime::Result<Engine> {
     Engine::new(&config())
-}
-
-fn config() -> Config {
-    let mut config = Config::new();
-    config
-        .wasm_component_model(true)
-        .concurrency_support(false)
-        .epoch_interruption(true)
-        .max_wasm_stack(MAX_WASM_STACK_BYTES)
-        .cranelift_opt_level(OptLevel::Speed)
-        // Address maps are only for backtraces, which are never printed. Omitting them makes images faster to read and
-        // verify.
-        .generate_address_map(false);
-    config
 }
 
 fn pool() -> PoolingAllocationConfig {

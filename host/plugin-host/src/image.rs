@@ -2,14 +2,20 @@
 
 use wasmtime::{Engine, component::Component};
 
-/// An image known to come from this host's compiler: either just compiled, or verified by its MAC.
+/// A module in the binary, with the image that `haptic-precompile` has made of it.
+#[derive(Clone, Copy)]
+pub struct EmbeddedModule {
+    pub module: &'static [u8],
+    pub image: &'static [u8],
+}
+
+/// An image known to come from haptic's compiler.
 pub(crate) struct TrustedImage<'a>(&'a [u8]);
 
 // === impl TrustedImage ===
 
 impl<'a> TrustedImage<'a> {
-    /// Marks an image as trusted. Call this only with the output of `crate::compiler`, or in `crate::cache` after the
-    /// MAC check.
+    /// Marks an image as trusted. The crate root lists the permitted sources.
     pub(crate) fn assume_trusted(image: &'a [u8]) -> Self {
         Self(image)
     }
@@ -17,9 +23,8 @@ impl<'a> TrustedImage<'a> {
     /// Deserializes the component. Fails if it was compiled for an incompatible engine.
     #[allow(unsafe_code, reason = "deserializing is the only way to load a compiled image")]
     pub(crate) fn component(self, engine: &Engine) -> wasmtime::Result<Component> {
-        // SAFETY: the bytes are the unmodified output of `Engine::precompile_component` in a process running this
-        // program. Either they have stayed in this process's memory, or they were read into it and then verified by a
-        // MAC whose key only this user can read.
+        // SAFETY: the bytes are the unmodified output of Wasmtime's compiler, from a source that the crate root lists.
+        // Wasmtime itself rejects the output of another version, and code for another CPU.
         unsafe { Component::deserialize(engine, self.0) }
     }
 }

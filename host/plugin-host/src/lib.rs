@@ -15,9 +15,12 @@
 //! # Unsafe code
 //!
 //! [`wasmtime::component::Component::deserialize`] is unsafe, because Wasmtime trusts the image's machine code. The
-//! only call is in `image.rs`. It accepts fresh output of this host's compiler, and images whose MAC `cache.rs` has
-//! verified. Only this user can read the MAC key or write to the cache directory. No other code in this crate may allow
-//! `unsafe_code`.
+//! only call is in `image.rs`, and no other code in this crate may allow `unsafe_code`. It accepts:
+//!
+//! - fresh output of this host's compiler,
+//! - images whose MAC `cache.rs` has verified, with a key that only this user can read,
+//! - the images in the binary,
+//! - in the request host, the controller's images. The controller can run any code in the pod through HAProxy anyway.
 
 mod cache;
 mod call;
@@ -56,6 +59,7 @@ pub use cache::CacheError;
 pub use compile_cost::TooCostly;
 pub use compiler::{CompileFailure, CompileLimits, Compiler, CompilerProcess, compile_for_parent, memory_budget};
 pub use deadline::{GUARANTEED_CPU_DIVISOR, thread_cpu_time};
+pub use image::EmbeddedModule;
 pub use inspect::{Inspection, inspect};
 pub use limits::Limits;
 pub use load::{HostError, LoadError, LoadErrorReason, MAX_MODULE_BYTES, PluginHost, PluginSettings, Purity};

@@ -21,6 +21,7 @@ use crate::{
     component::{CompiledOnce, classify_pool_error},
     engine::engine,
     failure::classify,
+    image::EmbeddedModule,
     inspect::{Shape, generation},
     limits::Limits,
     metrics::PluginMetrics,
@@ -55,6 +56,7 @@ pub struct PluginHost {
     linker: Linker<Call>,
     ticker: Ticker,
     pub(crate) cache: Option<Cache>,
+    pub(crate) embedded: Vec<EmbeddedModule>,
     /// Compiled modules that are still in use, so that plugins with the same module compile it once.
     pub(crate) compiled: Mutex<HashMap<Digest, Arc<CompiledOnce>>>,
     pub(crate) compiler: Compiler,
@@ -155,7 +157,14 @@ impl PluginHost {
         let linker = linker(&engine).map_err(HostError::Runtime)?;
         let cache = cache_dir.map(|dir| Cache::open(&dir, &engine)).transpose()?;
         let ticker = Ticker::start(engine.clone()).map_err(HostError::Ticker)?;
-        Ok(Self { engine, linker, ticker, cache, compiled: Mutex::default(), compiler, totals: AllTotals::default() })
+        let (embedded, compiled, totals) = Default::default();
+        Ok(Self { engine, linker, ticker, cache, embedded, compiled, compiler, totals })
+    }
+
+    /// Makes the host load these modules without compiling them.
+    #[must_use]
+    pub fn with_embedded(self, embedded: Vec<EmbeddedModule>) -> Self {
+        Self { embedded, ..self }
     }
 
     /// Returns the collector for the metrics of this host's plugins.
@@ -221,7 +230,7 @@ impl PluginHost {
             from_cache: origin != Origin::Compiled,
             totals: Arc::clone(totals),
             all_totals: self.totals.clone(),
-            _component: component,
+            component,
         };
         for contract in plugin.contracts() {
             let filters = trial_run(&plugin, contract)?;

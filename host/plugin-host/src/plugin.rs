@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use haptic_model::{
-    Digest,
+    CompiledModule, Digest,
     ports::{Contract, FailurePolicy, FilterDeclaration, PluginCounter, PluginFailure, PluginFailureKind},
 };
 use wasmtime::{
@@ -41,7 +42,7 @@ pub struct LoadedPlugin {
     /// For the instances of a request handler, which have their own names.
     pub(crate) all_totals: AllTotals,
     /// Keeps the host's weak reference alive, so that other loads can reuse the compiled module.
-    pub(crate) _component: Arc<Component>,
+    pub(crate) component: Arc<Component>,
 }
 
 /// The export indices of the component's contracts.
@@ -113,7 +114,7 @@ impl LoadedPlugin {
         self.load_time
     }
 
-    /// Returns whether the compiled module came from the cache or from another loaded plugin.
+    /// Returns whether the compiled module came from the binary, the cache or another loaded plugin.
     pub fn from_cache(&self) -> bool {
         self.from_cache
     }
@@ -148,6 +149,12 @@ impl LoadedPlugin {
             }
             PluginFailure { plugin: Arc::clone(&self.name), kind }
         })
+    }
+}
+
+impl CompiledModule for LoadedPlugin {
+    fn image(&self) -> Option<Bytes> {
+        self.component.serialize().ok().map(Bytes::from)
     }
 }
 

@@ -26,6 +26,8 @@ use crate::{
 /// Maximum length of an error message from a filter.
 const MAX_MESSAGE_BYTES: usize = 1024;
 
+const UNKNOWN_FILTER: &str = "no plugin provides this filter";
+
 /// Maps each filter name to its plugin.
 pub(crate) type FilterIndex = HashMap<String, FilterEntry, RandomState>;
 
@@ -66,7 +68,7 @@ impl Session {
         let Self { filters, instances, cache, key } = self;
         let rejected = |message: String| FilterError::Rejected { filter: call.filter.to_owned(), message };
         let Some(entry) = filters.get(call.filter) else {
-            return Err(rejected("no plugin provides this filter".to_owned()));
+            return Err(rejected(UNKNOWN_FILTER.to_owned()));
         };
         write_key(key, entry.number, call);
         let hash = cache.hash(key);
@@ -85,6 +87,12 @@ impl FilterSession for Session {
             None => self.cached_call(call),
             Some(arguments) => self.cached_call(arguments.of_filter(call.filter)),
         }
+    }
+
+    fn call_uncached(&mut self, call: FilterCall<'_>) -> Result<String, FilterError> {
+        let rejected = |message: String| FilterError::Rejected { filter: call.filter.to_owned(), message };
+        let entry = self.filters.get(call.filter).ok_or_else(|| rejected(UNKNOWN_FILTER.to_owned()))?;
+        run(&mut self.instances, entry, call)?.map_err(rejected)
     }
 }
 

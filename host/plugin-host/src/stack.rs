@@ -3,7 +3,7 @@
 //! A guest runs on its caller's stack, and Wasmtime stops it at the limit set in [`crate::engine`]. If the thread has
 //! less stack left, e.g. deep in a template's recursion, a recursive guest would overflow it and abort the process.
 
-use crate::engine::MAX_WASM_STACK_BYTES;
+use haptic_wasm_engine::MAX_WASM_STACK_BYTES;
 
 /// Stack for the host's own frames: the call into the guest, and host functions that the guest calls near its stack
 /// limit.

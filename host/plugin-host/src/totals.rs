@@ -99,7 +99,7 @@ pub(crate) enum CallVerdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     Compiled,
-    /// The on-disk cache.
+    /// The on-disk cache, or the binary.
     Cache,
     /// Another loaded plugin with the same module.
     Shared,

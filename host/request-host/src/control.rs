@@ -58,8 +58,18 @@ fn native(check: Result<impl Check + 'static, CheckError>) -> Result<Runner, Fai
     Ok(Runner::Native(Arc::new(check.map_err(Failure::of)?)))
 }
 
-fn compile(engine: &RequestEngine, sha256: &str, bytes: &[u8]) -> Result<RequestModule, String> {
-    let module = engine.compile(bytes).map_err(|error| ErrorChain(&error).to_string())?;
+fn compile(engine: &RequestEngine, sha256: &str, bytes: &[u8], image: Vec<u8>) -> Result<RequestModule, String> {
+    let loaded = if image.is_empty() {
+        Err("the controller has sent no compiled image".to_owned())
+    } else {
+        engine.load_image(bytes, &image).map_err(|error| error.to_string())
+    };
+    drop(image);
+    let module = loaded.or_else(|reason| {
+        tracing::info!(module = sha256, reason, "compiling a request plugin");
+        engine.compile(bytes)
+    });
+    let module = module.map_err(|error| ErrorChain(&error).to_string())?;
     if module.digest().to_string() != sha256 {
         return Err(format!("the module does not have the SHA-256 {sha256}"));
     }
@@ -105,11 +115,12 @@ impl Control {
 
     fn execute(&mut self, command: Command, input: &mut BufReader<&UnixStream>) -> io::Result<Reply> {
         let result = match command {
-            Command::AddModule { sha256, bytes, in_background } => {
-                let mut module = Vec::new();
+            Command::AddModule { sha256, bytes, image_bytes, in_background } => {
+                let (mut module, mut image) = (Vec::new(), Vec::new());
                 input.take(bytes).read_to_end(&mut module)?;
+                input.take(image_bytes).read_to_end(&mut image)?;
                 let (engine, thread) = (Arc::clone(&self.engine), thread::Builder::new().name("compiler".to_owned()));
-                self.compilation = Some(thread.spawn(move || compile(&engine, &sha256, &module))?);
+                self.compilation = Some(thread.spawn(move || compile(&engine, &sha256, &module, image))?);
                 if in_background { Ok(()) } else { self.finish_compilation() }
             }
             Command::PollModule if self.compilation.as_ref().is_some_and(|thread| !thread.is_finished()) => {

@@ -12,6 +12,9 @@ pub enum Command {
     AddModule {
         sha256: String,
         bytes: u64,
+        /// The size of the controller's machine code for the module, which follows it and replaces the compilation.
+        #[serde(default)]
+        image_bytes: u64,
         /// Whether the reply comes at once. `PollModule` must then return the result before the next module is added.
         #[serde(default)]
         in_background: bool,

@@ -8,7 +8,7 @@ use std::{future::Future, pin::Pin, sync::Arc};
 use bytes::Bytes;
 use haptic_agent_api::{AgentState, ApplyManifest, ApplyResult, CheckTotals, Conflict, Serving};
 pub use haptic_agent_api::{BackendTraffic, MAX_TRAFFIC_BACKENDS, TrafficRates};
-use haptic_model::{Digest, Plan};
+use haptic_model::{Digest, ModuleCode, Plan};
 use thiserror::Error;
 
 use crate::pod::Endpoint;
@@ -29,7 +29,7 @@ pub trait Agent: Send + Sync {
     fn put_plan(&self, plan: Arc<Plan>) -> BoxFuture<'_, Result<PlanUploaded, AgentError>>;
 
     /// Stores a Wasm module on the agent.
-    fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>>;
+    fn put_module(&self, digest: Digest, module: ModuleCode) -> BoxFuture<'_, Result<(), AgentError>>;
 
     /// Reads the pod's keys of identity providers, and gives it those that it lacks and that were read from other pods.
     fn exchange_keys(&self) -> BoxFuture<'_, Result<(), AgentError>>;

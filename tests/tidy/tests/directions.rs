@@ -6,7 +6,7 @@ use anyhow::Result;
 use haptic_tidy::{cargo_tree, packages, root};
 
 /// Each host crate, the host crates that it may depend on besides `haptic-util`, and the reason for the restriction.
-const HOST_CRATES: [(&str, &[&str], &str); 25] = [
+const HOST_CRATES: [(&str, &[&str], &str); 26] = [
     ("haptic-api", &["haptic-model"], "the CRD types must not depend on any stage, so that every stage can use them"),
     ("haptic-model", &[], "every crate shares the model types, so the model cannot depend on any of them"),
     (
@@ -24,9 +24,10 @@ const HOST_CRATES: [(&str, &[&str], &str); 25] = [
         &["haptic-model", "haptic-store"],
         "templates read the store and call plugins through a model trait, so rendering cannot deploy anything",
     ),
+    ("haptic-wasm-engine", &[], "the compiler of the built-in plugins is built before all other crates"),
     (
         "haptic-plugin-host",
-        &["haptic-request", "haptic-model"],
+        &["haptic-request", "haptic-model", "haptic-wasm-engine"],
         "the Wasm host handles files and reports and must not depend on how they are used",
     ),
     (

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use haptic_model::Digest;
+use haptic_model::{Digest, ModuleCode};
 use haptic_request::{
     CheckSpec, FetchedKeys, KeyReport,
     control::{Command, Reply},
@@ -114,17 +114,24 @@ impl HostProcess {
         renamed.map_err(HostFailure::Start)
     }
 
-    pub(super) async fn add_module(&mut self, digest: Digest, module: &[u8]) -> Result<Verdict, HostFailure> {
-        let command =
-            Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64, in_background: false };
-        self.run(&command, module, COMPILE_TIMEOUT).await
+    pub(super) async fn add_module(&mut self, digest: Digest, code: &ModuleCode) -> Result<Verdict, HostFailure> {
+        let image = code.compiled.as_ref().and_then(|compiled| compiled.image()).unwrap_or_default();
+        let (sha256, bytes, image_bytes) = (digest.to_string(), code.wasm.len() as u64, image.len() as u64);
+        let command = Command::AddModule { sha256, bytes, image_bytes, in_background: false };
+        self.run(&command, &[&code.wasm[..], &image].concat(), COMPILE_TIMEOUT).await
     }
 
-    /// Starts to compile a module in the background.
-    pub(super) async fn start_module(&mut self, digest: Digest, module: &[u8]) -> Result<(), HostFailure> {
-        let command =
-            Command::AddModule { sha256: digest.to_string(), bytes: module.len() as u64, in_background: true };
-        self.run(&command, module, COMMAND_TIMEOUT).await.map(drop)
+    /// Starts to load a module in the background. With an empty image, the host compiles it.
+    pub(super) async fn start_module(
+        &mut self,
+        digest: Digest,
+        mut module: Vec<u8>,
+        image: Vec<u8>,
+    ) -> Result<(), HostFailure> {
+        let (sha256, bytes, image_bytes) = (digest.to_string(), module.len() as u64, image.len() as u64);
+        let command = Command::AddModule { sha256, bytes, image_bytes, in_background: true };
+        module.extend(image);
+        self.run(&command, &module, COMMAND_TIMEOUT).await.map(drop)
     }
 
     /// Returns the result of [`Self::start_module`], or `None` while the host compiles.

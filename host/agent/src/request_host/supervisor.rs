@@ -263,12 +263,13 @@ impl Supervisor {
             return Ok(self.table.borrow().module_verdict(digest));
         }
         let store = self.modules.clone();
-        let Ok(Some(module)) = spawn_blocking(move || store.read(digest)).await else {
+        let read = move || Some((store.read(digest)?, store.read_image(digest).unwrap_or_default()));
+        let Ok(Some((module, image))) = spawn_blocking(read).await else {
             self.table.send_modify(|table| table.forget_module(digest));
             return Ok(Some(Err(format!("the pod does not have the module {}", digest.short()))));
         };
         self.compilation = Some(Compilation { module: digest, deadline: Instant::now() + COMPILE_TIMEOUT });
-        host.start_module(digest, &module).await.map(|()| None)
+        host.start_module(digest, module, image).await.map(|()| None)
     }
 
     async fn poll_compilation(&mut self, host: &mut HostProcess) -> Result<(), HostFailure> {

@@ -13,7 +13,7 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use haptic_model::ports::{Contract, FailurePolicy, Now};
-use haptic_plugin_host::{LoadedPlugin, PluginHost, PluginSettings, Purity};
+use haptic_plugin_host::{LoadedPlugin, PluginSettings, Purity};
 use haptic_plugin_testing::manifest::ManifestLimits;
 use haptic_protocol_v1::serve::{Clock, Service, Socket, Timeouts, serve};
 use serde_json::{Map, Value};
@@ -119,7 +119,7 @@ impl ServeOptions {
             purity: if pure { Purity::Pure } else { Purity::Wasi },
         };
         let name = manifest.map_or_else(|| stem(&path), |manifest| manifest.name);
-        let host = PluginHost::with_compiler(self.cache.clone(), plugin::compiler())?;
+        let host = plugin::host_with_cache(self.cache.clone())?;
         module::announce_compilation(&host, &bytes);
         Ok(host.load(&name, &bytes, None, &settings)?)
     }

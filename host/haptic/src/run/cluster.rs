@@ -17,7 +17,6 @@ use haptic_controller::cluster::{ClusterOptions, ConfigName, WebhookServer, run_
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_kubernetes::{Access, Api, InCluster, Limits, connect};
 use haptic_pipeline::clock::WallClock;
-use haptic_plugin_host::PluginHost;
 use haptic_stages::telemetry::commentator::History;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -95,8 +94,7 @@ impl ClusterArgs {
         }
         let newest = binaries.last().context("no HAProxy binary found")?.minor;
         let client = connect(&access, CONNECT_TIMEOUT).await.context("connecting to the API server")?;
-        let host = PluginHost::with_compiler(Some(state.join("plugin-cache")), plugin::compiler())
-            .context("setting up the plugin host")?;
+        let host = plugin::host_with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
         let (health, debug_state, history) = (Health::default(), DebugState::default(), History::default());
         let registry = SharedRegistry::default();
         process_metrics::register(&mut registry.write());

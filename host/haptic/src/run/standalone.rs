@@ -17,7 +17,6 @@ use haptic_controller::{RunMode, StandaloneError, StandaloneOptions, run_standal
 use haptic_haproxy::version::HaproxyBinary;
 use haptic_model::Finding;
 use haptic_pipeline::clock::WallClock;
-use haptic_plugin_host::PluginHost;
 use haptic_stages::telemetry::{commentator::History, traces::Traces};
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -164,8 +163,7 @@ impl StandaloneArgs {
         traces: Traces,
         stop: CancellationToken,
     ) -> anyhow::Result<StandaloneOptions> {
-        let host = PluginHost::with_compiler(Some(state.join("plugin-cache")), plugin::compiler())
-            .context("setting up the plugin host")?;
+        let host = plugin::host_with_cache(Some(state.join("plugin-cache"))).context("setting up the plugin host")?;
         Ok(StandaloneOptions {
             dirs: self.paths(),
             state_dir: state.to_owned(),

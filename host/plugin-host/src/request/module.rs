@@ -9,6 +9,7 @@ use crate::{
     call::Call,
     component::check_before_compiling,
     engine::on_demand_engine,
+    image::TrustedImage,
     inspect::Shape,
     load::{self, HostError, LoadErrorReason, Purity},
     plugin::LoadedPlugin,
@@ -67,12 +68,22 @@ impl RequestEngine {
             .map_err(|error| LoadErrorReason::Runtime(wasmtime::Error::new(error)))?;
         let component =
             threads.install(|| Component::from_binary(engine, bytes)).map_err(LoadErrorReason::NotAComponent)?;
-        let shape = Shape::of(&component, engine);
+        self.link(digest, &component)
+    }
+
+    /// Loads the controller's image of a module. Fails if it is for another CPU or runtime.
+    pub fn load_image(&self, module: &[u8], image: &[u8]) -> Result<RequestModule, LoadErrorReason> {
+        let component = TrustedImage::assume_trusted(image).component(self.linker.engine());
+        self.link(load::verify(module, None)?, &component.map_err(LoadErrorReason::Runtime)?)
+    }
+
+    fn link(&self, digest: Digest, component: &Component) -> Result<RequestModule, LoadErrorReason> {
+        let shape = Shape::of(component, self.linker.engine());
         load::check_shape(&shape, Purity::Wasi)?;
         if !shape.contracts().contains(&Contract::Request) {
             return Err(LoadErrorReason::Type(wasmtime::Error::msg("it does not export `request-handler`")));
         }
-        let pre = self.linker.instantiate_pre(&component).map_err(LoadErrorReason::Type)?;
+        let pre = self.linker.instantiate_pre(component).map_err(LoadErrorReason::Type)?;
         let indices = HandlerIndices::new(&pre).map_err(LoadErrorReason::Type)?;
         Ok(RequestModule { digest, pre, indices, ticker: self.ticker.clone(), totals: self.totals.clone() })
     }

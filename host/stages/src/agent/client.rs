@@ -6,7 +6,7 @@ use bytes::Bytes;
 use haptic_agent_api::{
     AgentClient, AgentState, ApplyError, ApplyManifest, BackendTraffic, CheckTotals, Serving, tls::ClientIdentity,
 };
-use haptic_model::{Digest, Plan, PlanId};
+use haptic_model::{Digest, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::sync::OnceCell;
@@ -140,14 +140,18 @@ impl Agent for WireAgent {
         })
     }
 
-    fn put_module(&self, digest: Digest, module: Bytes) -> BoxFuture<'_, Result<(), AgentError>> {
+    fn put_module(&self, digest: Digest, module: ModuleCode) -> BoxFuture<'_, Result<(), AgentError>> {
         const OPERATION: &str = "storing a module";
         Box::pin(async move {
-            self.clients(OPERATION)?
-                .calls
-                .put_module(digest, module)
-                .await
-                .map_err(|error| self.error(OPERATION, error))
+            let clients = self.clients(OPERATION)?;
+            // The image comes first, because the pod may start to compile a module as soon as it has it.
+            if let Some(compiled) = module.compiled
+                && let Ok(Some(image)) = tokio::task::spawn_blocking(move || compiled.image()).await
+                && let Err(error) = clients.calls.put_module_image(digest, image).await
+            {
+                tracing::info!(%error, module = digest.short(), "the pod has no compiled image, and compiles the module");
+            }
+            clients.calls.put_module(digest, module.wasm).await.map_err(|error| self.error(OPERATION, error))
         })
     }
 

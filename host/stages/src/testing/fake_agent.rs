@@ -12,7 +12,7 @@ use haptic_agent_api::{
     ConflictReason, FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FailedCheck, HaproxyState, Inventory, Serving, Timing,
     Token, WorkerIdentity,
 };
-use haptic_model::{Digest, MinorVersion, Mode, Plan, PlanId};
+use haptic_model::{Digest, MinorVersion, Mode, ModuleCode, Plan, PlanId};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
@@ -270,7 +270,7 @@ impl Agent for FakeAgent {
         })
     }
 
-    fn put_module(&self, _: Digest, _: Bytes) -> BoxFuture<'_, Result<(), AgentError>> {
+    fn put_module(&self, _: Digest, _: ModuleCode) -> BoxFuture<'_, Result<(), AgentError>> {
         Box::pin(async { Ok(()) })
     }
 

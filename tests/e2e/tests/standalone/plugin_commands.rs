@@ -55,6 +55,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 #[test]
 fn runs_all_checks_in_the_current_project() -> Result<()> {
     let project = project()?;
+    // With an empty custom section, the module differs from the built-in one, which needs no compilation.
+    fs::write(project.path().join("dist/error-file.wasm"), [&fs::read(module()?)?[..], b"\0\x02\x01x"].concat())?;
     let tested = plugin(&project, &["test"])?;
     let failed: Vec<_> = tested.out.lines().filter(|line| line.starts_with("  FAIL")).collect();
     ensure!(tested.code == 0, "{failed:#?}\n{}{}", tested.out, tested.err);

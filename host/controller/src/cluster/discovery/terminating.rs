@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use haptic_agent_api::{AgentState, ApplyManifest, BackendTraffic, CheckTotals, Serving};
-use haptic_model::{Digest, Plan};
+use haptic_model::{Digest, ModuleCode, Plan};
 use haptic_stages::{
     agent::{Agent, AgentError, ApplyResponse, BoxFuture, Connect, PlanUploaded, StateQuery},
     pod::Endpoint,
@@ -67,7 +67,7 @@ impl Agent for FleetAgent {
         self.delay_error(self.agent.put_plan(plan))
     }
 
-    fn put_module(&self, digest: Digest, module: Bytes) -> Response<'_, ()> {
+    fn put_module(&self, digest: Digest, module: ModuleCode) -> Response<'_, ()> {
         self.delay_error(self.agent.put_module(digest, module))
     }
 

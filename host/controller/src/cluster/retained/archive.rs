@@ -57,7 +57,7 @@ impl Encoder {
             let path = |digest: &Digest| FilePath::new(&digest.to_string()).expect("a digest is a valid path");
             let files: Vec<_> = modules
                 .iter()
-                .map(|(digest, module)| File::new(path(digest), FileKind::General, module.clone()))
+                .map(|(digest, module)| File::new(path(digest), FileKind::General, module.wasm.clone()))
                 .collect();
             self.modules = (modules.keys().copied().collect(), parts(&Vec::from_iter(&files)));
         }

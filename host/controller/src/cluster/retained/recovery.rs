@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration}
 use futures_util::future::join_all;
 use haptic_agent_api::{API_VERSION, AgentState, ApplyManifest, ApplyMode, FEATURE_REQUEST_HOST, ManifestFile};
 use haptic_kubernetes::{ApiError, ElectionClock, ElectionSettings, ListContent, is_held_by_another, kinds::POD};
-use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, PlanId, RequestModules};
+use haptic_model::{CONFIG_PATH, Digest, FileSet, MinorVersion, ModuleCode, PlanId, RequestModules};
 use haptic_pipeline::{
     check::{CancelOnDrop, CheckBudget, CheckRequest, CheckResult, NameResolution},
     redact::{redacted, redacted_output},
@@ -245,7 +245,10 @@ pub(super) async fn read_modules(
         return Ok(RequestModules::default());
     }
     match read_archive(secrets, owner, checkpoint.parts.len(), &checkpoint.module_parts).await {
-        Ok(files) => Ok(Arc::new(files.values().map(|file| (file.sha256(), file.content.bytes().clone())).collect())),
+        Ok(files) => {
+            let modules = files.values().map(|it| (it.sha256(), ModuleCode::uncompiled(it.content.bytes().clone())));
+            Ok(Arc::new(modules.collect()))
+        }
         Err(Unavailable::Damaged(_)) => Ok(RequestModules::default()),
         Err(error) => Err(error),
     }

@@ -130,7 +130,11 @@ async fn retains_the_modules_that_checks_use() {
     let file = File::new(FilePath::new("general/request-checks/1.json").unwrap(), FileKind::General, check.to_string());
     let mut checked = (*render(1, "a")).clone();
     Arc::make_mut(&mut checked.output.rendered.files).insert(file.path.clone(), file);
-    checked.output.rendered.modules = Arc::new([(used, "used".into()), (unused, "unused".into())].into());
+    checked.output.rendered.modules = Arc::new(
+        [(used, "used"), (unused, "unused")]
+            .map(|(digest, wasm)| (digest, haptic_model::ModuleCode::uncompiled(wasm)))
+            .into(),
+    );
     let checked = Arc::new(checked);
     Leader::new(&server, 1).retain(&checked).await;
 

@@ -11,7 +11,7 @@ use haptic_e2e::{
     CONFIG, CommandOutput, Haptic, RunOptions, Scrape, Shop, binary, builds, eventually, get, ingress, is_alive,
     is_long_run, request_plugin::RequestPlugin, within,
 };
-use haptic_model::{Digest, FileKind, FilePath, Mode, PlanId, RequestModules};
+use haptic_model::{Digest, FileKind, FilePath, Mode, ModuleCode, PlanId, RequestModules};
 use haptic_stages::{
     agent::{ApplyResponse, client::connect},
     checks,
@@ -117,7 +117,7 @@ async fn host_has_the_checks_of_every_set_that_a_worker_runs() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_keeps_an_installed_module_and_tries_a_rejected_one_again() -> Result<()> {
     let (mut checked, broken) = (CheckedPod::start().await?, Digest::of(b"broken"));
-    Arc::make_mut(&mut checked.modules).insert(broken, "broken".into());
+    Arc::make_mut(&mut checked.modules).insert(broken, ModuleCode::uncompiled("broken"));
     checked.checks.insert("a", checked.responding(201));
     checked.apply(ApplyMode::Reload, "").await?;
     checked.checks.insert("a", check(broken, &json!({})));
@@ -161,6 +161,14 @@ async fn status_shows_the_decisions_of_checks_and_those_that_are_not_deployed() 
     fs::write(&module, "damaged")?;
     signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
     eventually("the module to be replaced", async || fs::read(&module).ok().filter(|it| it != b"damaged")).await;
+    shop.curl("checked.localhost", "/").until(418).await;
+
+    // Both hosts have loaded the controller's machine code. A host compiles only if that is damaged.
+    let compilations = || haptic.lines_with(0, &["compiling a request plugin"]).len();
+    assert_eq!(compilations(), 0);
+    fs::write(module.with_extension("image"), [0; 64])?;
+    signal(host_of(haptic.pid()).context("no host runs")?, Signal::KILL)?;
+    within(SLOW, "a compilation", async || (compilations() == 1).then_some(())).await;
     shop.curl("checked.localhost", "/").until(418).await;
 
     // While no host can start, the check is reported, and other changes are deployed.
@@ -247,7 +255,12 @@ impl CheckedPod {
         let bytes = fs::read(plugin.spec["module"]["file"]["path"].as_str().context("the guest has no path")?)?;
         let module = Digest::of(&bytes);
         let pod = Pod::start_with(builds(&["3.4"]).remove(0), &[]).await?;
-        Ok(Self { pod, module, modules: Arc::new([(module, bytes.into())].into()), checks: BTreeMap::new() })
+        Ok(Self {
+            pod,
+            module,
+            modules: Arc::new([(module, ModuleCode::uncompiled(bytes))].into()),
+            checks: BTreeMap::new(),
+        })
     }
 
     fn responding(&self, status: u16) -> String {

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Compiles the modules that build.sh has written to machine code, which the binary embeds so that it starts without
+# compiling. MODULE_DIR/images gets NAME.image, and the module that it was compiled from as NAME.module.
+#
+# usage: plugins/precompile.sh MODULE_DIR [TARGET_DIR [TARGET_TRIPLE]]
+set -euo pipefail
+modules=$(cd "${1:?usage: plugins/precompile.sh MODULE_DIR [TARGET_DIR [TARGET_TRIPLE]]}" && pwd)
+target=${2:-${HAPTIC_CACHE:-$HOME/.cache/haptic}/guests/target}/precompile
+target=$(mkdir -p "$target" && cd "$target" && pwd)
+cd "$(dirname "$0")/.."
+host=$("${RUSTC:-rustc}" -vV | sed -n 's/^host: //p')
+
+# The compiler has its own target directory. It then serves every profile of the binary, whose build script may run it.
+unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_TARGET "${!CARGO_PROFILE_@}"
+CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR=$target \
+  "${CARGO:-cargo}" build --quiet --locked --profile precompile --package haptic-wasm-engine --target-dir "$target"
+compiler=$target/precompile/haptic-precompile
+
+mkdir -p "$modules/images"
+for module in "$modules"/*.wasm; do
+  output=$modules/images/$(basename "$module" .wasm)
+  if [ "$compiler" -nt "$output.image" ] || ! cmp -s "$module" "$output.module"; then
+    rm -f "$output.module"
+    "$compiler" "${3:-$host}" "$module" "$output.image"
+    cp "$module" "$output.module"
+  fi
+done

@@ -1,0 +1,130 @@
+#!/usr/bin/env python3
+"""Compares the cost of a start between two haptic binaries of the same profile. docs/performance.md has the method."""
+
+import argparse
+import json
+import os
+import re
+import resource
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+ANNOTATIONS = [
+    {"haptic.rs/allow-list": "10.0.0.0/8"},
+    {"haptic.rs/cors": "true", "haptic.rs/response-timeout": "30s"},
+    {"haptic.rs/replace-prefix": "/v2", "haptic.rs/max-body-size": "8m"},
+]
+OBJECTS_PER_FILE = 3000
+# The controller stores its plan in the background, and then returns the memory of the first render.
+SETTLE_SECONDS = 10
+
+Manifest = dict[str, object]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("current")
+    parser.add_argument("baseline")
+    parser.add_argument("--routes", type=int, default=20_000)
+    parser.add_argument("--rounds", type=int, default=3)
+    options = parser.parse_args()
+
+    def compare(label: str, measure: Callable[[str], float]) -> None:
+        rounds = [(measure(options.current), measure(options.baseline)) for _ in range(options.rounds)]
+        current, baseline = (statistics.median(values) for values in zip(*rounds))
+        print(f"| {label} | {current:.2f} | {baseline:.2f} | {current / baseline:.2f} |", flush=True)
+
+    with tempfile.TemporaryDirectory() as directory:
+        root = Path(directory)
+        small, large = write_site(root / "small", 5), write_site(root / "large", options.routes)
+        foreign = write_site(root / "foreign", options.routes, "other")
+        caches: dict[str, str] = {}
+
+        def cpu(binary: str, *arguments: str) -> float:
+            return cpu_seconds([binary, *arguments], caches[binary])
+
+        def validate_cold(binary: str) -> float:
+            caches[binary] = tempfile.mkdtemp(dir=root)
+            return cpu(binary, "validate", small)
+
+        print("| | Current | Baseline | Ratio |\n|---|--:|--:|--:|")
+        compare("`validate`, empty cache, CPU s", validate_cold)
+        compare("`validate`, warm cache, CPU s", lambda binary: cpu(binary, "validate", small))
+        compare("`render`, CPU s", lambda binary: cpu(binary, "render", large))
+        compare("Of that, reading the manifests", lambda binary: cpu(binary, "render", foreign))
+        compare("Controller, MiB", lambda binary: resident_mebibytes(binary, large, caches[binary]))
+
+
+def write_site(directory: Path, routes: int, ingress_class: str = "haptic") -> str:
+    libraries = [{"name": name, "bundled": True} for name in ["base", "ssl", "ingress", "annotations"]]
+    config = {"libraryRefs": libraries, "extraContext": {"bind_address": "127.77.0.1"}}
+    objects = [
+        manifest("haptic.rs/v1alpha1", "HAProxyTemplateConfig", {"name": "bench"}, spec=config),
+        manifest("networking.k8s.io/v1", "IngressClass", {"name": "haptic"}, spec={"controller": "haptic.rs/ingress"}),
+        *(part for number in range(routes) for part in route(number, ingress_class)),
+    ]
+    directory.mkdir()
+    for start in range(0, len(objects), OBJECTS_PER_FILE):
+        documents = map(json.dumps, objects[start : start + OBJECTS_PER_FILE])
+        (directory / f"{start}.yaml").write_text("\n---\n".join(documents))
+    return str(directory)
+
+
+def route(number: int, ingress_class: str) -> list[Manifest]:
+    name = f"app-{number}"
+    metadata: Manifest = {"name": name, "namespace": f"team-{number % 100}"}
+    annotations: Manifest = {"annotations": ANNOTATIONS[number // 3 % len(ANNOTATIONS)]} if number % 3 == 0 else {}
+    path = {"path": "/api", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
+    spec = {"ingressClassName": ingress_class, "rules": [{"host": f"{name}.example.com", "http": {"paths": [path]}}]}
+    addresses = [f"127.{network}.{number // 250}.{number % 250 + 1}" for network in (78, 79)]
+    return [
+        manifest("networking.k8s.io/v1", "Ingress", metadata | annotations, spec=spec),
+        manifest("v1", "Service", metadata, spec={"ports": [{"name": "http", "port": 80}]}),
+        manifest(
+            "discovery.k8s.io/v1",
+            "EndpointSlice",
+            metadata | {"labels": {"kubernetes.io/service-name": name}},
+            addressType="IPv4",
+            ports=[{"name": "http", "port": 8080}],
+            endpoints=[{"addresses": [address], "conditions": {"ready": True}} for address in addresses],
+        ),
+    ]
+
+
+def manifest(version: str, kind: str, metadata: Manifest, **fields: object) -> Manifest:
+    return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
+
+
+def cpu_seconds(command: list[str], cache: str) -> float:
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    result = subprocess.run(command, env=os.environ | {"XDG_CACHE_HOME": cache}, capture_output=True, check=False)
+    if result.returncode != 0:
+        sys.exit(f"error: {' '.join(command)} failed:\n{result.stderr.decode()[:2000]}")
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def resident_mebibytes(binary: str, site: str, cache: str) -> float:
+    """Returns the memory of standalone mode after its first deployment. HAProxy is another process."""
+    with tempfile.TemporaryDirectory() as state:
+        command = [binary, "run", site, "--state", state, "--debug-listen", "127.77.0.1:8081"]
+        with subprocess.Popen(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stderr=subprocess.PIPE) as process:
+            try:
+                line = next((it for it in process.stderr or [] if re.search(rb"deployed|(?i:error)", it)), b"")
+                if b"deployed" not in line:
+                    sys.exit(f"error: {binary} has not deployed the routes: {line.decode()}")
+                time.sleep(SETTLE_SECONDS)
+                pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
+                return pages * resource.getpagesize() / 2**20
+            finally:
+                process.terminate()
+                process.communicate()
+
+
+if __name__ == "__main__":
+    main()
