@@ -24,23 +24,35 @@ pub(crate) fn on_failure(state: &mut State, kwargs: Kwargs) -> Result<Value, Err
         // A wrong name must not stay unnoticed until a unit fails.
         state.env().get_template(snippet)?;
     }
-    let (checkpoint, first) = try_with(|session| {
+    check_position()?;
+    if names_snippet {
+        with(|session| session.frame().fallback_snippet = snippet)?;
+    }
+    if let Some(caller) = caller {
+        set_aside(|| caller.call(state, &[]))?;
+    }
+    Ok(safe(""))
+}
+
+fn check_position() -> Result<(), Error> {
+    try_with(|session| {
         if !session.in_unit() || session.frame().backend.is_some() {
             return Err(Cause::usage("`on_failure` may be used only in a unit, and not inside a `backend`"));
         }
-        if names_snippet {
-            session.frame().fallback_snippet = snippet;
-        }
-        let records = session.records();
-        Ok((records.checkpoint(), records.map_entries.len()))
-    })?;
-    let Some(caller) = caller else { return Ok(safe("")) };
-    let body = caller.call(state, &[]);
+        Ok(())
+    })
+}
+
+/// Makes the map entries that `declare` adds the unit's fallback.
+pub(crate) fn set_aside<T>(declare: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    check_position()?;
+    let (checkpoint, first) = with(|session| (session.records().checkpoint(), session.records().map_entries.len()))?;
+    let body = declare();
     with(|session| {
         let records = session.records();
         let entries = records.map_entries.split_off(first);
         records.fallback.extend(entries);
         records.roll_back(&checkpoint);
     })?;
-    body.map(|_| safe(""))
+    body
 }

@@ -17,7 +17,7 @@ use crate::{
     RawText, builtins,
     failure::Cause,
     filter_cache::Key,
-    session::{safe, try_with, with},
+    session::{Caching, safe, try_with, with},
     sink,
 };
 
@@ -29,7 +29,7 @@ pub(crate) const MAX_PATTERNS: usize = 512;
 /// The prefix of the filters that the bundled libraries call for every path. Their input costs fuel, also if the result
 /// is cached, because a plugin's own limits apply only to one call.
 const METERED_PREFIX: &str = "haptic_";
-const METERED_BYTES_PER_FUEL: usize = 4;
+pub(crate) const METERED_BYTES_PER_FUEL: usize = 4;
 
 /// haptic's filters, each with a one-line description for `haptic functions`.
 pub(crate) const FILTERS: &[(&str, &str)] = &[
@@ -127,7 +127,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_filter("basename", |text: &str| text.rsplit('/').next().unwrap_or_default().to_owned());
     env.add_filter("sha256", |text: &str| Digest::of(text.as_bytes()).to_string());
     env.add_filter("hmac_sha256", hmac_sha256);
-    env.add_filter("dig", dig);
+    env.add_filter("dig", |value: &Value, path: &[Value]| dig(value, path));
     env.add_filter("fromjson", fromjson);
     env.add_filter("glob_match", glob_match);
     let patterns = Patterns::default();
@@ -211,7 +211,7 @@ impl PluginFilter {
         let named = named.iter().map(|(name, argument)| Ok(((*name).to_owned(), json(argument)?)));
         let named = named.collect::<Result<Vec<_>, Error>>()?;
         let call = FilterCall { filter: &self.name, value: &value, positional: &positional, named: &named };
-        let text = try_with(|session| session.call_filter(call))?;
+        let text = try_with(|session| session.call_filter(call, Caching::Use))?;
         let result = serde_json::from_str::<Value>(&text).map_err(|error| {
             let filter = &self.name;
             Cause::system(FindingCode::PluginFailed, format!("filter `{filter}` returned invalid JSON: {error}"))
@@ -296,9 +296,9 @@ fn hmac_sha256(text: &str, key: &str) -> Result<String, Error> {
     Ok(hex::encode(mac.finalize().into_bytes()))
 }
 
-fn dig(value: &Value, path: Rest<Value>) -> Value {
+pub(crate) fn dig(value: &Value, path: &[Value]) -> Value {
     let mut current = value.clone();
-    for step in path.iter() {
+    for step in path {
         match current.get_item(step) {
             Ok(next) if !next.is_undefined() => current = next,
             _ => return Value::from(()),

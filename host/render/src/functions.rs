@@ -15,7 +15,7 @@ use crate::{
     part,
     records::{ConditionalFinding, MapDeclaration},
     session::{safe, try_with, with},
-    snippet, strings, tls, unit_list, url_path, values,
+    snippet, strings, tls, translate, unit_list, url_path, values,
 };
 
 /// The maximum length of a template's message, in characters.
@@ -71,7 +71,7 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "file(name, content, reload_on_change=true, sensitive=false): declares a general file and returns its path",
     ),
     ("find_templates", "find_templates(pattern): returns the names of the templates whose text contains a match"),
-    ("hook", "hook(name): renders every snippet whose name starts with `name/`, sorted by name"),
+    ("hook", "hook(name, after=, variables=): renders every snippet whose name starts with `name/`, sorted by name"),
     (
         "http.fetch",
         "http.fetch(url, critical=true, token=, username=, password=, headers=): returns the last valid content of a \
@@ -117,6 +117,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "status(object, fields, when=\"rendered\"): declares status fields for the phase rendered, deployed, failed or partial",
     ),
     (
+        "translate",
+        "translate(filter, input): calls a plugin's filter, performs its lookups and calls, and returns its value",
+    ),
+    (
         "try_part",
         "{% call try_part(field=, severity=\"error\") %}…{% endcall %}: an error in the body skips only the body",
     ),
@@ -155,6 +159,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("returns", macro_result::returns);
     env.add_function("fail", fail);
     env.add_function("warn", warn);
+    env.add_function("translate", translate::translate);
     env.add_function("try_part", part::try_part);
     env.add_function("on_failure", fallback::on_failure);
     env.add_function("encode_url_path", url_path::encode_path);

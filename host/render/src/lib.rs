@@ -43,6 +43,7 @@ mod snippet;
 mod strings;
 mod tls;
 mod trace;
+mod translate;
 mod unit;
 mod unit_list;
 mod url_path;

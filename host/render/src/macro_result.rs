@@ -25,8 +25,13 @@ pub(crate) fn results_of(state: &mut State, callee: Value, list: &Value) -> Resu
 }
 
 fn call(state: &mut State, callee: &Value, arguments: &[Value]) -> Result<Value, Error> {
+    capture(|| callee.call(state, arguments))
+}
+
+/// Returns the last value that `render` has passed to `returns`.
+pub(crate) fn capture(render: impl FnOnce() -> Result<Value, Error>) -> Result<Value, Error> {
     let outer = RESULT.replace(Some(Value::from(())));
-    let text = callee.call(state, arguments);
+    let text = render();
     let result = RESULT.replace(outer);
     if !text?.as_str().is_some_and(|text| text.trim().is_empty()) {
         let cause = Cause::usage("`result_of` needs a macro that prints nothing, because its text would be lost");

@@ -1,6 +1,6 @@
 //! `map_entry`, which claims a key of a map or a part of its value.
 
-use std::sync::Arc;
+use std::{cell::RefCell, sync::Arc};
 
 use haptic_model::{BackendNames, FilePath};
 use minijinja::{Error, State, Value, value::Kwargs};
@@ -65,18 +65,34 @@ pub(crate) fn map_entry(state: &State, map: &str, kwargs: Kwargs) -> Result<Valu
         let message = format!("{} contains the separator {separator}", sink::quoted(&value));
         return Err(Cause::unsafe_value(message).hint("encode the value, or join with another character").into());
     }
-    let map = path("maps", map)?;
+    let map = shared_path(map)?;
     let backends = backend_names(backends.iter().map(|name| strings::shared(name)));
     try_with(|session| {
         session.check_quarantine(|quarantined| quarantined.entry(&map, &key, &value))?;
         let writer = session.names.current(state);
-        let plain = MapClaim::plain(map, key.into(), value.into());
+        let plain = MapClaim::plain(map, key.into(), strings::shared(&value));
         let claim =
             MapClaim { join, order, shadowed_by_guards, condition, overflow, backends, guard, yields, writer, ..plain };
         session.records().map_entries.push(claim);
         Ok(())
     })?;
     Ok(safe(""))
+}
+
+/// Returns the path of a map. Thousands of claims keep the same few.
+fn shared_path(name: &str) -> Result<FilePath, Cause> {
+    const MAX_RECENT: usize = 32;
+    thread_local! {
+        static RECENT: RefCell<Vec<FilePath>> = const { RefCell::new(Vec::new()) };
+    }
+    RECENT.with_borrow_mut(|recent| {
+        if let Some(known) = recent.iter().find(|known| known.as_str().strip_prefix("maps/") == Some(name)) {
+            return Ok(known.clone());
+        }
+        recent.truncate(MAX_RECENT - 1);
+        recent.insert(0, path("maps", name)?);
+        Ok(recent[0].clone())
+    })
 }
 
 /// Accepts a single character only, because a longer separator could arise where two values meet.

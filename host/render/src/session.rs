@@ -158,6 +158,13 @@ pub(crate) fn with<T>(f: impl FnOnce(&mut Session) -> T) -> Result<T, Error> {
         .ok_or_else(|| Cause::usage("this function is available only during a render").into())
 }
 
+/// Whether the plugin host keeps the result of a filter call for the rest of the render.
+#[derive(Clone, Copy)]
+pub(crate) enum Caching {
+    Use,
+    Skip,
+}
+
 /// Runs a fallible `f` on the session of this thread.
 pub(crate) fn try_with<T>(f: impl FnOnce(&mut Session) -> Result<T, Cause>) -> Result<T, Error> {
     with(f)?.map_err(Error::from)
@@ -232,9 +239,13 @@ impl Session {
         self.records().findings.push(finding);
     }
 
-    pub(crate) fn call_filter(&mut self, call: FilterCall<'_>) -> Result<String, Cause> {
+    pub(crate) fn call_filter(&mut self, call: FilterCall<'_>, caching: Caching) -> Result<String, Cause> {
         let in_unit = self.in_unit();
-        self.filters.call(call).map_err(|error| match error {
+        let result = match caching {
+            Caching::Use => self.filters.call(call),
+            Caching::Skip => self.filters.call_uncached(call),
+        };
+        result.map_err(|error| match error {
             FilterError::Rejected { .. } => Cause::data(FindingCode::InvalidValue, error.to_string()),
             FilterError::Failed(failure) if in_unit && depends_on_input(&failure.kind) => {
                 Cause::data(FindingCode::PluginFailed, failure.to_string())

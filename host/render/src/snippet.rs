@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use haptic_store::{Read, Stamp};
-use minijinja::{Error, State, Value};
+use minijinja::{Error, State, Value, value::Kwargs};
 
 use crate::{
     failure::Cause,
@@ -39,13 +39,21 @@ struct ChangedUnit {
     unit: Arc<Unit>,
 }
 
-/// Renders every snippet whose name starts with `name/`. All variables are globals, so a snippet does not depend on the
-/// caller's context.
-pub(crate) fn hook(state: &mut State, name: &str) -> Result<Value, Error> {
+/// Renders every snippet whose name starts with `name/`, or only those that sort after `name/AFTER`. A snippet does not
+/// see the caller's context. With `variables`, it is not memoized.
+pub(crate) fn hook(state: &mut State, name: &str, kwargs: Kwargs) -> Result<Value, Error> {
+    let (after, variables) = (kwargs.get::<Option<&str>>("after")?, kwargs.get::<Option<Value>>("variables")?);
+    kwargs.assert_all_used()?;
+    let mut snippets = with(|session| session.names.hook_snippets(name))?;
+    snippets.retain(|snippet| after.is_none_or(|after| snippet[name.len() + 1..] > *after));
     let mut text = String::new();
-    for snippet in with(|session| session.names.hook_snippets(name))? {
+    for snippet in snippets {
         let outermost = with(|session| session.is_outermost() && session.frame().open_parts == 0)?;
-        text.push_str(&if outermost { render_cached(state, &snippet)? } else { render(state, &snippet)? });
+        text.push_str(&match &variables {
+            Some(variables) => state.env().get_template(&snippet)?.render(variables.clone())?,
+            None if outermost => render_cached(state, &snippet)?,
+            None => render(state, &snippet)?,
+        });
         if !text.ends_with('\n') {
             text.push('\n');
         }

@@ -15,5 +15,6 @@ mod sensitive;
 mod sinks;
 mod tls;
 mod trace;
+mod translations;
 mod values;
 mod warm;

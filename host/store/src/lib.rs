@@ -33,7 +33,7 @@ pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, Ur
 pub use jsonpath::{InvalidJsonPath, JsonPath};
 pub use object::Object;
 pub use objects::{Difference, Objects};
-pub use packed::{Interner, Packed};
+pub use packed::{Interner, Packed, write_packed_json};
 pub use raw::{Extent, RawChange, RawKey, RawObject, Transcript};
 pub use resource::WatchedResource;
 pub use selector::{FieldSelector, InvalidSelector, LabelSelector};

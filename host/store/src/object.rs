@@ -15,7 +15,7 @@ pub struct Object {
     serial: u64,
     /// The location in a file. It is the only field that changes when a manifest merely moves.
     source: RwLock<Option<Box<SourceLocation>>>,
-    fields: Arc<Packed>,
+    pub(crate) fields: Arc<Packed>,
     /// The object's resource version, if only its metadata is stored.
     partial: Option<Box<str>>,
 }

@@ -9,6 +9,7 @@
 //! ```
 
 mod interner;
+mod json;
 mod write;
 
 use std::{fmt, ops::Range, sync::Arc};
@@ -19,9 +20,10 @@ use minijinja::{
 };
 
 pub use interner::Interner;
+pub use json::write_packed_json;
 
 /// An immutable JSON value. Two are equal only if no template can distinguish them.
-#[derive(PartialEq, Eq)]
+#[derive(PartialEq, Eq, Hash)]
 pub struct Packed {
     /// The sorted field names of all levels.
     names: Arc<[Arc<str>]>,
@@ -220,6 +222,9 @@ mod tests {
             wide(20_000),
         ];
         for json in values {
+            let mut text = Vec::new();
+            assert!(write_packed_json(&pack(&json!([json])).value(), &mut text));
+            assert_eq!(serde_json::from_slice::<Json>(&text).ok(), Some(json!([json])));
             assert_eq!(serde_json::to_value(pack(&json).value()).ok(), Some(json));
         }
         let packed = pack(&json!([{ "a": 1 }])).value();

@@ -45,7 +45,7 @@ impl Fixture {
         }
     }
 
-    /// Creates a fixture from the frozen libraries, without the only snippets that need a plugin.
+    /// Creates a fixture from the libraries of edition v1, without the only snippets that need a plugin.
     pub(super) fn libraries() -> Self {
         let mut fixture = Self::new("", &[]);
         fixture.resources.clear();

@@ -1,7 +1,12 @@
 //! Immutable copies of emitted values. A template value may be lazy or mutable, so it cannot outlive its unit as it is.
 
-use std::sync::{Arc, LazyLock, Weak};
+use std::{
+    hash::BuildHasher as _,
+    ops::Range,
+    sync::{Arc, LazyLock, Weak},
+};
 
+use foldhash::quality::FixedState;
 use haptic_model::{Digest, FindingCode, Framer};
 use haptic_store::{Interner, Object, Packed};
 use minijinja::{Error, Value, value::ValueKind};
@@ -24,7 +29,7 @@ pub(super) enum Data {
 }
 
 static INTERNER: LazyLock<Mutex<Interner>> = LazyLock::new(Mutex::default);
-/// Recent values by the first byte of their digest, because many units emit the same few.
+/// Recent values by the first byte of their hash, because many units emit the same few.
 static RECENT: Mutex<[Weak<Packed>; 256]> = Mutex::new([const { Weak::new() }; 256]);
 
 #[derive(Default)]
@@ -37,15 +42,21 @@ struct Copier {
 
 impl Data {
     pub(super) fn copy(value: &Value) -> Result<Self, Error> {
+        let exact = |value: &Value| exact_json(value, 0, &mut (0..MAX_ELEMENTS));
+        if let Some(json) = exact(value) {
+            return Ok(Self::pack(&json));
+        }
         let mut copier = Copier::default();
         let value = copier.copy(value, 0)?;
-        let digest = copier.framer.finish();
-        let Some(json) = exact_json(&value) else { return Ok(Self::Other(Arc::new((value, digest)))) };
-        let packed = INTERNER.lock().pack(&json);
-        let recent = &mut RECENT.lock()[usize::from(digest.as_bytes()[0])];
+        Ok(exact(&value).map_or_else(|| Self::Other(Arc::new((value, copier.framer.finish()))), |it| Self::pack(&it)))
+    }
+
+    fn pack(json: &Json) -> Self {
+        let packed = INTERNER.lock().pack(json);
+        let recent = &mut RECENT.lock()[usize::from(FixedState::default().hash_one(&packed).to_le_bytes()[0])];
         let packed = recent.upgrade().filter(|known| *known == packed).unwrap_or(packed);
         *recent = Arc::downgrade(&packed);
-        Ok(Self::Packed(packed))
+        Self::Packed(packed)
     }
 
     pub(super) fn value(&self) -> Value {
@@ -66,8 +77,11 @@ impl PartialEq for Data {
     }
 }
 
-/// Converts a copy, unless it contains a watched object, a safe or long string, a float or a name that is not a string.
-fn exact_json(value: &Value) -> Option<Json> {
+/// Converts a value within the limits, unless it contains a watched object, a lazy list, a safe or long string, a float
+/// or a name that is not a string.
+fn exact_json(value: &Value, depth: usize, budget: &mut Range<usize>) -> Option<Json> {
+    budget.next().filter(|_| depth <= MAX_DEPTH)?;
+    let mut child = |child: &Value| exact_json(child, depth + 1, budget);
     let text = |value: &Value| {
         value.as_str().filter(|text| !value.is_safe() && text.len() <= MAX_PACKED_STRING).map(str::to_owned)
     };
@@ -76,9 +90,9 @@ fn exact_json(value: &Value) -> Option<Json> {
         ValueKind::Bool => Some(value.is_true().into()),
         ValueKind::Number if value.is_integer() => value.as_i64().map(Json::from),
         ValueKind::String => text(value).map(Json::from),
-        ValueKind::Seq => value.try_iter().ok()?.map(|element| exact_json(&element)).collect(),
+        ValueKind::Seq => value.try_iter().ok()?.map(|element| child(&element)).collect(),
         ValueKind::Map if Object::from_value(value).is_none() => {
-            value.try_iter().ok()?.map(|name| Some((text(&name)?, exact_json(&value.get_item(&name).ok()?)?))).collect()
+            value.as_object()?.try_iter_pairs()?.map(|(name, field)| Some((text(&name)?, child(&field)?))).collect()
         }
         _ => None,
     }

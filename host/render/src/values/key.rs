@@ -1,8 +1,11 @@
 //! Keys of collections, and the sort keys of map entries.
 
-use std::sync::Arc;
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    sync::{Arc, LazyLock},
+};
 
-use haptic_model::{FindingCode, Framer};
+use haptic_model::FindingCode;
 use minijinja::{
     Error, Value,
     value::{Enumerator, Object, ObjectRepr, ValueKind},
@@ -21,9 +24,9 @@ pub(crate) enum Part {
     Text(Arc<str>),
 }
 
-/// The first parts of a key, as 128 bits of their SHA-256 digest. Every unit keeps those that it has read.
+/// The first parts of a key, as 128 bits of SipHash with a secret key. Every unit keeps those that it has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Prefix([u8; 16]);
+pub(super) struct Prefix([u64; 2]);
 
 /// Converts arguments into the parts of a key. A list contributes each of its elements.
 pub(super) fn parts(arguments: &[Value]) -> Result<Box<[Part]>, Error> {
@@ -77,18 +80,8 @@ impl Part {
 
 impl Prefix {
     pub(super) fn of(parts: &[Part]) -> Self {
-        let mut prefix = Self::default();
-        if !parts.is_empty() {
-            let mut framer = Framer::default();
-            for part in parts {
-                match part {
-                    Part::Number(number) => framer.field("").field(number.to_be_bytes()),
-                    Part::Text(text) => framer.field("t").field(&**text),
-                };
-            }
-            prefix.0.copy_from_slice(&framer.finish().as_bytes()[..16]);
-        }
-        prefix
+        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        if parts.is_empty() { Self::default() } else { Self([0_u8, 1].map(|half| HASHER.hash_one((half, parts)))) }
     }
 }
 
