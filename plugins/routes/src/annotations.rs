@@ -74,7 +74,7 @@ pub(crate) struct Settings {
     #[serde(default)]
     server_timeout: Value,
     pub(crate) tls_passthrough: bool,
-    /// Whether the snippet `ingress-passthrough` enforces address lists, which an older override does not.
+    /// Whether TLS passthrough enforces address lists, which an override in the second edition may not.
     #[serde(default)]
     pub(crate) passthrough_lists: bool,
 }

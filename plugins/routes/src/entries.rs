@@ -1,16 +1,40 @@
 //! The filter behind `declare_route`.
 
+mod groups;
+
 use haptic_plugin_sdk::FilterError;
-use route_model::{CLOSED_BACKEND, Route, RouteEntries, TableFormat, text};
+use route_model::{CLOSED_BACKEND, Check, Route, RouteEntries, TableFormat, text};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
-use translation::decode;
+use serde_json::{Map, Value, json, value::RawValue};
+use translation::{Finding, Query, Reason, Stop, Translation, decode};
 
-/// A route, whether paths are normalized, and what the loaded libraries support.
+pub(crate) use self::groups::Group;
+
+pub(crate) const FIX_ROUTE: &str = "fix or shorten the settings of the route";
+
 #[derive(Deserialize)]
-struct Declaration<R>(R, bool, Support, #[serde(default)] TableFormat);
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    /// The route without its checks.
+    route: Box<RawValue>,
+    checks: Vec<Map<String, Value>>,
+    on_error: String,
+    encoder: Encoder,
+}
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Encoder {
+    normalize_paths: bool,
+    support: Support,
+    format: TableFormat,
+}
+
+/// The input of the second edition: a route, and the fields of an [`Encoder`].
+#[derive(Deserialize)]
+struct Declaration(Box<RawValue>, bool, Support, #[serde(default)] TableFormat);
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Support {
     /// The library `base` looks up only the name of a backend.
@@ -28,12 +52,36 @@ pub(crate) struct Declared {
     problem: Option<String>,
 }
 
+/// Returns the map entries of a route, or those that close it.
+pub(crate) fn declare(translation: &mut Translation, input: Input) -> translation::Result<Vec<Group>> {
+    let (encoder, route) = (input.encoder, input.route.get());
+    let mut parsed = parse(route);
+    if let Ok(parsed) = &mut parsed {
+        let checks = input.checks.into_iter().map(|check| encoder.declare_check(translation, &parsed.name, check));
+        parsed.checks = checks.collect::<translation::Result<_>>()?;
+    }
+    match parsed.and_then(|parsed| encoder.groups(translation, parsed)) {
+        Err(problem) if input.on_error == "fail" => Err(Stop::invalid(problem, FIX_ROUTE)),
+        groups => groups.or_else(|problem| encoder.close(translation, route, &problem)),
+    }
+}
+
 pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
-    let problem = match entries(declaration) {
-        Ok(entries) => return Ok(Declared { route: Some(entries), problem: None }),
-        Err(problem) => problem,
-    };
-    let Declaration::<Map<String, Value>>(mut closed, normalizes, support, format) = decode(declaration)?;
+    let Declaration(route, normalize_paths, support, format) = decode(declaration)?;
+    let encode = |mut route| Encoder { normalize_paths, support, format }.entries(&mut route);
+    Ok(match parse(route.get()).and_then(encode) {
+        Ok(entries) => Declared { route: Some(entries), problem: None },
+        Err(problem) => Declared { route: closed(route.get()).and_then(encode).ok(), problem: Some(problem) },
+    })
+}
+
+fn parse(route: &str) -> Result<Route, String> {
+    decode(route).map_err(|error| error.to_string())
+}
+
+/// Returns the route that responds with 403 in the place of an invalid one.
+fn closed(route: &str) -> Result<Route, String> {
+    let mut closed: Map<String, Value> = decode(route).map_err(|error| error.to_string())?;
     closed.retain(|field, _| ["name", "hosts", "listener", "match", "claimed", "yields"].contains(&field.as_str()));
     closed.insert("targets".to_owned(), json!([{ "backend": CLOSED_BACKEND }]));
     if let Some(hosts) = closed.get_mut("hosts").and_then(Value::as_array_mut) {
@@ -42,24 +90,81 @@ pub(crate) fn of_route(declaration: &str) -> Result<Declared, FilterError> {
     if let Some(matching) = closed.get_mut("match").and_then(Value::as_object_mut) {
         matching.retain(|field, _| ["type", "path", "ignore_case"].contains(&field.as_str()));
     }
-    let closed = json!([closed, normalizes, support, format]).to_string();
-    Ok(Declared { route: entries(&closed).ok(), problem: Some(problem) })
+    parse(&Value::Object(closed).to_string())
 }
 
-fn entries(declaration: &str) -> Result<RouteEntries, String> {
-    let Declaration::<Route>(mut route, normalizes, support, format) =
-        decode(declaration).map_err(|it| it.to_string())?;
-    route.format = format;
-    route.apply_checks()?;
-    if support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
-        return Err("the route's policy, checks, filters or regex path need the library annotations".to_owned());
+impl Encoder {
+    /// Creates the encoder for an Ingress, which has options only if their library is loaded.
+    pub(crate) fn for_ingress(normalize_paths: bool) -> Self {
+        Self { normalize_paths, support: Support::Policies, format: TableFormat::Fragments }
     }
-    if support == Support::Backends {
-        if !route.is_plain() {
-            return Err("the route's filters, tests, weights or listener need the library routing".to_owned());
+
+    /// Returns the entries of a route in JSON, or those that close it.
+    pub(crate) fn groups_or_closed(
+        self,
+        translation: &mut Translation,
+        route: &str,
+    ) -> translation::Result<Vec<Group>> {
+        let groups = parse(route).and_then(|parsed| self.groups(translation, parsed));
+        groups.or_else(|problem| self.close(translation, route, &problem))
+    }
+
+    pub(crate) fn groups(self, translation: &mut Translation, mut route: Route) -> Result<Vec<Group>, String> {
+        let entries = self.entries(&mut route)?;
+        if let Some(listener) = route.listener.filter(|_| route.hosts.iter().any(|host| host.starts_with("*."))) {
+            translation.emit("routing-wildcards", json!(["routes.map", listener]), true.into());
         }
-        route.name.clear();
+        Ok(groups::of(entries, route.yields))
     }
-    let lookup = route.matching.lookup();
-    route.entries(&if normalizes { lookup.normalized() } else { lookup })
+
+    fn close(self, translation: &mut Translation, route: &str, problem: &str) -> translation::Result<Vec<Group>> {
+        let groups = closed(route).and_then(|closed| self.groups(translation, closed));
+        let groups = groups.map_err(|_| Stop::invalid(problem.to_owned(), FIX_ROUTE))?;
+        let hint = "fix the object or the template; `haptic docs reference/routes` lists the fields";
+        translation.warn(&Finding::error(
+            Reason::RouteClosed,
+            format!("the route is closed with 403: {problem}"),
+            hint,
+        ));
+        Ok(groups)
+    }
+
+    /// Declares a check for the namespace and the object in the name of a route.
+    fn declare_check(
+        self,
+        translation: &mut Translation,
+        route: &str,
+        mut check: Map<String, Value>,
+    ) -> translation::Result<Result<Check, String>> {
+        let (kind, tenant, name) = match route.splitn(3, '/').collect::<Vec<_>>()[..] {
+            _ if self.support != Support::Policies => return Ok(Err("it needs the library annotations".to_owned())),
+            [tenant, name] if !tenant.is_empty() => ("Route", tenant, name),
+            [kind, tenant, name] if !tenant.is_empty() => (kind, tenant, name),
+            _ => return Ok(Err("the route has no name".to_owned())),
+        };
+        for (field, default) in
+            [("owner", json!(format!("{kind}/{name}"))), ("settings", json!({})), ("on_failure", json!("deny"))]
+        {
+            check.entry(field).or_insert(default);
+        }
+        check.insert("tenant".to_owned(), tenant.into());
+        let declared: Option<_> = translation.get(Query::check(&check.into()))?;
+        Ok(declared.unwrap_or(Err("it has no result".to_owned())))
+    }
+
+    fn entries(self, route: &mut Route) -> Result<RouteEntries, String> {
+        route.format = self.format;
+        route.apply_checks()?;
+        if self.support != Support::Policies && (route.needs_policy_rules() || route.matching.has_pattern()) {
+            return Err("the route's policy, checks, filters or regex path need the library annotations".to_owned());
+        }
+        if self.support == Support::Backends {
+            if !route.is_plain() {
+                return Err("the route's filters, tests, weights or listener need the library routing".to_owned());
+            }
+            route.name.clear();
+        }
+        let lookup = route.matching.lookup();
+        route.entries(&if self.normalize_paths { lookup.normalized() } else { lookup })
+    }
 }

@@ -5,6 +5,7 @@ mod api_keys;
 pub(crate) mod backend;
 pub(crate) mod canary;
 pub(crate) mod certificates;
+pub(crate) mod declarations;
 mod facts;
 pub(crate) mod guards;
 mod headers;

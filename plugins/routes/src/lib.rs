@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod annotations;
+mod backends;
 mod checks;
 mod entries;
 mod ingress;
@@ -19,12 +20,13 @@ impl TemplateFilters for Routes {
     type Config = NoConfig;
 
     const FILTERS: &'static [Filter<Self>] = translation::filters! {
-        "haptic_route_entries" => with_text(entries::of_route): "Validates a route, and returns its map entries.",
+        "haptic_route" => translating(entries::declare): "Validates a route, and returns its map entries.",
+        "haptic_backend" => translating(backends::resolve): "Returns the rules and servers for a Service port.",
+        "haptic_ingress" => translating(ingress::declarations::translate): "Returns all that an Ingress declares.",
         "haptic_default_annotations" => translating(annotations::defaults::read): "Reads the operator's defaults.",
         "haptic_default_access" => translating(annotations::defaults::access): "Emits their access control.",
         "haptic_default_checks" => translating(checks::declare_defaults): "Declares their checks.",
         "haptic_annotation_precedence" => direct(annotations::precedence::resolve): "Finds the row of each key.",
-        "haptic_basic_annotations" => direct(annotations::basic::read): "Parses the keys of the library ingress.",
         "haptic_unhandled_annotations" => translating(annotations::unhandled::report): "Reports keys without effect.",
         "haptic_unenforced_keys" => translating(annotations::restricting::unenforced): "Finds ignored restrictions.",
         "haptic_ingress_options" => translating(ingress::summary::read): "Reads all annotations of an Ingress.",
@@ -33,13 +35,16 @@ impl TemplateFilters for Routes {
         "haptic_ingress_host_owner" => translating(ingress::owners::decide): "Gives a host name to one namespace.",
         "haptic_ingress_owned_spec" => translating(ingress::owners::restrict): "Removes the hosts of other namespaces.",
         "haptic_ingress_guards" => translating(ingress::guards::close): "Closes the paths of an Ingress.",
-        "haptic_ingress_routes" => translating(ingress::plan::translate): "Translates the paths of an Ingress.",
         "haptic_ingress_failed_path" => translating(ingress::guards::close_failed): "Closes a path that has failed.",
         "haptic_ingress_certificate" => translating(ingress::certificates::entries): "Returns a certificate's entries.",
         "haptic_policy_options" => translating(policies::read): "Reads and resolves the fields of a RoutePolicy.",
         "haptic_policy_annotations" => translating(policies::ingress::apply): "Applies policies to an Ingress.",
         "haptic_policy_target" => translating(policies::target::apply): "Applies them to a rule of another route.",
         "haptic_policy_status" => translating(policies::status::report): "Declares the status of a RoutePolicy.",
+        // Only the second edition of the libraries calls these steps on their own.
+        "haptic_route_entries" => with_text(entries::of_route): "Validates a route, and returns its map entries.",
+        "haptic_basic_annotations" => direct(annotations::basic::read): "Parses the keys of the library ingress.",
+        "haptic_ingress_routes" => translating(ingress::plan::translate): "Translates the paths of an Ingress.",
         "haptic_backend_protocol" => direct(ingress::backend::protocol): "Returns the server keywords for a protocol.",
         "haptic_backend_resilience" => direct(ingress::backend::resilience::check): "Returns those for slow start and outliers.",
         "haptic_nearby_endpoints" => direct(ingress::backend::nearby::groups): "Groups endpoints by zone and node.",
@@ -48,6 +53,11 @@ impl TemplateFilters for Routes {
     fn new(_: NoConfig) -> Result<Self, String> {
         Ok(Self)
     }
+}
+
+/// Lets a result omit a field, which saves the template the time to read it.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 haptic_plugin_sdk::export! { template_filters: Routes }

@@ -1,10 +1,13 @@
 //! The options that annotations set. Each feature exists once, and the tables map the keys of every controller onto it.
 
+mod choices;
+
 use route_model::{Block, Header, PathType, Replacement};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use translation::text_of;
 
+pub(crate) use self::choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat};
 use crate::checks::Family;
 
 /// The option that an Ingress has if the setting `default_annotations` has checks. No annotation can unset it.
@@ -42,7 +45,7 @@ options!(Options("") {
     passthrough_address_lists: bool,
     // Paths and redirects
     path_type: PathType,
-    ignore_case: Value,
+    ignore_case: IgnoreCase,
     regex_case: bool,
     trim_path_slash: bool,
     use_regex: bool,
@@ -100,12 +103,12 @@ options!(Options("") {
     client_address_header: String => Parameter,
     allow_list: Vec<String> => Restriction,
     deny_list: Vec<String> => Restriction,
-    satisfy: String => Parameter,
+    satisfy: Satisfy => Parameter,
     server_block: Block => Restriction,
     server_block_closes: bool,
     location_block: Block => Restriction,
     basic_auth_secret: String => Restriction,
-    basic_auth_format: String => Parameter,
+    basic_auth_format: UserFormat => Parameter,
     basic_auth_realm: String => Parameter,
     basic_auth_forward: bool => Parameter,
     api_key_secret: String => Restriction,
@@ -126,14 +129,14 @@ options!(Options("") {
     auth_exempt_path: String => Parameter,
     auth_block: Block => Restriction,
     client_ca_secret: String => Restriction,
-    client_certificate: String => Switch,
+    client_certificate: CertificateMode => Switch,
     client_subject_pattern: String => Restriction,
     client_error_page: String => Parameter,
     client_pass_certificate: bool => Parameter,
     // Backends
     load_balance: String,
     hash_by: String,
-    backend_protocol: String,
+    backend_protocol: BackendProtocol,
     backend_ca_secret: String,
     backend_ca_key: String,
     backend_client_secret: String,
@@ -156,7 +159,7 @@ options!(Options("") {
     affinity_cookie_secure: bool,
     affinity_private: bool,
     service_upstream: bool,
-    proxy_protocol: String,
+    proxy_protocol: ProxyProtocol,
     server_max_connections: u64,
     server_max_queue: u64,
     check: bool,
@@ -280,7 +283,7 @@ pub(crate) fn positive(number: Option<u64>) -> Option<u64> {
 }
 
 fn is_named(field: &str, option: &str) -> bool {
-    field.len() == option.len() && field.split('_').eq(option.split('-'))
+    field.len() == option.len() && field.bytes().map(|it| if it == b'_' { b'-' } else { it }).eq(option.bytes())
 }
 
 impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
@@ -319,7 +322,7 @@ impl Role {
 impl Options {
     /// Returns the Secret that verifies clients, unless their certificates are off.
     pub(crate) fn client_ca(&self) -> Option<&str> {
-        self.client_ca_secret.as_deref().filter(|_| self.client_certificate.as_deref() != Some("off"))
+        self.client_ca_secret.as_deref().filter(|_| self.client_certificate != Some(CertificateMode::Off))
     }
 }
 

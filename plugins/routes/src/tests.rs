@@ -203,3 +203,35 @@ fn the_native_table_agrees_with_the_marks_of_the_options() {
         assert!(!has_flag || Role::of(option).is_some(), "mark {option} in options.rs");
     }
 }
+
+/// Resolves a backend for a Service whose endpoints have these conditions.
+fn backend(fields: Value, conditions: &[Value]) -> Translated {
+    let endpoints =
+        (1..).zip(conditions).map(|(host, it)| json!({ "addresses": [format!("192.0.2.{host}")], "conditions": it }));
+    let input = json!({
+        "backend": merged(json!({ "name": "b", "namespace": "shop", "service": "web", "port": 80 }), fields),
+        "service": { "ports": [{ "port": 80, "targetPort": 8080 }] },
+        "slices": [{ "addressType": "IPv4", "ports": [{ "port": 8080 }], "endpoints": endpoints.collect::<Vec<_>>() }],
+        "topology_mode": null, "own_rules": "", "haproxy": [3, 4], "use_app_protocol": true,
+    });
+    translate::<Routes>("haptic_backend", &input, &json!({}))
+}
+
+#[test]
+fn a_terminating_endpoint_is_disabled_only_beside_a_ready_one() {
+    let terminating = json!({ "ready": false, "terminating": true });
+    for is_ready in [true, false] {
+        let servers = backend(json!({}), &[terminating.clone(), json!({ "ready": is_ready })]).value["servers"].take();
+        assert_eq!(servers[0], json!(["192.0.2.1-8080", "192.0.2.1", 8080, is_ready, null]));
+        assert_eq!(servers[1].is_array(), is_ready);
+    }
+}
+
+#[test]
+fn a_backend_without_its_port_or_its_client_certificate_has_no_servers() {
+    for fields in [json!({ "port": 8080 }), json!({ "policy": { "protocol": "https", "client": "missing" } })] {
+        let resolved = backend(fields, &[json!({})]);
+        assert_eq!((resolved.reasons(), &resolved.value["servers"]), (vec!["UnresolvedReference"], &json!([])));
+    }
+    assert!(backend(json!({ "port": 8080, "by_target_port": true }), &[json!({})]).value["servers"][0].is_array());
+}

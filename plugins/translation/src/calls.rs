@@ -3,13 +3,23 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{
+    Value, json,
+    value::{RawValue, to_raw_value},
+};
 
 use crate::{Finding, Translation};
 
-/// A function's name, its positional argument and its keyword arguments.
+/// A function's name, its positional argument and its keyword arguments, as JSON.
+pub(crate) type Call = Box<RawValue>;
+
 #[derive(Serialize)]
-pub(crate) struct Call(&'static str, Value, Value);
+struct Entry<K, V> {
+    key: K,
+    value: V,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    guard: bool,
+}
 
 /// The point at which a status applies.
 #[derive(Clone, Copy, Serialize)]
@@ -25,6 +35,7 @@ pub enum Phase {
 impl Translation {
     pub fn warn(&mut self, finding: &Finding) {
         let Finding { message, reason, severity, hint } = finding;
+        self.findings.push(hint.as_ref().map_or_else(|| message.clone(), |hint| format!("{message}; {hint}")));
         self.call("warn", message, json!({ "reason": reason, "severity": severity, "hint": hint }));
     }
 
@@ -38,45 +49,49 @@ impl Translation {
 
     /// Runs a step, and returns its result and the findings that it has reported, each with its hint.
     pub fn with_findings<T>(&mut self, step: impl FnOnce(&mut Self) -> T) -> (T, Vec<String>) {
-        let first = self.calls.len();
-        let result = step(self);
-        let describe = |Call(_, message, arguments): &Call| {
-            [message, &arguments["hint"]].into_iter().filter_map(Value::as_str).collect::<Vec<_>>().join("; ")
-        };
-        (result, self.calls[first..].iter().filter(|call| call.0 == "warn").map(describe).collect())
+        let first = self.findings.len();
+        (step(self), self.findings[first..].to_vec())
     }
 
     /// Adds a value to a collection that later units can read.
     pub fn emit(&mut self, collection: &str, key: Value, value: Value) {
-        let arguments = [("key".to_owned(), key), ("value".to_owned(), value)];
-        self.call("emit", collection, arguments.into_iter().collect());
+        self.emit_typed(collection, key, value);
+    }
+
+    pub fn emit_typed(&mut self, collection: &str, key: impl Serialize, value: impl Serialize) {
+        self.call("emit", collection, Entry { key, value, guard: false });
     }
 
     pub fn map_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, json!({ "key": key, "value": value }));
+        self.call("map_entry", map, Entry { key, value, guard: false });
     }
 
     /// Declares a map entry that restricts access.
     pub fn guard_entry(&mut self, map: &str, key: &str, value: &str) {
-        self.call("map_entry", map, json!({ "key": key, "value": value, "guard": true }));
+        self.call("map_entry", map, Entry { key, value, guard: true });
+    }
+
+    /// Revokes the snippet that the template has named with `on_failure`.
+    pub fn revoke_failure_snippet(&mut self) {
+        self.call("on_failure", Value::Null, json!({ "render": null }));
     }
 
     /// Makes the map entries that `declare` adds hold only if the unit fails.
     pub fn on_failure(&mut self, declare: impl FnOnce(&mut Self)) {
         let first = self.calls.len();
         declare(self);
-        let entries = json!(self.calls.split_off(first));
-        self.calls.push(Call("on_failure", entries, json!({})));
+        let entries = self.calls.split_off(first);
+        self.call("on_failure", entries, json!({}));
     }
 
     /// Declares status fields of the unit's object.
     pub fn status(&mut self, phase: Phase, fields: Value) {
-        self.calls.push(Call("status", fields, json!({ "when": phase })));
+        self.call("status", fields, json!({ "when": phase }));
     }
 
     /// Declares a Kubernetes object.
     pub fn resource(&mut self, manifest: Value) {
-        self.calls.push(Call("resource", manifest, json!({})));
+        self.call("resource", manifest, json!({}));
     }
 
     pub fn crt_list_entry(&mut self, list: &str, certificate: &str, names: &[String]) {
@@ -87,7 +102,7 @@ impl Translation {
         self.call("fail", &finding.message, json!({ "reason": finding.reason, "hint": finding.hint }));
     }
 
-    fn call(&mut self, function: &'static str, first: &str, arguments: Value) {
-        self.calls.push(Call(function, first.into(), arguments));
+    fn call(&mut self, function: &str, first: impl Serialize, arguments: impl Serialize) {
+        self.calls.push(to_raw_value(&(function, first, arguments)).expect("the keys of all maps are strings"));
     }
 }

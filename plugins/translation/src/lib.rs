@@ -1,7 +1,7 @@
 //! The protocol between the templates of the bundled libraries and the filters that translate objects for them.
 //!
 //! A filter is pure, so it cannot read an object or declare anything. It returns the lookups that it lacks instead. The
-//! macro `translate` performs them and calls the filter again, until it returns a value and the function calls to make.
+//! function `translate` performs them and calls the filter again, until it returns a value and the calls to make.
 #![forbid(unsafe_code)]
 
 mod calls;
@@ -18,7 +18,7 @@ pub use finding::{FIX_ANNOTATION, Finding, Reason, Severity};
 use haptic_plugin_sdk::FilterError;
 pub use lookups::{Authority, Certificate, KeyPair, Query, Revocations};
 pub use objects::{Metadata, controller_key_name, text_of, without_nulls};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 /// One attempt to translate an object.
@@ -28,6 +28,17 @@ pub struct Translation {
     found: BTreeMap<String, Value>,
     missing: BTreeMap<String, Query>,
     calls: Vec<calls::Call>,
+    /// The findings so far, each with its hint.
+    findings: Vec<String>,
+    /// Whether the caller is the macro of the second edition, whose private templates users may replace.
+    has_overrides: bool,
+}
+
+/// The value of a translating filter. The second edition passes it as a list.
+#[derive(Deserialize)]
+struct Request<I> {
+    input: I,
+    found: Vec<(Value, Value)>,
 }
 
 /// The reason why an attempt has no value.
@@ -58,13 +69,13 @@ macro_rules! filters {
     };
 }
 
-/// Runs a filter for the macro `translate`, whose value is the input and the results of the lookups so far.
+/// Runs a filter for the function `translate`.
 pub fn translating<I: DeserializeOwned, O: Serialize>(
     function: fn(&mut Translation, I) -> Result<O>,
     text: &str,
 ) -> std::result::Result<String, FilterError> {
-    let (input, found): (I, Vec<(Value, Value)>) = decode(text)?;
-    let mut translation = Translation::with_results(found);
+    let Request { input, found } = decode(text)?;
+    let mut translation = Translation { has_overrides: text.starts_with('['), ..Translation::with_results(found) };
     let result = function(&mut translation, input);
     if !translation.missing.is_empty() {
         return encode(&Response::<O>::Incomplete { lookups: translation.missing.into_values().collect() });

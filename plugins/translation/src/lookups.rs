@@ -1,4 +1,4 @@
-//! The lookups that a translation requests. The snippet `_lookups` performs them.
+//! The lookups that a translation requests. The function `translate` or a snippet `_lookup-KIND` performs them.
 //!
 //! A lookup without a result yet returns null, so that one attempt can request many. Keys and certificates stay in the
 //! templates, and only facts about them are returned.
@@ -97,11 +97,6 @@ impl Query {
         Self::new("translation", filter, json!([json!(input).to_string()]))
     }
 
-    /// Requests the names of the templates whose text matches a pattern.
-    pub fn templates(pattern: &str) -> Self {
-        Self::new("templates", pattern, json!([]))
-    }
-
     /// Requests an [`Authority`], which is null if the object does not exist.
     pub fn authority(resource: &str, namespace: &str, name: &str) -> Self {
         Self::new("authority", resource, json!([namespace, name]))
@@ -143,7 +138,7 @@ impl Query {
         Self(self.0, self.1, self.2, path.iter().map(|name| json!(name)).collect())
     }
 
-    /// Requests a lookup of another kind, for a caller that is not `_lookups`.
+    /// Requests a lookup of another kind.
     pub fn new(kind: &'static str, name: &str, key: Value) -> Self {
         Self(kind, name.to_owned(), key, Vec::new())
     }
@@ -169,6 +164,15 @@ impl Translation {
             Value::Null => Ok(T::default()),
             value => parse(&value).map_err(|error| format!("cannot read from {name}: {error}").into()),
         }
+    }
+
+    /// Returns whether an override lacks a feature, because no template whose name starts with `name` matches.
+    pub fn is_overridden(&mut self, name: &str, pattern: &str) -> Result<bool> {
+        if !self.has_overrides {
+            return Ok(false);
+        }
+        let matching: Vec<String> = self.get(Query::new("templates", pattern, json!([])))?;
+        Ok(!matching.iter().any(|template| template.starts_with(name)))
     }
 
     /// Stops the attempt if a lookup is missing, because the next steps must not run on a guess.

@@ -1,4 +1,4 @@
-//! Runs translations in unit tests, as the macro `translate` does in a render.
+//! Runs translations in unit tests, as the function `translate` does in a render.
 
 use haptic_plugin_sdk::{TemplateFilters, testing::call_filter};
 use serde_json::{Value, json};
@@ -19,7 +19,8 @@ pub struct Translated {
 pub fn translate<T: TemplateFilters>(filter: &str, input: &Value, world: &Value) -> Translated {
     let (mut found, mut lookups) = (Vec::new(), Vec::new());
     loop {
-        let mut response = call_filter::<T>(json!({}), filter, json!([input, found]), &[], &[]).expect("valid input");
+        let mut response = call_filter::<T>(json!({}), filter, json!({ "input": input, "found": found }), &[], &[])
+            .expect("valid input");
         let Some(queries) = response["lookups"].as_array() else {
             let calls = response["calls"].as_array().cloned().unwrap_or_default();
             return Translated { value: response["value"].take(), calls, lookups };

@@ -30,16 +30,16 @@ const BACKEND: [&str; 6] =
 
 #[derive(Default, Serialize)]
 pub(crate) struct Basic {
-    /// The results for the snippet `ingress-policy`.
+    /// The redirect, HSTS, passthrough and the protocol.
     pub(crate) policy: BTreeMap<&'static str, String>,
-    policy_error: Option<String>,
-    /// The results for the snippet `ingress-annotations`.
+    pub(crate) policy_error: Option<String>,
+    /// The other settings of the backends.
     pub(crate) balance: String,
     pub(crate) timeouts: Vec<(&'static str, String)>,
-    warnings: Vec<Finding>,
-    error: Option<String>,
+    pub(crate) warnings: Vec<Finding>,
+    pub(crate) error: Option<String>,
     /// The hint for both errors.
-    hint: &'static str,
+    pub(crate) hint: &'static str,
 }
 
 /// Returns the names of the annotations, without their prefix.

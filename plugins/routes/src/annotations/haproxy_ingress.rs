@@ -6,7 +6,7 @@ use translation::{Finding, Reason, non_empty, pair};
 use super::{haproxy_forms::AllowList, reader::TableReader};
 use crate::{
     ingress::Spec,
-    options::{HttpsRedirect, OptionMap, Options, Rate, View as _, is_on, options, positive},
+    options::{BackendProtocol, HttpsRedirect, OptionMap, Options, Rate, View as _, is_on, options, positive},
 };
 
 options!(Parameters("ingress-") {
@@ -29,7 +29,7 @@ options!(Parameters("ingress-") {
     oauth_prefix: String,
     oauth_headers: Vec<String>,
     cert_header: bool,
-    protocol: String,
+    protocol: BackendProtocol,
     secure: bool,
     client_secret: String,
     ca_secret: String,
@@ -148,13 +148,13 @@ impl Keys {
 
     fn backends(&mut self, spec: &Spec) {
         let Self { given, own, effective, derived } = self;
-        let protocol = match own.protocol.as_deref() {
+        let protocol = match own.protocol {
             protocol if !is_on(own.secure) => protocol,
-            Some("h2c" | "h2") => Some("h2"),
-            _ => Some("https"),
+            Some(BackendProtocol::H2c | BackendProtocol::H2) => Some(BackendProtocol::H2),
+            _ => Some(BackendProtocol::Https),
         };
-        derived.backend_protocol = protocol.map(str::to_owned);
-        if matches!(protocol, Some("https" | "h2")) {
+        derived.backend_protocol = protocol;
+        if protocol.is_some_and(BackendProtocol::has_tls) {
             let name = match effective.verify_name.as_deref().or(own.sni.as_deref()) {
                 Some("host" | "sni") => spec.hosts().find(|host| !host.is_empty() && !host.starts_with('*')),
                 name => name,

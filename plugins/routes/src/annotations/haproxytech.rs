@@ -3,7 +3,7 @@
 use translation::{Finding, Reason};
 
 use super::{Origin, reader::TableReader};
-use crate::options::{OptionMap, Options, Rate, View as _, is_on, options, positive};
+use crate::options::{BackendProtocol, OptionMap, Options, Rate, View as _, is_on, options, positive};
 
 options!(Parameters("haproxytech-") {
     redirect: String,
@@ -27,9 +27,9 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let period = reader.with_defaults::<Parameters>()?.period.unwrap_or(1000);
     let has_tls = is_on(own.ssl) || given.backend_ca_secret.is_some() || given.backend_client_secret.is_some();
     let protocol = match (has_tls, own.h2) {
-        (true, Some(_)) => Some("h2"),
-        (true, None) => Some("https"),
-        (false, h2) => h2.map(|_| "h2c"),
+        (true, Some(_)) => Some(BackendProtocol::H2),
+        (true, None) => Some(BackendProtocol::Https),
+        (false, h2) => h2.map(|_| BackendProtocol::H2c),
     };
     let scheme_for = |target: &str| if target.contains("://") { "" } else { "${scheme}://" };
     let options = Options {
@@ -39,7 +39,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         remove_request_headers: (own.forwarded_for == Some(false)).then(|| vec!["X-Forwarded-For".to_owned()]),
         cors_preflight: given.cors.map(|_| is_on(given.cors_preflight)),
         rate_limit: positive(own.requests).map(|requests| vec![Rate(requests, period, requests - 1)]),
-        backend_protocol: protocol.map(str::to_owned),
+        backend_protocol: protocol,
         backend_ca_key: given.backend_ca_secret.map(|_| "tls.crt".to_owned()),
         affinity_cookie: given.affinity_cookie.or(own.cookie),
         ..Options::default()

@@ -8,7 +8,7 @@ use translation::{FIX_ANNOTATION, Finding, Reason, non_empty, pair, text_of};
 use super::{Origin, forms, nginx_snippets, reader::TableReader};
 use crate::{
     ingress::Path,
-    options::{HttpsRedirect, Options, Rate, View, is_on, options, positive},
+    options::{BackendProtocol, HttpsRedirect, Options, Rate, View, is_on, options, positive},
 };
 
 /// The parameters of the defaults that combine with the keys of an Ingress.
@@ -86,7 +86,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let rates = [rate(nginx.rps, 1000), rate(nginx.rpm, 60_000)].into_iter().flatten();
     let has_timeout = nginx.read_timeout.or(nginx.send_timeout).is_some();
     let timeout = timeout(reader, &effective).filter(|_| has_timeout);
-    let has_tls = matches!(given.backend_protocol.as_deref(), Some("https" | "grpcs"));
+    let has_tls = given.backend_protocol.is_some_and(BackendProtocol::has_tls);
     let has_redirect = nginx.ssl_redirect.or(nginx.force_ssl_redirect).is_some();
     let options = Options {
         https_redirect: https_redirect(reader, &effective).filter(|_| has_redirect),

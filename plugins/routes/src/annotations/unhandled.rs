@@ -31,10 +31,10 @@ const FOREIGN_ACCESS: [&str; 10] = [
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Input {
-    annotations: OptionMap,
+    pub(crate) annotations: OptionMap,
     /// The keys that no library has handled.
-    keys: Vec<String>,
-    unenforced_access_control: String,
+    pub(crate) keys: Vec<String>,
+    pub(crate) unenforced_access_control: String,
 }
 
 /// The keys by their effect, each with its likely spelling.

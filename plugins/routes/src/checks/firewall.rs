@@ -13,8 +13,7 @@ pub(super) fn resolve(translation: &mut Translation, application: &Value) -> Res
         (text_of(application), translation.get::<OptionMap>(Query::setting("firewall_agents"))?);
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
     let known: Vec<_> = lists.flatten().map(text_of).collect();
-    let templates: Vec<String> = translation.get(Query::templates(r"param\(firewall\)"))?;
-    let hint = if !templates.iter().any(|name| name == "filters/69-firewall") {
+    let hint = if translation.is_overridden("filters/69-firewall", r"param\(firewall\)")? {
         "load a current version of the library route-policies".to_owned()
     } else if known.is_empty() {
         "add it to the setting firewall_agents".to_owned()

@@ -3,7 +3,7 @@
 use route_model::{Access, ApiKey, BasicAuth, ClientCertificate, Destination, ExternalAuth, Header, Policy};
 use translation::pair;
 
-use crate::options::{Options, is_on};
+use crate::options::{CertificateMode, Options, Satisfy, is_on};
 
 /// The headers that describe the client's certificate, with their variables.
 pub(super) const CERTIFICATE_HEADERS: [(&str, &str); 4] = [
@@ -22,11 +22,11 @@ pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result
     Ok(Policy {
         addresses: rule(Access::Deny, &options.deny_list).into_iter().chain(allowed.into_iter().flatten()).collect(),
         address_header: options.client_address_header.clone(),
-        satisfy_any: options.satisfy.as_deref() == Some("any"),
+        satisfy_any: options.satisfy == Some(Satisfy::Any),
         server: options.server_block.clone().unwrap_or_default(),
         location: options.location_block.clone().unwrap_or_default(),
         basic: options.basic_auth_secret.as_ref().map(|secret| BasicAuth {
-            secret: format!("{secret}:{}", options.basic_auth_format.as_deref().unwrap_or("htpasswd")),
+            secret: format!("{secret}:{}", options.basic_auth_format.unwrap_or_default().name()),
             realm: options.basic_auth_realm.clone().unwrap_or_default(),
             forward: is_on(options.basic_auth_forward),
         }),
@@ -49,10 +49,9 @@ pub(crate) fn certificate_headers(options: &Options) -> Vec<Header> {
 }
 
 fn certificate(options: &Options) -> Option<ClientCertificate> {
-    let mode = options.client_certificate.as_deref();
     Some(ClientCertificate {
         ca: options.client_ca()?.to_owned(),
-        required: mode != Some("optional"),
+        required: options.client_certificate != Some(CertificateMode::Optional),
         error_page: options.client_error_page.clone(),
         subject: options.client_subject_pattern.clone(),
     })

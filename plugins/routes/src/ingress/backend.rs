@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Finding, without_nulls};
 
-use crate::options::{OptionMap, Options, is_on, positive};
+use crate::options::{OptionMap, Options, ProxyProtocol, is_on, positive};
 
-/// The options that the snippet `_backend-rules` reads.
+/// The options that become rules of a backend.
 const RULE_OPTIONS: [&str; 9] = [
     "affinity-cookie",
     "retry-on",
@@ -21,23 +21,23 @@ const RULE_OPTIONS: [&str; 9] = [
     "check-request",
     "check-timeout",
 ];
-const HASHED: [&str; 6] = ["source", "uri", "hash", "hdr", "url_param", "rdp-cookie"];
+pub(crate) const HASHED: [&str; 6] = ["source", "uri", "hash", "hdr", "url_param", "rdp-cookie"];
 
 /// The settings in which a backend differs from a plain one.
-#[derive(PartialEq, Serialize)]
+#[derive(Clone, PartialEq, Serialize)]
 pub(crate) struct Variant {
-    balance: String,
-    /// The protocol and its Secrets, for the snippet `ingress-protocol`.
-    policy: Value,
+    pub(crate) balance: String,
+    /// The protocol and its Secrets.
+    pub(crate) policy: Value,
     /// The keywords of each server.
-    keywords: Value,
-    rules: OptionMap,
-    directives: Option<String>,
+    pub(crate) keywords: Value,
+    pub(crate) rules: OptionMap,
+    pub(crate) directives: Option<String>,
     /// Whether the only server is the Service's own address.
-    is_upstream: bool,
+    pub(crate) is_upstream: bool,
 }
 
-/// The algorithm of the snippet `ingress-annotations`.
+/// The algorithm that the basic annotations select.
 #[derive(Clone, Copy)]
 pub(crate) enum Balance<'a> {
     Default(&'a str),
@@ -48,33 +48,33 @@ pub(crate) enum Balance<'a> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ProtocolInput {
-    /// The value of `state.policy`.
-    policy: OptionMap,
-    app_protocol: Option<String>,
-    namespace: String,
-    service: String,
-    server_name: String,
-    has_check: bool,
+    /// The protocol and its Secrets.
+    pub(crate) policy: OptionMap,
+    pub(crate) app_protocol: Option<String>,
+    pub(crate) namespace: String,
+    pub(crate) service: String,
+    pub(crate) server_name: String,
+    pub(crate) has_check: bool,
 }
 
 #[derive(Default, Serialize)]
 pub(crate) struct Protocol {
     /// The keywords of each server, apart from its files. `None` after the problem.
-    keywords: Option<Value>,
-    files: Vec<SecretFile>,
-    problem: Option<Finding>,
+    pub(crate) keywords: Option<Value>,
+    pub(crate) files: Vec<SecretFile>,
+    pub(crate) problem: Option<Finding>,
 }
 
 #[derive(Serialize)]
-struct SecretFile {
+pub(crate) struct SecretFile {
     /// The server keyword that names the file.
-    keyword: &'static str,
+    pub(crate) keyword: &'static str,
     /// The Secret's namespace and name.
-    secret: [String; 2],
-    key: String,
-    name: String,
+    pub(crate) secret: [String; 2],
+    pub(crate) key: String,
+    pub(crate) name: String,
     /// Whether the Secret may lack the key.
-    is_optional: bool,
+    pub(crate) is_optional: bool,
 }
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
@@ -96,10 +96,8 @@ pub(crate) fn variant(
         "rise": positive(options.check_rise),
         "fall": positive(options.check_fall),
     });
-    match options.proxy_protocol.as_deref() {
-        None | Some("off") => {}
-        Some("v1") => keywords["send_proxy"] = true.into(),
-        Some(version) => keywords[format!("send_proxy_{}", version.replace('-', "_"))] = true.into(),
+    if let Some(keyword) = options.proxy_protocol.and_then(ProxyProtocol::server_keyword) {
+        keywords[keyword] = true.into();
     }
     resilience::add_keywords(options, &mut keywords);
     let protocol = json!({

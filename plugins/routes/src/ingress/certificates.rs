@@ -34,7 +34,7 @@ pub(crate) struct CrtListEntry {
 
 /// A host without an entry in `spec.tls`, and the namespace and name of the Secret for it.
 #[derive(Serialize)]
-pub(super) struct Borrowed(String, [String; 2]);
+pub(super) struct Borrowed(pub(super) String, pub(super) [String; 2]);
 
 /// A value of the collection `ingress-ca-hosts`.
 #[derive(Deserialize)]

@@ -26,9 +26,20 @@ pub(crate) struct Input {
     when: Condition,
 }
 
-#[derive(PartialEq, Deserialize)]
+/// What is needed to close the paths of an Ingress.
+pub(super) struct Closer<'a> {
+    pub(super) spec: &'a Spec,
+    pub(super) hosts: &'a Hosts<'a>,
+    pub(super) annotations: &'a OptionMap,
+    pub(super) default_annotations: &'a OptionMap,
+    /// Whether the library `annotations` is loaded.
+    pub(super) has_facts: bool,
+    pub(super) normalize_paths: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Condition {
+pub(super) enum Condition {
     Now,
     Failed,
     /// The unit fails, and the name of an annotation suggests a restriction.
@@ -45,50 +56,11 @@ pub(crate) struct FailedPath {
 }
 
 /// Returns whether it has declared anything.
-pub(crate) fn close(translation: &mut Translation, mut input: Input) -> Result<bool> {
-    if input.when == Condition::FailedAndRestricted && !has_restriction(&input.annotations, &input.default_annotations)
-    {
-        return Ok(false);
-    }
-    let (spec, has_facts) = (input.spec.take().unwrap_or_default(), input.facts.is_some());
-    let hosts = Hosts::new(&input.namespace, &spec, input.facts.take().unwrap_or_default());
-    let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
-    if rules.is_empty() && spec.has_default_backend() {
-        rules.push((String::new(), None));
-    }
-    for rule in spec.rules().filter(|_| has_facts) {
-        rules.extend(hosts.facts(translation, rule.host())?.aliases().into_iter().map(|alias| (alias, Some(rule))));
-    }
-    rules.retain(|(host, _)| {
-        host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
-    });
-    let mut keys = input.annotations.keys().chain(input.default_annotations.keys());
-    let has_patterns =
-        keys.any(|key| ["use-regex", "rewrite-target", "path-type"].iter().any(|end| key.ends_with(end)));
-    let declare = |translation: &mut Translation| {
-        let mut budget = 0..MAX_PATHS;
-        for (host, rule) in &rules {
-            if has_facts {
-                check_readings(translation, host);
-            }
-            for path in rule.iter().flat_map(|rule| rule.paths()) {
-                if budget.next().is_none() {
-                    close_prefix(translation, &input.namespace, host, "/");
-                    break;
-                }
-                input.close_path(translation, host, path, has_patterns);
-            }
-            if spec.has_default_backend() {
-                translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
-            }
-        }
-    };
-    if input.when == Condition::Now {
-        declare(translation);
-    } else {
-        translation.on_failure(declare);
-    }
-    Ok(true)
+pub(crate) fn close(translation: &mut Translation, input: Input) -> Result<bool> {
+    let Input { ref annotations, ref default_annotations, normalize_paths, when, .. } = input;
+    let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
+    let hosts = &Hosts::new(&input.namespace, spec, input.facts.unwrap_or_default());
+    Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths }.close(translation, when)
 }
 
 /// Reports a path as closed, and closes everything under its literal start on the given hosts.
@@ -134,12 +106,57 @@ fn or_any(host: &str) -> &str {
     if host.is_empty() { "*" } else { host }
 }
 
-impl Input {
+impl Closer<'_> {
+    /// Returns whether it has declared anything.
+    pub(super) fn close(&self, translation: &mut Translation, when: Condition) -> Result<bool> {
+        if when == Condition::FailedAndRestricted && !has_restriction(self.annotations, self.default_annotations) {
+            return Ok(false);
+        }
+        let Self { spec, hosts, has_facts, .. } = *self;
+        let mut rules: Vec<_> = spec.rules().map(|rule| (rule.host().to_owned(), Some(rule))).collect();
+        if rules.is_empty() && spec.has_default_backend() {
+            rules.push((String::new(), None));
+        }
+        for rule in spec.rules().filter(|_| has_facts) {
+            rules.extend(hosts.facts(translation, rule.host())?.aliases().into_iter().map(|alias| (alias, Some(rule))));
+        }
+        rules.retain(|(host, _)| {
+            host.len() <= 253 && text::is_lower_word(host.strip_prefix("*.").unwrap_or(host), 0..=253, ".-")
+        });
+        let mut keys = self.annotations.keys().chain(self.default_annotations.keys());
+        let has_patterns =
+            keys.any(|key| ["use-regex", "rewrite-target", "path-type"].iter().any(|end| key.ends_with(end)));
+        let declare = |translation: &mut Translation| {
+            let mut budget = 0..MAX_PATHS;
+            for (host, rule) in &rules {
+                if has_facts {
+                    check_readings(translation, host);
+                }
+                for path in rule.iter().flat_map(|rule| rule.paths()) {
+                    if budget.next().is_none() {
+                        close_prefix(translation, hosts.namespace, host, "/");
+                        break;
+                    }
+                    self.close_path(translation, host, path, has_patterns);
+                }
+                if spec.has_default_backend() {
+                    translation.guard_entry("host-default.map", or_any(host), CLOSED_BACKEND);
+                }
+            }
+        };
+        if when == Condition::Now {
+            declare(translation);
+        } else {
+            translation.on_failure(declare);
+        }
+        Ok(true)
+    }
+
     fn close_path(&self, translation: &mut Translation, host: &str, path: &Path, has_patterns: bool) {
         let text = text::encode_path(&path.text());
         let is_literal = text.len() <= 4096 && text::is_path(&text, "") && !text.contains(['$', '(', ')', '*', '+']);
         if !is_literal || (text != "/" && (has_patterns || path.path_type == "ImplementationSpecific")) {
-            close_prefix(translation, &self.namespace, host, &text);
+            close_prefix(translation, self.hosts.namespace, host, &text);
         }
         if is_literal {
             let kind = if path.path_type == "Exact" { PathType::Exact } else { PathType::Prefix };

@@ -6,6 +6,8 @@ use route_model::{regex, text};
 use serde_json::json;
 use translation::{Finding, Reason, Translation};
 
+use crate::options::UserFormat;
+
 const MAX_USERS: usize = 1000;
 /// Without a current agent, HAProxy computes each crypt(3) hash whenever it loads, so their total cost is limited.
 const MAX_COST: u64 = 32_768;
@@ -15,10 +17,10 @@ pub(super) fn declare(
     translation: &mut Translation,
     namespace: &str,
     secret: &str,
-    format: &str,
+    format: UserFormat,
     data: &BTreeMap<String, String>,
 ) -> bool {
-    let users: Vec<(&str, String)> = if format == "map" {
+    let users: Vec<(&str, String)> = if format == UserFormat::Map {
         data.iter().map(|(name, hash)| (name.as_str(), hash.clone())).collect()
     } else {
         let lines = data.get("auth").into_iter().flat_map(|file| file.lines()).map(str::trim);
@@ -37,7 +39,7 @@ pub(super) fn declare(
         let value = if cost == 0 { hash.to_owned() } else { format!("{{CRYPT}}{user}") };
         translation.map_entry(
             "credentials.map",
-            &format!("{secret}:{format}|{}", text::encode(name, "")),
+            &format!("{secret}:{}|{}", format.name(), text::encode(name, "")),
             &text::encode(&value, ""),
         );
         if cost > 0 {
@@ -52,7 +54,7 @@ pub(super) fn declare(
     }
     let problem = match skipped {
         0 if has_users => return true,
-        0 => format!("no users{}", if format == "map" { "" } else { " under the key auth" }),
+        0 => format!("no users{}", if format == UserFormat::Map { "" } else { " under the key auth" }),
         _ => format!("users that cannot log in, because their hash is unknown or over a limit: {skipped}"),
     };
     let hint = "create the hashes with htpasswd; `haptic docs annotations#passwords` lists the formats and limits";

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use route_model::{Match, PathType, pattern, text};
-use serde_json::{Value, json};
+use serde_json::Value;
 use translation::{Finding, Reason};
 
 use super::{Path, Spec, marks::Marks};
-use crate::options::{Options, is_on};
+use crate::options::{IgnoreCase, Options, is_on};
 
 pub(super) struct IngressPath<'a> {
     pub(super) field: String,
@@ -160,7 +160,8 @@ fn matching(text: &str, path_type: Option<&str>, options: &Options) -> Match {
     let ignore_case = match kind {
         PathType::Regex => is_on(options.use_regex) || !is_on(options.regex_case),
         PathType::Begin | PathType::Exact => {
-            has_case && options.ignore_case.iter().any(|it| *it == true || *it == json!(kind))
+            has_case
+                && options.ignore_case.is_some_and(|it| [IgnoreCase::All(true), IgnoreCase::Only(kind)].contains(&it))
         }
         _ => false,
     };

@@ -1,4 +1,4 @@
-//! The second stage: the routes of an Ingress. The templates add the backends, and declare the routes.
+//! The second stage: the routes of an Ingress. They lack the names of their backends.
 
 mod annotated;
 mod implicit;
@@ -39,99 +39,110 @@ pub(crate) struct Input {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Context {
-    summary: Option<Summary>,
-    /// The results of the snippets before, which may be overrides.
-    is_closed: bool,
-    balance: String,
-    policy: OptionMap,
-    settings: Settings,
+pub(super) struct Context {
+    pub(super) summary: Option<Summary>,
+    /// The results of the basic annotations. In the second edition, they may come from overrides.
+    pub(super) is_closed: bool,
+    pub(super) balance: String,
+    pub(super) policy: OptionMap,
+    pub(super) settings: Settings,
     #[serde(default)]
-    marks: Marks,
+    pub(super) marks: Marks,
 }
 
 #[derive(Default, Serialize)]
 pub(crate) struct Plan {
-    paths: Vec<PlannedPath>,
+    pub(super) paths: Vec<PlannedPath>,
     /// `None` for a plain Ingress.
-    annotated: Option<Annotated>,
+    pub(super) annotated: Option<Annotated>,
 }
 
 /// What the paths of an Ingress with options refer to, and its other routes.
 #[derive(Default, Serialize)]
-struct Annotated {
-    targets: Vec<Target>,
-    variants: Vec<Variant>,
+pub(super) struct Annotated {
+    pub(super) targets: Vec<Target>,
+    pub(super) variants: Vec<Variant>,
     /// The complete arguments of `declare_route`.
-    routes: Vec<Value>,
+    pub(super) routes: Vec<Value>,
     /// The aliases and redirecting names, each with the host whose certificate it needs.
-    extra_hosts: BTreeMap<String, String>,
-    borrowed_certificates: Vec<Borrowed>,
+    pub(super) extra_hosts: BTreeMap<String, String>,
+    pub(super) borrowed_certificates: Vec<Borrowed>,
 }
 
 /// A path as the Ingress has it, with its route.
 #[derive(Serialize)]
-struct PlannedPath {
-    field: String,
-    host: Option<String>,
-    path: String,
+pub(super) struct PlannedPath {
+    pub(super) field: String,
+    pub(super) host: Option<String>,
+    pub(super) path: String,
     #[serde(rename = "pathType")]
-    path_type: Value,
-    backend: Value,
-    route: PartialRoute,
+    pub(super) path_type: Value,
+    pub(super) backend: Value,
+    pub(super) route: PartialRoute,
     #[serde(skip_serializing_if = "Option::is_none")]
-    problem: Option<Finding>,
+    pub(super) problem: Option<Finding>,
     /// `None` for a plain Ingress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    target: Option<PathTarget>,
+    pub(super) target: Option<PathTarget>,
 }
 
 /// The argument of `declare_route`, without its targets.
-#[derive(Serialize)]
-struct PartialRoute {
+#[derive(Clone, Serialize)]
+pub(super) struct PartialRoute {
     #[serde(skip_serializing_if = "String::is_empty")]
-    name: String,
-    hosts: Vec<String>,
+    pub(super) name: String,
+    pub(super) hosts: Vec<String>,
     #[serde(rename = "match")]
-    matching: Match,
+    pub(super) matching: Match,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    claimed: Vec<String>,
+    pub(super) claimed: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    yields: bool,
+    pub(super) yields: bool,
 }
 
 #[derive(Default, Serialize)]
-struct PathTarget {
+pub(super) struct PathTarget {
     /// The position in [`Annotated::targets`], or `None` if the path is closed.
-    index: Option<usize>,
+    pub(super) index: Option<usize>,
     /// The position in [`Annotated::variants`], or `None` for a plain backend.
-    variant: Option<usize>,
+    pub(super) variant: Option<usize>,
     /// The Service and the variant of the canary.
-    canary: Option<(ServiceRef, Option<usize>)>,
+    pub(super) canary: Option<(ServiceRef, Option<usize>)>,
     /// The backend that replaces one without endpoints.
-    fallback: Option<String>,
+    pub(super) fallback: Option<String>,
     /// Whether its requests must reach no other route.
-    is_guarded: bool,
+    pub(super) is_guarded: bool,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Plan> {
     let Input { metadata, spec, facts, shares_hosts, context } = input;
     let spec = spec.unwrap_or_default();
     let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
-    let plan = match context.filter(|context| context.has_options(&hosts)) {
+    of(translation, &metadata, &spec, &hosts, context, shares_hosts)
+}
+
+pub(super) fn of(
+    translation: &mut Translation,
+    metadata: &Metadata,
+    spec: &Spec,
+    hosts: &Hosts<'_>,
+    context: Option<Context>,
+    shares_hosts: bool,
+) -> Result<Plan> {
+    let plan = match context.filter(|context| context.has_options(hosts)) {
         Some(Context { summary: Some(summary), .. }) if summary.is_canary() => {
-            canary::report(translation, &metadata, &spec, &hosts, &summary)?;
+            canary::report(translation, metadata, spec, hosts, &summary)?;
             return Ok(Plan { paths: Vec::new(), annotated: Some(Annotated::default()) });
         }
-        Some(context) => annotated::translate(translation, &metadata, &spec, &hosts, context, shares_hosts)?,
+        Some(context) => annotated::translate(translation, metadata, spec, hosts, context, shares_hosts)?,
         None => {
-            let paths = paths::list(&spec, None, &Marks::default());
+            let paths = paths::list(spec, None, &Marks::default());
             let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));
             Plan { paths: paths.collect(), annotated: None }
         }
     };
     if shares_hosts {
-        sharing::publish(translation, &metadata, &spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
+        sharing::publish(translation, metadata, spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
     }
     Ok(plan)
 }

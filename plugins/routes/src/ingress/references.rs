@@ -11,7 +11,7 @@ use translation::{Authority, Finding, Query, Reason, Result, Revocations, Transl
 use super::{api_keys, facts::Hosts, passwords, url};
 use crate::{
     checks::Declared,
-    options::{OptionMap, Options, is_on},
+    options::{CertificateMode, OptionMap, Options, UserFormat, is_on},
 };
 
 /// The references of one namespace.
@@ -92,7 +92,7 @@ impl References<'_> {
             resolved.is_closed |= restricts && !is_allowed && closes(translation);
         }
         if let Some(secret) = &options.basic_auth_secret {
-            let format = options.basic_auth_format.as_deref().unwrap_or("htpasswd");
+            let format = options.basic_auth_format.unwrap_or_default();
             resolved.is_closed |= !self.declare_users(translation, secret, format)?;
         }
         if let Some(secret) = &options.api_key_secret {
@@ -107,8 +107,8 @@ impl References<'_> {
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
             resolved.is_closed = true;
         }
-        let client = [&options.client_certificate, &options.client_ca_secret, &options.client_subject_pattern];
-        if options.client_certificate.as_deref() != Some("off") && client.iter().any(|option| option.is_some()) {
+        let is_implied = options.client_ca_secret.is_some() || options.client_subject_pattern.is_some();
+        if options.client_certificate.map_or(is_implied, |mode| mode != CertificateMode::Off) {
             resolved.is_closed |= !self.verifies_clients(translation, options.client_ca(), hosts)?;
         }
         Ok(resolved)
@@ -168,7 +168,7 @@ impl References<'_> {
     }
 
     /// Returns whether anybody can log in.
-    fn declare_users(self, translation: &mut Translation, secret: &str, format: &str) -> Result<bool> {
+    fn declare_users(self, translation: &mut Translation, secret: &str, format: UserFormat) -> Result<bool> {
         let data = self.read_secret(translation, Source("basic-auth-secret", secret), format)?;
         let namespace = secret.split_once('/').map_or(self.namespace, |(namespace, _)| namespace);
         Ok(data.is_some_and(|data| passwords::declare(translation, namespace, secret, format, &data)))
@@ -177,9 +177,9 @@ impl References<'_> {
     /// Returns whether any API key is usable.
     fn declare_api_keys(self, translation: &mut Translation, secret: &str) -> Result<bool> {
         // An older script would ignore the field.
-        let scripts: Vec<String> = translation.get(Query::templates(r"function\scheck_api_key"))?;
-        let data = self.read_secret(translation, Source("api-key-secret", secret), "map")?;
-        if scripts.is_empty() {
+        let is_unsupported = translation.is_overridden("", r"function\scheck_api_key")?;
+        let data = self.read_secret(translation, Source("api-key-secret", secret), UserFormat::Map)?;
+        if is_unsupported {
             let message = "the loaded route-access.lua does not support API keys";
             translation.warn(&Finding::warning(Reason::UnresolvedReference, message, "update the override"));
             return Ok(false);
@@ -192,7 +192,7 @@ impl References<'_> {
         self,
         translation: &mut Translation,
         source: Source<'_>,
-        format: &str,
+        format: UserFormat,
     ) -> Result<Option<BTreeMap<String, String>>> {
         let secret = source.1;
         if !self.is_permitted(translation, "Secret", secret, source)? {
@@ -201,7 +201,7 @@ impl References<'_> {
         let (namespace, name) = secret.split_once('/').unwrap_or((self.namespace, secret));
         let object = Query::object("secrets", &[namespace, name]);
         let mut entries = |field: &str| -> OptionMap {
-            if format == "map" {
+            if format == UserFormat::Map {
                 return translation.value(object.clone().field(&[field])).as_object().cloned().unwrap_or_default();
             }
             let file = translation.value(object.clone().field(&[field, "auth"]));

@@ -1,12 +1,23 @@
 //! The paths that the snippet `_ingress-sharing` compares between namespaces.
 
 use route_model::text;
-use serde_json::json;
+use serde::Serialize;
 use translation::{Metadata, Translation};
 
 use super::Spec;
 
 const MAX_SEGMENTS: usize = 8;
+
+/// A value of the collection `ingress-paths`.
+#[derive(Serialize)]
+struct SharedPath<'a> {
+    route: &'a str,
+    prefix: Option<&'a str>,
+    start: &'a str,
+    namespace: &'a str,
+    name: &'a str,
+    age: &'a str,
+}
 
 /// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`, and the keys above and below the Ingress's paths. An
 /// Ingress then reads only those, so that a host can have many tenants.
@@ -20,27 +31,26 @@ pub(super) fn publish<'a>(
     let paths =
         own.chain(extra_hosts.map(|host| (&**host, "/".to_owned(), false))).filter(|(host, ..)| !host.is_empty());
     let (age, mut above, mut below) = (metadata.age(), Vec::new(), Vec::new());
-    for (host, text, is_exact) in paths {
+    let paths: Vec<_> = paths.collect();
+    for &(host, ref text, is_exact) in &paths {
         let (label, domain) = host.split_once('.').unwrap_or((host, ""));
-        let segments = whole_segments(&text);
-        let key = |label: &str, depth: usize| json!([&[domain, label], &segments[..depth], &["/"]].concat());
+        let segments = whole_segments(text);
+        let key = |label, depth: usize| [&[domain, label], &segments[..depth], &["/"]].concat();
         let stem: String = segments.iter().flat_map(|segment| ["/", segment]).collect();
         let (route, start) = (format!("{host}{}", if stem.is_empty() { "/" } else { &stem }), stem + "/");
-        let entry = json!({
-            "route": route, "prefix": (!is_exact).then_some(&route), "start": start,
-            "namespace": metadata.namespace, "name": metadata.name, "age": age,
-        });
-        translation.emit("ingress-paths", key(label, segments.len()), entry);
-        above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| json!([key(label, depth), route])));
+        let (Metadata { namespace, name, .. }, prefix) = (metadata, (!is_exact).then_some(&*route));
+        let entry = SharedPath { route: &route, prefix, start: &start, namespace, name, age: &age };
+        translation.emit_typed("ingress-paths", key(label, segments.len()), entry);
+        above.extend((0..segments.len() + usize::from(is_exact)).map(|depth| (key(label, depth), route.clone())));
         if label != "*" {
-            above.extend((0..=segments.len()).map(|depth| json!([key("*", depth), route])));
+            above.extend((0..=segments.len()).map(|depth| (key("*", depth), route.clone())));
         }
         if !is_exact {
             let key = if label == "*" { vec![domain] } else { [&[domain, label], &segments[..]].concat() };
-            below.push(json!([key, route, start]));
+            below.push((key, route, start));
         }
     }
-    translation.emit("ingress-own-paths", json!([metadata.namespace, metadata.name]), json!([age, above, below]));
+    translation.emit_typed("ingress-own-paths", [&metadata.namespace, &metadata.name], (age, above, below));
 }
 
 /// Returns the literal segments at the start of a path. The last may be only the start of one.

@@ -48,23 +48,22 @@ pub(crate) struct Summary {
     /// Whether a restriction cannot be enforced.
     pub(super) closed: bool,
     /// Whether the paths must be closed if the unit fails.
-    guarded: bool,
-    /// The policies that the Ingress names. The snippet `ingress` adds them.
+    pub(super) guarded: bool,
+    /// The policies that the Ingress names. The second stage adds them.
     #[serde(skip_serializing)]
     pub(super) policies: Vec<String>,
     /// The keys that the library `ingress` must not report as unknown.
-    #[serde(skip_deserializing)]
-    handled: Vec<String>,
+    pub(super) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
     #[serde(skip_serializing_if = "OptionMap::is_empty")]
     pub(super) protection: OptionMap,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) services: BTreeMap<String, ServiceSummary>,
     /// The keywords of the servers, if an option selects TLS passthrough.
-    passthrough: Option<OptionMap>,
+    pub(super) passthrough: Option<OptionMap>,
     /// The address lists that the connections of TLS passthrough must pass.
     #[serde(skip_serializing_if = "OptionMap::is_empty")]
-    passthrough_lists: OptionMap,
+    pub(super) passthrough_lists: OptionMap,
     /// What the library `ingress` reads itself, unless an override replaces its snippets. `None` without such keys.
     pub(super) basic: Option<BasicSummary>,
 }
@@ -138,7 +137,7 @@ impl Summary {
         self.is_on("canary")
     }
 
-    fn is_on(&self, option: &str) -> bool {
+    pub(super) fn is_on(&self, option: &str) -> bool {
         self.options.as_ref().is_some_and(|options| options.get(option) == Some(&json!(true)))
     }
 

@@ -10,7 +10,7 @@ use translation::{Finding, non_empty, pair};
 use super::{ServiceRef, access, headers, references::Resolved};
 use crate::{
     checks::{self, Stage},
-    options::{HttpsRedirect, Options, Rate, is_on, positive},
+    options::{BackendProtocol, HttpsRedirect, Options, Rate, is_on, positive},
 };
 
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge";
@@ -172,7 +172,7 @@ fn nginx_exceptions(options: &Options) -> Vec<String> {
         || options.backend_directives.is_some()
         || options.replace_path.is_some()
         || options.replace_prefix.is_some();
-    let is_grpc = options.backend_protocol.as_deref().is_some_and(|protocol| protocol.starts_with("grpc"));
+    let is_grpc = matches!(options.backend_protocol, Some(BackendProtocol::Grpc | BackendProtocol::Grpcs));
     let exceptions = [
         ("hsts", is_on(options.hsts_behind_proxy)),
         ("path", reads_path),

@@ -324,14 +324,14 @@ impl Layers {
         };
         let mut variant = json!(variant);
         variant["rules"].as_object_mut().into_iter().for_each(|own| own.append(&mut rules));
-        if translation.get::<Vec<String>>(Query::templates("_gateway-variant"))?.contains(&"gateway-backend".into()) {
-            self.effect.variant = Some(variant);
-        } else {
+        if translation.is_overridden("gateway-backend", "_gateway-variant")? {
             let problem = "the backend settings of a RoutePolicy, which the override of gateway-backend does not read";
             let protects = options.backend_ca_secret.is_some() || resolved.directives.is_some();
             let closed = protects.then(|| format!("it needs {problem}; update the override"));
             self.effect.closed = self.effect.closed.take().or(closed);
             self.effect.limited.push(problem.to_owned());
+        } else {
+            self.effect.variant = Some(variant);
         }
         Ok(())
     }

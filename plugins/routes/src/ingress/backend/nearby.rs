@@ -14,20 +14,20 @@ const MAX_PLACES: usize = 256;
 #[serde(deny_unknown_fields)]
 pub(crate) struct NearbyInput {
     /// The Service's `spec.trafficDistribution`.
-    distribution: Option<String>,
-    slices: Vec<Value>,
+    pub(crate) distribution: Option<String>,
+    pub(crate) slices: Vec<Value>,
     /// Whether HAProxy can add backends at run time.
-    adds_backends: bool,
+    pub(crate) adds_backends: bool,
 }
 
 #[derive(Serialize)]
 pub(crate) struct Group {
     /// The end of the backend's name.
-    name: String,
+    pub(crate) name: String,
     /// `zone:NAME` or `node:NAME`, or `None` for an unused slot.
-    place: Option<String>,
+    pub(crate) place: Option<String>,
     /// EndpointSlices with only the endpoints of the group.
-    slices: Vec<Value>,
+    pub(crate) slices: Vec<Value>,
 }
 
 /// A kind of place, and the fields of an endpoint that name its places.

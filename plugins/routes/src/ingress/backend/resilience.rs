@@ -15,7 +15,7 @@ const DEFAULT_CHECK_INTERVAL: u64 = 2000;
 const DEFAULT_CHECK_RISE: u64 = 2;
 
 /// The options of `declare_backend`, with times in milliseconds.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Copy, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct Resilience {
     slow_start: Option<u64>,

@@ -1,0 +1,341 @@
+//! Turns a reference to a Service port into the rules and servers of a backend, for every kind of route.
+
+mod endpoints;
+mod protocol;
+pub(crate) mod rules;
+
+use route_model::text;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use translation::{Finding, Query, Reason, Result, Stop, Translation, parse, text_of};
+
+use self::{
+    endpoints::{NearbyCopy, Server, Slice},
+    rules::{Rules, Version},
+};
+use crate::{
+    annotations::basic::DEFAULT_BALANCE,
+    ingress::backend::{
+        HASHED,
+        resilience::{self, Checked, Resilience},
+    },
+    is_default,
+    options::{BackendProtocol, OptionMap},
+};
+
+/// Kubernetes allows longer names than HAProxy's runtime API does.
+const MAX_NAME: usize = 250;
+
+/// A backend as a route requests it.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Backend {
+    pub(crate) name: String,
+    pub(crate) namespace: String,
+    pub(crate) service: String,
+    /// The name or the number of the port.
+    pub(crate) port: Value,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) kind: BackendKind,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) balance: Option<String>,
+    /// The protocol and its Secrets.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) policy: OptionMap,
+    /// The keywords of each server.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) keywords: OptionMap,
+    /// The options that become [`Rules`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) rules: OptionMap,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) directives: Option<String>,
+    /// Whether the only server is the Service's own address.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_upstream: bool,
+    /// Whether `port` may also be a target port, as in ingress-nginx.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) by_target_port: bool,
+    /// The options of `declare_backend`.
+    #[serde(skip_serializing)]
+    pub(crate) options: Option<Resilience>,
+    #[serde(skip_serializing)]
+    pub(crate) gateway: Option<GatewayUse>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum BackendKind {
+    #[default]
+    Plain,
+    /// It takes its timeouts from each request's route.
+    Timed,
+    /// It serves subrequests and error pages, from any zone.
+    Shared,
+    Tcp,
+    /// It responds with 421, because its hosts have TLS passthrough.
+    Misdirected,
+}
+
+/// What the listener and the rule of a Gateway API route add.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct GatewayUse {
+    protocol: String,
+    /// The Secret with the Gateway's client certificate, or nothing.
+    client: String,
+    /// The number of retries and their conditions, or nothing.
+    retry: String,
+    has_tls_policies: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    backend: Backend,
+    service: Option<ServiceSpec>,
+    topology_mode: Value,
+    slices: Vec<Slice>,
+    /// The operator's further rules.
+    own_rules: String,
+    haproxy: Version,
+    use_app_protocol: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ServiceSpec {
+    #[serde(rename = "type")]
+    kind: Value,
+    ports: Option<Vec<ServicePort>>,
+    #[serde(rename = "clusterIP")]
+    cluster_ip: Option<String>,
+    external_name: Option<String>,
+    ip_families: Value,
+    traffic_distribution: Option<String>,
+}
+
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ServicePort {
+    name: Value,
+    port: Value,
+    target_port: Value,
+    protocol: Value,
+    app_protocol: Option<String>,
+}
+
+/// What the snippet `_backend` prints.
+#[derive(Default, Serialize)]
+pub(crate) struct ResolvedBackend {
+    profile: Profile,
+    /// Whether it gets the snippet `ingress-retries`.
+    has_default_retries: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    rules: Rules,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    external: Option<ExternalName>,
+    keywords: OptionMap,
+    #[serde(skip_serializing_if = "is_default")]
+    spare_keywords: OptionMap,
+    servers: Vec<Server>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    copies: Vec<NearbyCopy>,
+}
+
+/// The arguments of the function `backend`.
+#[derive(Default, Serialize)]
+struct Profile {
+    from: &'static str,
+    mode: &'static str,
+    balance: String,
+    #[serde(skip_serializing_if = "is_default")]
+    hash_type: Option<&'static str>,
+}
+
+#[derive(Serialize)]
+struct ExternalName {
+    host: String,
+    port: Value,
+    is_address: bool,
+}
+
+/// Why a backend has no usable server: the reason and the message of a condition.
+#[derive(Serialize)]
+struct Outage(&'static str, String);
+
+pub(crate) fn resolve(translation: &mut Translation, mut input: Input) -> Result<ResolvedBackend> {
+    input.backend.apply_options()?;
+    let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
+    endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
+    let backend = &input.backend;
+    let rules = Rules::of(backend, input.haproxy)?;
+    rules.report(translation, input.haproxy);
+    let has_default_retries =
+        !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();
+    let mut resolved =
+        ResolvedBackend { profile: backend.profile(), has_default_retries, rules, ..ResolvedBackend::default() };
+    if backend.kind == BackendKind::Misdirected {
+        return Ok(resolved);
+    }
+    let outage = input.add_servers(translation, &mut resolved)?;
+    if backend.gateway.is_some() {
+        translation.emit("_gateway-rendered-backends", json!([backend.name]), true.into());
+        if let Some(outage) = outage {
+            translation.emit("_gateway-backend-problems", json!([backend.name]), json!(outage));
+        }
+    }
+    Ok(resolved)
+}
+
+/// Returns a name that HAProxy's runtime API accepts.
+pub(crate) fn shortened(name: String) -> String {
+    if name.len() <= MAX_NAME {
+        return name;
+    }
+    format!("{}_{}", name.chars().take(200).collect::<String>(), text::digest(&name, 32))
+}
+
+pub(crate) fn into_map(object: Value) -> OptionMap {
+    if let Value::Object(fields) = object { fields } else { OptionMap::new() }
+}
+
+// === impl Backend ===
+
+impl Backend {
+    fn label(&self) -> String {
+        format!("Service {}/{}", self.namespace, self.service)
+    }
+
+    fn balance(&self) -> &str {
+        self.balance.as_deref().unwrap_or(DEFAULT_BALANCE)
+    }
+
+    /// Returns the algorithm if it selects a server by a hash.
+    fn hashing(&self) -> Option<&'static str> {
+        HASHED.into_iter().find(|start| self.balance().starts_with(start))
+    }
+
+    fn profile(&self) -> Profile {
+        let (from, mode) = if self.kind == BackendKind::Tcp { ("haptic-tcp", "tcp") } else { ("haptic", "http") };
+        Profile { from, mode, balance: self.balance().to_owned(), hash_type: self.hashing().map(|_| "consistent") }
+    }
+
+    /// Validates the arguments of `declare_backend`.
+    fn apply_options(&mut self) -> Result<()> {
+        let Some(options) = self.options else { return Ok(()) };
+        if let Some(protocol) = self.policy.get("protocol").filter(|it| parse::<Option<BackendProtocol>>(it).is_err()) {
+            let message = format!("the protocol {} is unknown", text_of(protocol));
+            return Err(Stop::invalid(message, "use http, https, h2c, h2, grpc or grpcs"));
+        }
+        match resilience::check(options) {
+            Checked::Keywords(keywords) => self.keywords = into_map(keywords),
+            Checked::Error(message) => return Err(Stop::invalid(message, "fix the options of declare_backend")),
+        }
+        Ok(())
+    }
+}
+
+// === impl Input ===
+
+impl Input {
+    fn add_servers(&self, translation: &mut Translation, resolved: &mut ResolvedBackend) -> Result<Option<Outage>> {
+        let backend = &self.backend;
+        let (service, port) = match self.find_port() {
+            Ok(found) => found,
+            Err((problem, hint)) => {
+                let message = format!("{} {problem}", backend.label());
+                translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
+                return Ok(Some(Outage("NoReadyEndpoints", message)));
+            }
+        };
+        let external = service.external_host();
+        match protocol::keywords(translation, self, &port, external.as_deref())? {
+            Ok(keywords) => resolved.keywords = backend.keywords.clone().into_iter().chain(keywords).collect(),
+            Err(outage) => return Ok(Some(outage)),
+        }
+        let only_server = |address: &str| vec![Server::new(&backend.service, address, &port.port)];
+        if let Some(host) = external {
+            if let Some(outage) = check_external_name(translation, backend, &host)? {
+                return Ok(Some(outage));
+            }
+            resolved.keywords.retain(|keyword, _| keyword != "check" && keyword != "observe");
+            resolved.servers = only_server("0.0.0.0");
+            let is_address = host.split('.').count() == 4 && host.split('.').all(|part| part.parse::<u64>().is_ok());
+            resolved.external = Some(ExternalName { host, port: port.port, is_address });
+        } else if let Some(address) =
+            service.cluster_ip.as_deref().filter(|it| backend.is_upstream && !["", "None"].contains(it))
+        {
+            resolved.servers = only_server(address);
+        } else {
+            return self.add_endpoints(translation, service, &port.name, resolved);
+        }
+        Ok(None)
+    }
+
+    /// Returns the Service and the port to connect to, or a problem and its hint.
+    fn find_port(&self) -> std::result::Result<(&ServiceSpec, ServicePort), (String, &'static str)> {
+        let Backend { port: wanted, by_target_port, kind, .. } = &self.backend;
+        let Some(service) = &self.service else {
+            return Err((
+                "does not exist".to_owned(),
+                "create the Service or fix the backend; until then clients get 503",
+            ));
+        };
+        let ports = || {
+            service
+                .ports
+                .iter()
+                .flatten()
+                .filter(|it| !wanted.is_null() && it.protocol != "UDP" && it.protocol != "SCTP")
+        };
+        let named = ports().find(|port| wanted == if wanted.is_string() { &port.name } else { &port.port });
+        let found = named.or_else(|| ports().find(|port| *by_target_port && port.target_port == *wanted));
+        let (mut port, is_external) = (found.cloned().unwrap_or_default(), service.kind == "ExternalName");
+        if is_external && found.is_none() && !wanted.is_string() {
+            port.port = wanted.clone();
+        } else if is_external && *by_target_port && port.target_port.is_i64() {
+            port.port = port.target_port.take();
+        }
+        if port.port.is_null() || port.port == 0 {
+            Err((
+                format!("has no port {} for TCP", text_of(wanted)),
+                "use a port of the Service; until then clients get 503",
+            ))
+        } else if is_external && *kind == BackendKind::Tcp {
+            Err(("is an ExternalName, which works only for HTTP".to_owned(), "use a Service with endpoints"))
+        } else {
+            Ok((service, port))
+        }
+    }
+}
+
+// === impl ServiceSpec ===
+
+impl ServiceSpec {
+    fn external_host(&self) -> Option<String> {
+        let name = self.external_name.as_deref().unwrap_or_default();
+        (self.kind == "ExternalName").then(|| name.strip_suffix('.').unwrap_or(name).to_lowercase())
+    }
+}
+
+/// Rejects an invalid name, and reports one that leads into another namespace without permission.
+fn check_external_name(translation: &mut Translation, backend: &Backend, host: &str) -> Result<Option<Outage>> {
+    let settings = translation.value(Query::setting("external_names"));
+    let has_own_dns = translation.value(Query::setting("dns_servers")).get(0).is_some();
+    let inside = |kind| host.strip_suffix(&format!(".{kind}.{}", text_of(&settings["cluster_domain"])));
+    let owner = inside("svc").or(inside("pod")).and_then(|labels| labels.rsplit('.').next());
+    if owner.is_some_and(|owner| owner != backend.namespace) && settings["cross_namespace"] != true && !has_own_dns {
+        let message = format!("{} is an ExternalName for another namespace: {host}", backend.label());
+        let hint = "set extraContext.external_names.cross_namespace; until then clients get 503";
+        translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
+        return Ok(Some(Outage("ExternalNameNotAllowed", message)));
+    }
+    if !text::is_lower_word(host, 1..=253, "._-") || host.starts_with(['.', '-']) {
+        return Err(Stop::invalid(
+            format!("the externalName of {} is not a DNS name", backend.label()),
+            "fix the Service",
+        ));
+    }
+    Ok(None)
+}

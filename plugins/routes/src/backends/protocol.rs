@@ -1,0 +1,144 @@
+//! The server keywords for the protocol of a backend. Lookups declare its CAs and client certificates.
+
+use serde_json::{Value, json};
+use translation::{Finding, Query, Reason, Result, Translation, text_of};
+
+use super::{Backend, BackendKind, GatewayUse, Input, Outage, ServicePort, into_map};
+use crate::{
+    ingress::backend::{self, ProtocolInput, SecretFile},
+    options::OptionMap,
+};
+
+const CLEARTEXT_HTTP2: [&str; 3] = ["kubernetes.io/h2c", "h2c", "http2"];
+
+/// The keywords, or why the backend must have no servers.
+type Keywords = std::result::Result<OptionMap, Outage>;
+
+struct Connection<'a> {
+    backend: &'a Backend,
+    port: &'a ServicePort,
+    server_name: String,
+    has_check: bool,
+}
+
+pub(super) fn keywords(
+    translation: &mut Translation,
+    input: &Input,
+    port: &ServicePort,
+    external: Option<&str>,
+) -> Result<Keywords> {
+    let (backend, app_protocol) = (&input.backend, port.app_protocol.clone().filter(|_| input.use_app_protocol));
+    let connection = || Connection {
+        backend,
+        port,
+        server_name: external.map_or_else(|| format!("{}.{}.svc", backend.service, backend.namespace), str::to_owned),
+        has_check: backend.keywords.get("check").is_some_and(|check| check == true),
+    };
+    match &backend.gateway {
+        Some(gateway) => connection().of_gateway(translation, gateway),
+        None if backend.kind == BackendKind::Tcp || (backend.policy.is_empty() && app_protocol.is_none()) => {
+            Ok(Ok(OptionMap::new()))
+        }
+        None => Ok(connection().of_policy(translation, backend.policy.clone(), app_protocol)),
+    }
+}
+
+impl Connection<'_> {
+    fn of_policy(&self, translation: &mut Translation, policy: OptionMap, app_protocol: Option<String>) -> Keywords {
+        let protocol = backend::protocol(ProtocolInput {
+            policy,
+            app_protocol,
+            namespace: self.backend.namespace.clone(),
+            service: self.backend.service.clone(),
+            server_name: self.server_name.clone(),
+            has_check: self.has_check,
+        });
+        if let Some(finding) = protocol.problem {
+            translation.warn(&finding);
+            return Err(Outage("InvalidTLSSettings", finding.message));
+        }
+        let (mut keywords, mut outage) = (into_map(protocol.keywords.unwrap_or_default()), None);
+        for SecretFile { keyword, secret: [namespace, secret], key, name, is_optional } in protocol.files {
+            // The path is null without the Secret, and empty without the key.
+            match translation.value(Query::new("secret-file", &name, json!([namespace, secret, key, keyword]))) {
+                Value::String(path) if !path.is_empty() => _ = keywords.insert(keyword.to_owned(), path.into()),
+                Value::String(_) if is_optional => {}
+                _ => {
+                    let message = format!("Secret {namespace}/{secret} does not exist or has no {key}");
+                    let hint = "create the Secret and load the library ssl; until then clients get 503";
+                    translation.warn(&Finding::warning(Reason::UnresolvedReference, &message, hint));
+                    outage = Some(Outage("SecretNotFound", message));
+                }
+            }
+        }
+        outage.map_or(Ok(keywords), Err)
+    }
+
+    fn of_gateway(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Keywords> {
+        let Backend { namespace, policy: given, kind, .. } = self.backend;
+        let policy = self.tls_policy(translation, gateway)?;
+        if let Some(problem) = policy["problem"][1].as_str() {
+            let message = format!("BackendTLSPolicy {namespace}/{} is invalid: {problem}", text_of(&policy["name"]));
+            return Ok(Err(Outage("InvalidBackendTLSPolicy", message)));
+        }
+        let (named, is_http) = (given.get("protocol").and_then(Value::as_str), *kind != BackendKind::Tcp);
+        let chosen = named.or(self.port.app_protocol.as_deref()).filter(|_| is_http).unwrap_or_default().to_lowercase();
+        let is_h2c = CLEARTEXT_HTTP2.contains(&&*chosen);
+        let is_http2 = gateway.protocol == "grpc" || is_h2c || ["h2", "grpc", "grpcs"].contains(&&*chosen);
+        let has_tls = !policy.is_null() || ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"].contains(&&*chosen);
+        let protocol = match (has_tls, is_http2) {
+            (true, true) => "h2",
+            (true, false) => "https",
+            (false, true) => "h2c",
+            (false, false) => "http",
+        };
+        // A BackendTLSPolicy wins over the CA and the name of a RoutePolicy.
+        let mut own = given.clone();
+        own.retain(|field, _| policy.is_null() || field.starts_with("client"));
+        own.insert("protocol".to_owned(), protocol.into());
+        let mut keywords = match self.of_policy(translation, own, None) {
+            Ok(keywords) => keywords,
+            outage => return Ok(outage),
+        };
+        keywords.retain(|keyword, _| is_http || keyword != "alpn");
+        if !policy.is_null() {
+            keywords.extend(self.verification(translation, &policy));
+        }
+        if has_tls && !gateway.client.is_empty() && !keywords.contains_key("crt") {
+            // The Gateway has checked its use of the Secret.
+            keywords
+                .insert("crt".to_owned(), translation.value(Query::new("gateway-client", &gateway.client, json!([]))));
+        }
+        // Few servers accept WebSockets over HTTP/2, and a port that declares it usually speaks HTTP/1.1 too.
+        if gateway.protocol == "http" && named.is_none() && is_h2c {
+            keywords.insert("ws".to_owned(), "h1".into());
+        }
+        Ok(Ok(keywords))
+    }
+
+    /// Returns the BackendTLSPolicy of the port or of its Service, or null.
+    fn tls_policy(&self, translation: &mut Translation, gateway: &GatewayUse) -> Result<Value> {
+        if !gateway.has_tls_policies || gateway.protocol == "tcp" {
+            return Ok(Value::Null);
+        }
+        let query =
+            |port| Query::first("gateway-policies", json!([self.backend.namespace, self.backend.service, port]));
+        let policies = [self.port.name.as_str().unwrap_or_default(), ""].map(|port| translation.value(query(port)));
+        translation.wait()?;
+        Ok(policies.into_iter().find(|policy| !policy.is_null()).unwrap_or_default())
+    }
+
+    fn verification(&self, translation: &mut Translation, policy: &Value) -> OptionMap {
+        let file = format!("gateway_{}_{}_ca.pem", self.backend.namespace, text_of(&policy["name"]));
+        let authorities = if policy["uses_system_authorities"] == true {
+            "@system-ca".into()
+        } else {
+            translation.value(Query::new("ca-bundle", &file, policy["authorities"].clone()))
+        };
+        let name = text_of(&policy["hostname"]);
+        into_map(json!({
+            "sni": format!("str({name})"), "check_sni": self.has_check.then_some(&name),
+            "verify": "required", "verifyhost": name, "ca_file": authorities,
+        }))
+    }
+}

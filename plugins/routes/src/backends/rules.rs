@@ -1,0 +1,136 @@
+//! The rules in which a backend differs from a plain one. The snippet `_backend-rules` prints them.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use translation::{Finding, Reason, Translation, non_empty, pair, text_of};
+
+use super::{Backend, BackendKind};
+use crate::{
+    is_default,
+    options::{Options, View},
+};
+
+const DEFAULT_RETRIES: u64 = 3;
+/// With outlier detection, a check would otherwise last as long as its interval.
+const OUTLIER_CHECK_TIMEOUT: u64 = 5000;
+/// The directives that work the same in a copy of a backend.
+const COPYABLE: [&str; 7] =
+    ["http-request", "http-response", "http-after-response", "option", "retries", "retry-on", "timeout"];
+
+/// The major and the minor version of HAProxy.
+#[derive(Clone, Copy, Default, PartialEq, PartialOrd, Deserialize)]
+pub(crate) struct Version(pub(super) u16, pub(super) u16);
+
+#[derive(Default, PartialEq, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is one independent rule")]
+pub(crate) struct Rules {
+    #[serde(skip_serializing_if = "is_default")]
+    is_misdirected: bool,
+    /// The `retry` of a Gateway API rule: the number of retries, and further conditions.
+    #[serde(skip_serializing_if = "is_default")]
+    route_retry: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    has_route_timeouts: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    has_affinity: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    retry_on: Option<RetryOn>,
+    #[serde(skip_serializing_if = "is_default")]
+    retries: Option<u64>,
+    /// The method and the target of health checks.
+    #[serde(skip_serializing_if = "is_default")]
+    check_request: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    detects_outliers: bool,
+    /// Each kind of timeout with its time.
+    #[serde(skip_serializing_if = "is_default")]
+    timeouts: Vec<[String; 2]>,
+    /// The value of the header `X-Haptic-Note`.
+    #[serde(skip_serializing_if = "is_default")]
+    note: Option<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    directives: Vec<String>,
+    /// The address lists for connections, each with its name.
+    #[serde(skip_serializing_if = "is_default")]
+    networks: Vec<(&'static str, Vec<String>)>,
+}
+
+#[derive(PartialEq, Serialize)]
+struct RetryOn {
+    conditions: Vec<String>,
+    is_for_all_methods: bool,
+    /// Whether the status 429 is skipped, because this HAProxy lacks it.
+    #[serde(skip)]
+    lacks_429: bool,
+}
+
+impl Rules {
+    pub(crate) fn of(backend: &Backend, haproxy: Version) -> Result<Self, String> {
+        let text = |name: &str| backend.rules.get(name).map(text_of).filter(|text| !text.is_empty());
+        let mut rules = Self {
+            is_misdirected: backend.kind == BackendKind::Misdirected,
+            route_retry: backend.gateway.iter().flat_map(|it| it.retry.split_whitespace()).map(str::to_owned).collect(),
+            has_route_timeouts: backend.kind == BackendKind::Timed,
+            detects_outliers: backend.keywords.get("observe").is_some_and(Value::is_string),
+            note: text("request-header"),
+            directives: text("backend-snippet").into_iter().chain(backend.directives.clone()).collect(),
+            ..Self::default()
+        };
+        if rules.detects_outliers || !backend.rules.is_empty() {
+            rules.add_options(Options::read(&backend.rules)?, haproxy);
+            let fixed = [("server", text("timeout-server")), ("connect", text("timeout-connect"))];
+            rules.timeouts.extend(fixed.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
+        }
+        Ok(rules)
+    }
+
+    fn add_options(&mut self, options: Options, haproxy: Version) {
+        self.has_affinity = options.affinity_cookie.is_some();
+        // The retries of a route's rule win over those of its policy.
+        if self.route_retry.is_empty() {
+            self.retry_on = options.retry_on.map(|conditions| RetryOn::new(conditions, haproxy));
+            self.retries = options.retries.filter(|retries| *retries != DEFAULT_RETRIES);
+        }
+        let by_path = options.check_path.map(|path| vec!["GET".to_owned(), path]);
+        self.check_request =
+            options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));
+        let of_outliers =
+            self.detects_outliers.then(|| options.check_timeout.filter(|it| *it > 0).unwrap_or(OUTLIER_CHECK_TIMEOUT));
+        // From 3.4 on, a rule sets the first two for each request.
+        let fixed = |time: Option<u64>| time.filter(|_| haproxy < Version(3, 4));
+        let timeouts = [
+            ("connect", fixed(options.connect_timeout)),
+            ("queue", fixed(options.queue_timeout)),
+            ("check", of_outliers.or(options.check_timeout)),
+        ];
+        self.timeouts = timeouts.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?.to_string()))).collect();
+        let lists = [("allow-list", options.allow_list), ("deny-list", options.deny_list)];
+        self.networks = lists.into_iter().filter_map(|(name, list)| Some((name, non_empty(list?)?))).collect();
+    }
+
+    pub(super) fn has_retries(&self) -> bool {
+        self.retry_on.is_some() || !self.route_retry.is_empty()
+    }
+
+    pub(super) fn report(&self, translation: &mut Translation, Version(major, minor): Version) {
+        if self.retry_on.as_ref().is_some_and(|retry| retry.lacks_429) {
+            let message = format!("HAProxy {major}.{minor} cannot retry after status 429");
+            translation.warn(&Finding::warning(Reason::UnsupportedAnnotation, message, "use HAProxy 3.2 or newer"));
+        }
+    }
+
+    /// Returns the first directive, also among `others`, that may not work in a copy of the backend.
+    pub(super) fn uncopyable<'a>(&'a self, others: &'a str) -> Option<&'a str> {
+        let lines = self.directives.iter().flat_map(|text| text.lines()).chain(others.lines());
+        let mut keywords = lines.filter_map(|line| line.split('#').next()?.split_whitespace().next());
+        self.has_affinity.then_some("cookie").or(keywords.find(|keyword| !COPYABLE.contains(keyword)))
+    }
+}
+
+impl RetryOn {
+    fn new(mut conditions: Vec<String>, haproxy: Version) -> Self {
+        let mut take = |name: &str| conditions.extract_if(.., |condition| condition == name).count() > 0;
+        let (is_for_all_methods, lacks_429) = (take("non-idempotent"), haproxy < Version(3, 2) && take("429"));
+        Self { conditions: non_empty(conditions).unwrap_or(vec!["none".to_owned()]), is_for_all_methods, lacks_429 }
+    }
+}

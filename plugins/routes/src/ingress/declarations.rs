@@ -1,0 +1,86 @@
+//! Everything that the snippet `ingress` declares for one Ingress, with or without annotations.
+
+mod admission;
+mod routes;
+mod tls;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use translation::{Metadata, Result, Translation};
+
+use self::{
+    admission::{Admitted, Annotations},
+    routes::{Part, Router, UsedBackend},
+    tls::Certificate,
+};
+use super::{
+    Spec,
+    facts::{HostFacts, Hosts},
+    guards::{Closer, Condition},
+    plan,
+};
+use crate::{backends::rules::Rules, entries::Encoder, is_default, options::OptionMap};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    /// The facts about the host of each rule. `None` without the library `annotations`.
+    facts: Option<Vec<HostFacts>>,
+    /// `None` if no annotation, default, policy or fact concerns the Ingress.
+    annotations: Option<Annotations>,
+    normalize_paths: bool,
+    untrusted_tenants: bool,
+    tls_passthrough: bool,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Declarations {
+    /// The rules that all backends have. If they cannot be printed, the whole Ingress fails.
+    #[serde(skip_serializing_if = "is_default")]
+    rules: Rules,
+    backends: Vec<UsedBackend>,
+    parts: Vec<Part>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    certificates: Vec<Certificate>,
+    /// The aliases and redirecting names, each with the host whose certificate it needs.
+    #[serde(skip_serializing_if = "is_default")]
+    extra_hosts: BTreeMap<String, String>,
+}
+
+pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Declarations> {
+    let Input { ref metadata, normalize_paths, untrusted_tenants, tls_passthrough, .. } = input;
+    let (spec, has_facts) = (&input.spec.unwrap_or_default(), input.facts.is_some());
+    let hosts = &Hosts::new(&metadata.namespace, spec, input.facts.unwrap_or_default());
+    let mut given = input.annotations;
+    let [annotations, default_annotations]: &[OptionMap; 2] =
+        &given.as_mut().map(Annotations::take_texts).unwrap_or_default();
+    let closer = Closer { spec, hosts, annotations, default_annotations, has_facts, normalize_paths };
+    let mut admitted = match given {
+        Some(given) => given.admit(
+            translation,
+            &closer,
+            admission::Allowed { passthrough: tls_passthrough, directives: !untrusted_tenants },
+        )?,
+        None => Admitted::default(),
+    };
+    let mut plan = plan::of(translation, metadata, spec, hosts, admitted.context.take(), !untrusted_tenants)?;
+    translation.wait()?;
+    if admitted.is_closed && plan.annotated.is_none() {
+        closer.close(translation, Condition::Now)?;
+    }
+    let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
+    let extra_hosts = plan.annotated.as_mut().map(|it| std::mem::take(&mut it.extra_hosts)).unwrap_or_default();
+    let mut router = Router::new(metadata, &admitted, Encoder::for_ingress(normalize_paths));
+    router.add_plan(translation, plan)?;
+    if let Some(backend) = &admitted.passthrough {
+        tls::report_unused(translation, spec, annotations);
+        router.add_passthrough(spec, backend);
+    } else if tls_passthrough && !admitted.is_canary {
+        tls::claim_connections(translation, spec);
+    }
+    let (rules, Router { backends, parts, .. }) = (Rules::of(&admitted.backend, admitted.haproxy)?, router);
+    Ok(Declarations { rules, backends, parts, certificates, extra_hosts })
+}

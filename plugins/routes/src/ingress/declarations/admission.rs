@@ -1,0 +1,192 @@
+//! Decides whether the routes of an Ingress with annotations are closed, and reads its basic annotations.
+
+use serde::Deserialize;
+use serde_json::json;
+use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation};
+
+use crate::{
+    annotations::{basic, unhandled},
+    backends::{
+        Backend, BackendKind,
+        rules::{Rules, Version},
+    },
+    ingress::{
+        guards::{Closer, Condition},
+        marks::Marks,
+        plan::Context,
+        summary::Summary,
+        target::Settings,
+    },
+    is_default,
+    options::OptionMap,
+};
+
+const FIELD: &str = "metadata.annotations";
+
+/// The annotations of an Ingress, and what is needed to apply them.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Annotations {
+    /// Those of the Ingress and of its RoutePolicies.
+    own: OptionMap,
+    defaults: OptionMap,
+    /// The result of the first stage.
+    summary: Option<Summary>,
+    /// Whether that stage reads the Ingress, so that a missing result is a failure.
+    is_read: bool,
+    policies: Option<Policies>,
+    /// The keys that other libraries implement, separated by white space.
+    claimed: String,
+    marks: Marks,
+    settings: Settings,
+    unenforced_access_control: String,
+    haproxy: Version,
+}
+
+#[derive(Default, Deserialize)]
+struct Policies {
+    closed: bool,
+    named: Vec<String>,
+}
+
+/// What the operator allows an Ingress.
+#[derive(Clone, Copy)]
+pub(super) struct Allowed {
+    pub(super) passthrough: bool,
+    pub(super) directives: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Admitted {
+    pub(super) context: Option<Context>,
+    pub(super) is_closed: bool,
+    pub(super) is_canary: bool,
+    /// The settings that all its backends have.
+    pub(super) backend: Backend,
+    /// Those of the backends that get its TLS connections.
+    pub(super) passthrough: Option<Backend>,
+    pub(super) haproxy: Version,
+}
+
+impl Annotations {
+    pub(super) fn take_texts(&mut self) -> [OptionMap; 2] {
+        [&mut self.own, &mut self.defaults].map(std::mem::take)
+    }
+
+    pub(super) fn admit(
+        self,
+        translation: &mut Translation,
+        closer: &Closer<'_>,
+        allowed: Allowed,
+    ) -> Result<Admitted> {
+        let Self { marks, settings, haproxy, unenforced_access_control, .. } = self;
+        let (annotations, policies) = (closer.annotations, self.policies.unwrap_or_default());
+        let failed = || {
+            let handled = annotations.keys().cloned().collect();
+            Summary { options: Some(OptionMap::new()), closed: true, guarded: true, handled, ..Summary::default() }
+        };
+        let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
+        let summary = Summary { policies: policies.named, ..summary };
+        // First, so that a protected Ingress is closed whichever later step fails.
+        if summary.guarded || policies.closed {
+            closer.close(translation, Condition::Failed)?;
+        } else if !closer.has_facts {
+            closer.close(translation, Condition::FailedAndRestricted)?;
+        }
+        translation.revoke_failure_snippet();
+
+        let mut is_closed = summary.closed || policies.closed;
+        let is_handled =
+            |key: &String| summary.handled.contains(key) || self.claimed.split_whitespace().any(|it| it == key);
+        let keys: Vec<_> = annotations.keys().filter(|key| !is_handled(key)).cloned().collect();
+        if !keys.is_empty() {
+            let input = unhandled::Input { annotations: annotations.clone(), keys, unenforced_access_control };
+            is_closed |= unhandled::report(translation, input)?;
+        }
+        let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
+        let (is_closed, mut backend) = (basic.is_none(), basic.unwrap_or_default());
+        backend.by_target_port = summary.is_on("like-nginx");
+        if summary.passthrough.is_some() && !is_closed {
+            backend.policy.insert("passthrough".to_owned(), "true".into());
+        }
+        let passthrough = backend.policy.contains_key("passthrough").then(|| Backend {
+            kind: BackendKind::Tcp,
+            balance: backend.balance.clone(),
+            keywords: backend
+                .keywords
+                .clone()
+                .into_iter()
+                .chain(summary.passthrough.clone().unwrap_or_default())
+                .collect(),
+            rules: summary.passthrough_lists.clone(),
+            ..Backend::default()
+        });
+        let (is_canary, policy) = (summary.is_canary(), backend.policy.clone());
+        let balance = backend.balance.as_deref().unwrap_or(basic::DEFAULT_BALANCE).to_owned();
+        let context = Some(Context { summary: Some(summary), is_closed, balance, policy, settings, marks });
+        Ok(Admitted { context, is_closed, is_canary, backend, passthrough, haproxy })
+    }
+}
+
+/// Reads the basic annotations. An error fails the Ingress, but a protected one keeps its routes, and `None` closes them.
+fn read_or_close(
+    translation: &mut Translation,
+    annotations: &OptionMap,
+    summary: &Summary,
+    allowed: Allowed,
+) -> Result<Option<Backend>> {
+    match read_basic(translation, annotations, allowed) {
+        result if !summary.protected || summary.passthrough.is_some() => result.map(Some).map_err(Stop::Failed),
+        Err(finding) => {
+            translation.warn(&Finding { message: format!("{FIELD} is skipped: {}", finding.message), ..finding });
+            Ok(None)
+        }
+        Ok(backend) => {
+            let rules = Rules::of(&backend, Version::default())?;
+            let is_printable =
+                is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
+            translation.wait()?;
+            Ok(is_printable.then_some(backend))
+        }
+    }
+}
+
+fn read_basic(
+    translation: &mut Translation,
+    annotations: &OptionMap,
+    allowed: Allowed,
+) -> std::result::Result<Backend, Finding> {
+    if !annotations.keys().any(|key| basic::is_basic(key)) {
+        return Ok(Backend::default());
+    }
+    let read = basic::of(annotations);
+    read.warnings.iter().for_each(|finding| translation.warn(finding));
+    let given = |name: &str| annotations.get(&format!("haptic.rs/{name}")).filter(|it| !it.is_null() && *it != "");
+    if let Some(error) = read.policy_error.or(read.error) {
+        return Err(Finding::invalid(error, FIX_ANNOTATION));
+    } else if read.policy.contains_key("passthrough") && !allowed.passthrough {
+        let hint = "load the library ssl and set extraContext.tls_passthrough";
+        return Err(Finding::invalid("annotation haptic.rs/tls-passthrough is not enabled", hint));
+    } else if given("backend-snippet").is_some() && !allowed.directives {
+        let message = "the setting untrusted_tenants does not allow haptic.rs/backend-snippet";
+        return Err(Finding::invalid(message, "remove the annotation"));
+    }
+    let texts =
+        ["request-header", "backend-snippet"].into_iter().filter_map(|it| Some((it.to_owned(), given(it)?.clone())));
+    Ok(Backend {
+        balance: Some(read.balance),
+        policy: read.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect(),
+        keywords: given("check")
+            .filter(|it| *it == "true")
+            .map(|_| ("check".to_owned(), true.into()))
+            .into_iter()
+            .collect(),
+        rules: read
+            .timeouts
+            .into_iter()
+            .map(|(kind, time)| (format!("timeout-{kind}"), time.into()))
+            .chain(texts)
+            .collect(),
+        ..Backend::default()
+    })
+}

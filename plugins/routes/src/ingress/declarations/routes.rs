@@ -1,0 +1,233 @@
+//! Gives the planned paths their backends, and encodes them as map entries.
+
+use std::collections::BTreeMap;
+
+use route_model::{CLOSED_BACKEND, Route, TableFormat, Target, text};
+use serde::Serialize;
+use serde_json::{Value, json};
+use translation::{Finding, Metadata, Result, Stop, Translation, text_of};
+
+use super::admission::Admitted;
+use crate::{
+    backends::{Backend, BackendKind, into_map, rules::Rules, shortened},
+    entries::{Encoder, FIX_ROUTE, Group},
+    ingress::{
+        ServiceRef, Spec,
+        backend::Variant,
+        plan::{Annotated, PartialRoute, Plan, PlannedPath},
+    },
+    options::OptionMap,
+};
+
+/// The size limit for the settings of all paths. It keeps the result within the plugin's output limit.
+const MAX_BYTES: usize = 14_000_000;
+/// The length of a backend's name before the suffix of its variant.
+const MAX_NAME: usize = 246;
+
+pub(super) struct Router<'a> {
+    metadata: &'a Metadata,
+    admitted: &'a Admitted,
+    encoder: Encoder,
+    /// The position of each backend, by its name.
+    positions: BTreeMap<String, usize>,
+    pub(super) backends: Vec<UsedBackend>,
+    pub(super) parts: Vec<Part>,
+}
+
+/// A backend, and the paths that are skipped if it fails.
+#[derive(Serialize)]
+pub(super) struct UsedBackend {
+    backend: Backend,
+    field: String,
+    #[serde(skip)]
+    is_shared: bool,
+}
+
+/// Map entries that hold or fail together, such as those of a path.
+#[derive(Default, Serialize)]
+pub(super) struct Part {
+    field: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<Finding>,
+    /// The positions of its backends.
+    backends: Vec<usize>,
+    entries: Vec<Group>,
+    /// What closes the path of an Ingress with options if it fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    closing: Option<Closing>,
+}
+
+#[derive(Serialize)]
+struct Closing {
+    route: PartialRoute,
+    path: String,
+    /// Whether it is known which requests the route matches, and that it is not closed already.
+    has_target: bool,
+    is_guarded: bool,
+}
+
+/// The backends and the entries of a part.
+type Routed = std::result::Result<(Vec<Backend>, Vec<Group>), Finding>;
+
+impl<'a> Router<'a> {
+    pub(super) fn new(metadata: &'a Metadata, admitted: &'a Admitted, encoder: Encoder) -> Self {
+        Self { metadata, admitted, encoder, positions: BTreeMap::new(), backends: Vec::new(), parts: Vec::new() }
+    }
+
+    pub(super) fn add_plan(&mut self, translation: &mut Translation, Plan { paths, annotated }: Plan) -> Result<()> {
+        let mut bytes = 0;
+        for path in paths {
+            let routed = self.route(translation, &path, annotated.as_ref());
+            bytes += routed.iter().flat_map(|(_, groups)| groups).map(Group::value_bytes).sum::<usize>();
+            if bytes > MAX_BYTES {
+                let message = format!("the settings of all paths need more than {MAX_BYTES} bytes");
+                return Err(Stop::invalid(message, "split the Ingress, or shorten its lists"));
+            }
+            let PlannedPath { field, route, path, target, .. } = path;
+            let closing =
+                target.map(|it| Closing { route, path, has_target: it.index.is_some(), is_guarded: it.is_guarded });
+            self.add_part(field, routed, closing);
+        }
+        let Some(annotated) = annotated else {
+            self.add_backend_settings(translation);
+            return Ok(());
+        };
+        for route in annotated.routes {
+            let entries = self.encoder.groups_or_closed(translation, &route.to_string())?;
+            let field = format!("the implicit route for {}", text_of(&route["hosts"][0]));
+            self.parts.push(Part { field, entries, ..Part::default() });
+        }
+        Ok(())
+    }
+
+    /// Sends the TLS connections for each host to its only path.
+    pub(super) fn add_passthrough(&mut self, spec: &Spec, settings: &Backend) {
+        for (index, rule) in spec.rules().enumerate() {
+            let service = match rule.paths().collect::<Vec<_>>()[..] {
+                [path] if !rule.host().is_empty() && path.text() == "/" => ServiceRef::of(&path.backend),
+                _ => None,
+            };
+            let routed = service.map(|service| {
+                let mut backend = self.backend(&service, settings.clone());
+                backend.name.push_str(":tls");
+                let entry = Group::single("tls-hosts.map", rule.host().to_owned(), backend.name.clone());
+                (vec![backend], vec![entry])
+            });
+            let message = "TLS passthrough needs a host, and exactly one path / with a Service";
+            let problem = || Finding::invalid(message, "paths are encrypted, so use one rule for each host");
+            self.add_part(format!("spec.rules[{index}]"), routed.ok_or_else(problem), None);
+        }
+    }
+
+    /// Declares the redirect and the HSTS of an Ingress without options, which `base` looks up by the backend.
+    fn add_backend_settings(&self, translation: &mut Translation) {
+        for UsedBackend { backend, .. } in &self.backends {
+            let given = |field| backend.policy.get(field).and_then(Value::as_str);
+            let redirect = if backend.kind == BackendKind::Misdirected { Some("true") } else { given("redirect") };
+            for (map, value) in [("https-redirect.map", redirect), ("hsts.map", given("hsts"))] {
+                if let Some(value) = value {
+                    translation.map_entry(map, &backend.name, value);
+                }
+            }
+        }
+    }
+
+    fn add_part(&mut self, field: String, routed: Routed, closing: Option<Closing>) {
+        let part = match routed {
+            Ok((backends, entries)) => {
+                let backends = backends.into_iter().map(|backend| self.position_of(backend, &field)).collect();
+                Part { backends, entries, ..Part::default() }
+            }
+            Err(problem) => Part { problem: Some(problem), ..Part::default() },
+        };
+        self.parts.push(Part { field, closing, ..part });
+    }
+
+    fn position_of(&mut self, backend: Backend, field: &str) -> usize {
+        let position = *self.positions.entry(backend.name.clone()).or_insert(self.backends.len());
+        match self.backends.get_mut(position) {
+            None => self.backends.push(UsedBackend { backend, field: field.to_owned(), is_shared: false }),
+            Some(used) if !used.is_shared && used.field != field => {
+                used.field.push_str(", like each other path with its backend,");
+                used.is_shared = true;
+            }
+            Some(_) => {}
+        }
+        position
+    }
+
+    fn route(&self, translation: &mut Translation, path: &PlannedPath, annotated: Option<&Annotated>) -> Routed {
+        let (target, backends) = path.problem.clone().map_or_else(|| self.target(path, annotated), Err)?;
+        let PartialRoute { name, hosts, matching, claimed, yields } = path.route.clone();
+        let (targets, checks, format) = (vec![target], Vec::new(), TableFormat::default());
+        let route =
+            Route { name, hosts, listener: None, matching, targets, checks, shared: false, claimed, yields, format };
+        Ok((backends, self.encoder.groups(translation, route).map_err(|problem| Finding::invalid(problem, FIX_ROUTE))?))
+    }
+
+    fn target(
+        &self,
+        path: &PlannedPath,
+        annotated: Option<&Annotated>,
+    ) -> std::result::Result<(Target, Vec<Backend>), Finding> {
+        let planned = match path.target.as_ref().zip(annotated) {
+            Some((own, annotated)) if let Some(index) = own.index => Some((own, annotated, index)),
+            None if !self.admitted.is_closed => None,
+            _ => return Ok((Target::new(CLOSED_BACKEND), Vec::new())),
+        };
+        let service = ServiceRef::of(&path.backend)
+            .ok_or_else(|| Finding::invalid("a backend of an Ingress must be a Service", "set backend.service"))?;
+        let Some((own, annotated, index)) = planned else {
+            let misdirected = self
+                .admitted
+                .passthrough
+                .as_ref()
+                .map(|_| Backend { kind: BackendKind::Misdirected, ..Backend::default() });
+            let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.admitted.backend.clone()));
+            return Ok((Target::new(&backend.name), vec![backend]));
+        };
+        let with_variant = |service, variant: Option<usize>| {
+            self.with_variant(service, variant.map(|it| &annotated.variants[it]))
+                .map_err(|it| Finding::invalid(it, FIX_ROUTE))
+        };
+        let (mut target, mut backends) = (annotated.targets[index].clone(), vec![with_variant(&service, own.variant)?]);
+        target.backend.clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
+        if let Some(((service, variant), canary)) = own.canary.as_ref().zip(target.policy.canary.as_mut()) {
+            backends.push(with_variant(service, *variant)?);
+            canary.backend.clone_from(&backends[1].name);
+        }
+        Ok((target, backends))
+    }
+
+    /// Returns a backend of an Ingress with options. Its settings cannot change at run time, so they are part of its name.
+    fn with_variant(&self, service: &ServiceRef, variant: Option<&Variant>) -> std::result::Result<Backend, String> {
+        let mut backend = self.backend(service, Backend { policy: OptionMap::new(), ..self.admitted.backend.clone() });
+        let Some(Variant { balance, policy, keywords, rules, directives, is_upstream }) = variant.cloned() else {
+            return Ok(backend);
+        };
+        backend.keywords.extend(into_map(keywords));
+        backend.rules.extend(rules);
+        let (kind, balance, policy) = (BackendKind::Timed, Some(balance), into_map(policy));
+        let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
+        let rules = Rules::of(&backend, self.admitted.haproxy)?;
+        let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);
+        backend.name.extend([":", &text::digest(&settings.to_string(), 4)[..3]]);
+        Ok(backend)
+    }
+
+    fn backend(&self, service: &ServiceRef, settings: Backend) -> Backend {
+        let Metadata { namespace, name: ingress, .. } = self.metadata;
+        let port = service.port.get("name").filter(|it| !it.is_null() && *it != "").unwrap_or(&service.port["number"]);
+        let name_with = |ingress: &str| [namespace, ingress, &service.name, &text_of(port)].join("_");
+        let mut name = name_with(ingress);
+        if name.len() > MAX_NAME {
+            // Logs and metrics split the name, so only the Ingress's part is shortened.
+            name = shortened(name_with(&format!(
+                "{}-{}",
+                ingress.chars().take(67).collect::<String>(),
+                text::digest(ingress, 32)
+            )));
+        }
+        Backend { name, namespace: namespace.clone(), service: service.name.clone(), port: port.clone(), ..settings }
+    }
+}

@@ -1,0 +1,92 @@
+//! The certificates of an Ingress, and its claims on TLS connections.
+
+use std::collections::BTreeSet;
+
+use route_model::{regex, text};
+use serde::Serialize;
+use serde_json::Value;
+use translation::{Finding, Reason, Translation, non_empty, pair, text_of};
+
+use super::admission::Admitted;
+use crate::{
+    ingress::{Spec, Tls, certificates::Borrowed, guards::Closer, plan::Annotated},
+    options::OptionMap,
+};
+
+/// A Secret that the snippet `_ingress-certificate` declares. Its key never reaches the plugin.
+#[derive(Serialize)]
+pub(super) struct Certificate {
+    field: String,
+    /// The namespace and the name.
+    secret: [String; 2],
+    /// Without any host, the names in the certificate apply.
+    hosts: Vec<String>,
+    invalid_hosts: Vec<String>,
+    entries: Entries,
+}
+
+/// What the crt-list entries of a certificate depend on, besides its hosts.
+#[derive(Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Entries {
+    Plain,
+    /// The client CAs of its hosts.
+    Borrowed,
+    /// Also the rules of the Ingress.
+    Annotated,
+}
+
+pub(super) fn certificates(
+    ingress: &Closer<'_>,
+    admitted: &Admitted,
+    annotated: Option<&Annotated>,
+) -> Vec<Certificate> {
+    let borrowed =
+        annotated.iter().flat_map(|it| &it.borrowed_certificates).map(|Borrowed(host, secret)| Certificate {
+            field: format!("the certificate for host {host}"),
+            secret: secret.clone(),
+            hosts: vec![host.clone()],
+            invalid_hosts: Vec::new(),
+            entries: Entries::Borrowed,
+        });
+    let listed = ingress.spec.tls.iter().flatten().filter(|_| admitted.passthrough.is_none() && !admitted.is_canary);
+    let own = listed.enumerate().filter(|(_, tls)| has_secret(tls)).map(|(index, tls)| {
+        let named = match &tls.hosts {
+            Value::Null => None,
+            Value::Array(hosts) => non_empty(hosts.iter().map(text_of).collect()),
+            other => Some(vec![other.to_string()]),
+        };
+        let of_rules = || ingress.spec.hosts().filter(|host| !host.is_empty()).map(str::to_owned).collect();
+        let (hosts, invalid_hosts): (Vec<_>, _) =
+            named.unwrap_or_else(of_rules).into_iter().partition(|it| text::is_host(it));
+        let has_wildcard = ingress.has_facts && hosts.iter().any(|host| host.starts_with("*."));
+        let entries = if annotated.is_some() || has_wildcard { Entries::Annotated } else { Entries::Plain };
+        let secret = pair(ingress.hosts.namespace, &text_of(&tls.secret_name));
+        Certificate { field: format!("spec.tls[{index}]"), secret, hosts, invalid_hosts, entries }
+    });
+    borrowed.chain(own).collect()
+}
+
+/// Claims the TLS connections of every host, so that a newer Ingress cannot divert them with passthrough.
+pub(super) fn claim_connections(translation: &mut Translation, spec: &Spec) {
+    let hosts: BTreeSet<_> = spec.hosts().chain(spec.tls.iter().flatten().flat_map(Tls::hosts)).collect();
+    for host in hosts.into_iter().filter(|host| text::is_host(host)) {
+        translation.map_entry("tls-hosts.map", host, "haptic-terminate");
+    }
+}
+
+/// Reports what needs HTTP on an Ingress with TLS passthrough.
+pub(super) fn report_unused(translation: &mut Translation, spec: &Spec, annotations: &OptionMap) {
+    let for_http = regex!(r"^haptic\.rs/(?:backend-.*|timeout-.*|request-header|hsts|https-redirect)$");
+    let mut unused: Vec<_> = annotations.keys().map(String::as_str).filter(|key| for_http.is_match(key)).collect();
+    unused.extend(spec.tls.iter().flatten().any(has_secret).then_some("spec.tls"));
+    unused.extend(spec.has_default_backend().then_some("spec.defaultBackend"));
+    if !unused.is_empty() {
+        let message = format!("these have no effect with TLS passthrough: {}", unused.join(", "));
+        translation.warn(&Finding::warning(Reason::TemplateWarning, message, "remove them"));
+    }
+}
+
+fn has_secret(tls: &Tls) -> bool {
+    !tls.secret_name.is_null() && tls.secret_name != ""
+}
