@@ -451,6 +451,14 @@ spec:
                   unitFailure: LeaveOut
                 description: Settings for template rendering.
                 properties:
+                  libraryEdition:
+                    description: A version of the bundled libraries. Only the newest gets new features.
+                    enum:
+                    - v1
+                    - v2
+                    - v3
+                    nullable: true
+                    type: string
                   purePlugins:
                     description: 'Allow only pure plugins, which import nothing but haptic''s own interfaces. Default: false.'
                     type: boolean

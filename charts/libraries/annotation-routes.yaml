@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: annotation-routes
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   extraContext:
@@ -13,164 +15,22 @@ spec:
       type: string
       pattern: ^[A-Za-z0-9._-]{1,128}$
   templateSnippets:
-    _annotated-options:
-      template: |
-        {# Sets `state` from the options that `_annotations-reader` has emitted for the Ingress. #}
-        {% set state.summary = collected("ingress-options", namespace_name, item.metadata.name) | first | default(none) %}
-        {% if state.summary is none and (annotations or default_annotations or annotation_vocabularies | length > 1) %}
-          {# The reader has failed, or the configuration selects its Ingresses itself. #}
-          {% do result_of(close_paths, spec, "failed-and-restricted") %}
-          {% from "_annotations" import read_options %}
-          {% set state.summary = {"options": {}, "closed": true, "guarded": true, "handled": annotations | list} %}
-          {% call try_part(field="metadata.annotations") %}{% set state.summary = result_of(read_options, item, annotations, false) %}{% endcall %}
-        {% endif %}
-        {% if state.summary %}
-          {% if state.summary.guarded %}{% do result_of(close_paths, spec, "failed") %}{% endif %}
-          {% set state.options, state.closed, state.handled = state.summary.options, state.summary.closed, state.summary.handled %}
-          {% set state.has_only_options = not state.summary.basic %}
-          {% if state.summary.passthrough is mapping %}
-            {% set state.policy, state.server_options = {"passthrough": "true"}, state.summary.passthrough %}
-          {% elif state.summary.protected and state.summary.basic and not state.closed %}
-            {# An error in these snippets would skip the Ingress, and its requests would reach the routes of another. #}
-            {% set checked %}
-              {% call try_part(field="metadata.annotations") %}
-                {% with visible = [annotations, state] %}{% include "ingress-policy" %}{% include "ingress-annotations" %}{% endwith %}true
-              {% endcall %}
-            {% endset %}
-            {% set state.closed = not checked | trim %}
-          {% endif %}
-        {% endif %}
-    _annotated-target:
-      template: |
-        {# The backends and targets of an Ingress with options. #}
-
-        {# Passes the name of a new backend to the call block. Its settings cannot change at run time, so they are part of the name. The
-           arguments after the first two are those that an override of `ingress-backend` may use. #}
-        {% macro with_variant(ref, variant, state=state, annotations=annotations, spec=spec, check=check, shortened=shortened,
-            endpoint_servers=endpoint_servers, own_servers=servers, own_settings=settings) %}
-          {% set balance, options, has_own_retries = variant.balance, variant.rules, "retry-on" in variant.rules %}
-          {% set settings %}
-            {% include "_backend-rules" %}
-            {{ own_settings }}
-            {{ variant.directives | raw if variant.directives else [] | words }}
-          {% endset %}
-          {% set address = resources.services.get_single(namespace_name, ref.name) | dig("spec", "clusterIP") if variant.is_upstream else none %}
-          {% macro servers(ref) %}{{ own_servers(ref, options=variant.keywords, address=none if address == "None" else address) }}{% endmacro %}
-          {% set name = name_of({"service": ref}) | trim ~ ":" ~ ([balance, settings, variant.keywords, variant.policy, address] | tojson | sha256)[:3] %}
-          {% from "ingress-backend" import declare %}
-          {% set state.policy = variant.policy %}
-          {{ declare(name, ref) }}
-          {% set state.policy = {} %}
-          {{ caller(name) }}
-        {% endmacro %}
-
-        {% macro with_backend(ref, variant) %}
-          {% set body, name = caller, name_of({"service": ref}) | trim %}
-          {% macro record(name) %}
-            {% set state.declared = state.declared if name in state.declared else state.declared + [name] %}{{ body(name) }}
-          {% endmacro %}
-          {% if variant %}{{ with_variant(ref, variant, caller=record) }}{% else %}{{ declare(name, ref) }}{{ record(name) }}{% endif %}
-        {% endmacro %}
-
-        {# Declares the backends of a path, and passes its target to the call block. #}
-        {% macro with_target(path) %}
-          {% if path.problem %}{{ fail(path.problem.message, hint=path.problem.hint) }}{% endif %}
-          {% set body, own, annotated = caller, path.target, path.annotated or state.plan.annotated %}
-          {% if own.index is none %}{{ body({"backend": "haptic-closed"}) }}
-          {% else %}
-            {% call(name) with_backend(path.backend | dig("service"), own.variant is not none and annotated.variants[own.variant]) %}
-              {% set target = dict(annotated.targets[own.index], backend=own.fallback or name) %}
-              {% if own.canary %}
-                {% call(name) with_backend(own.canary[0], own.canary[1] is not none and annotated.variants[own.canary[1]]) %}
-                  {{ body(dict(target, policy=dict(target.policy, canary=dict(target.policy.canary, backend=name)))) }}
-                {% endcall %}
-              {% else %}{{ body(target) }}
-              {% endif %}
-            {% endcall %}
-          {% endif %}
-        {% endmacro %}
-
-        {# Closes a path that has failed, so that its requests reach no other route. #}
-        {% macro close_failed_path(path) %}
-          {% from "_filters" import translate %}
-          {% set closed %}
-            {% if path.target.index is not none %}{% call try_part(field=path.field) %}
-              {{ declare_route(dict(path.route, targets=[{"backend": "haptic-closed"}]), on_error="fail") }}true
-            {% endcall %}{% endif %}
-          {% endset %}
-          {% if closed | trim or path.target.is_guarded and path.route.hosts %}
-            {% do result_of(translate, "haptic_ingress_failed_path",
-                {"namespace": namespace_name, "hosts": [] if closed | trim else path.route.hosts, "path": path.path}) %}
-          {% endif %}
-        {% endmacro %}
-
-        {# Declares the routes for requests that no path takes, and the certificates that hosts with a client CA lack. #}
-        {% macro declare_other_routes() %}
-          {% for route in state.plan.annotated.routes %}{{ declare_route(route) }}{% endfor %}
-          {% for host, secret in state.plan.annotated.borrowed_certificates %}
-            {% call try_part(field="the certificate for host " ~ host) %}
-              {% from "_secrets" import find, declare_key_pair %}
-              {% set pem, hosts, spec = result_of(declare_key_pair, result_of(find, "secrets", *secret)), [host], {} %}
-              {% with visible = [state, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
-            {% endcall %}
-          {% endfor %}
-        {% endmacro %}
-    _backend-rules:
-      template: |
-        {# The backend settings for `options`. Only the first lines are part of the loaded profiles. #}
-        {% include "route-policies-backend" %}
-        {% if "affinity-cookie" in options %}
-        cookie haptic-affinity insert indirect dynamic
-        {% endif %}
-        {% if "retry-on" in options %}
-          {% set conditions = options["retry-on"] | reject("eq", "non-idempotent") | list %}
-          {% if "429" in conditions and not haproxy.at_least(3, 2) %}
-            {% set conditions = conditions | reject("eq", "429") | list %}
-            {{ warn("HAProxy " ~ haproxy.version ~ " cannot retry after status 429", reason="UnsupportedAnnotation", hint="use HAProxy 3.2 or newer") }}
-          {% endif %}
-        retry-on {{ (conditions or ["none"]) | words }}
-          {% if "non-idempotent" not in options["retry-on"] %}
-        http-request disable-l7-retry if { method POST PATCH LOCK }
-          {% endif %}
-        {% endif %}
-        {% if not haproxy.at_least(3, 4) %}
-          {% for name in ["connect", "queue"] if name ~ "-timeout" in options %}
-        timeout {{ name }} {{ options[name ~ "-timeout"] }}
-          {% endfor %}
-        {% endif %}
-        {% if options.get("retries", 3) != 3 %}
-        retries {{ options.retries }}
-        {% endif %}
-        {% if options.get("check") is not false and ("check-path" in options or "check-request" in options) %}
-          {% set request = options.get("check-request") or ["GET", options["check-path"]] %}
-        option httpchk {{ request[0] }} {{ request[1] | literal }}
-        {% endif %}
-        {% if "outlier-errors" in options %}
-          {% from "_outliers" import outlier_rules %}
-          {{ outlier_rules(options.get("check-timeout")) }}
-        {% elif "check-timeout" in options %}
-        timeout check {{ options["check-timeout"] }}
-        {% endif %}
     annotation-service:
       template: |
-        {% from "route-declarations" import declare_backend %}
-        {% from "_service-backend" import service_servers %}
-        {% call declare_backend(item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3]) %}
-          {% include "ingress-retries" %}
-          {{ service_servers({"namespace": item[0], "name": item[1], "port": item[2]}, item[3]) }}
-        {% endcall %}
+        {% set wanted = {"name": item[0] ~ "_-_" ~ item[1] ~ "_" ~ item[2] ~ ":" ~ item[3], "kind": "shared",
+            "namespace": item[0], "service": item[1], "port": item[2], "policy": {"protocol": item[3]} if item[3] else {}} %}
+        {% with own_rules = none %}{% include "_backend" %}{% endwith %}
     backends/52-annotated:
       template: |
-        {# Loaded from the start, so that selecting one of them needs no reload on HAProxy 3.4. #}
-        {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] %}
-          {% for options in [{}, {"affinity-cookie": true}, {"outlier-errors": 1}, {"affinity-cookie": true, "outlier-errors": 1}] %}
-            {% for original_path_at in [none, "backend"] %}
-              {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
-                {% include "ingress-retries" %}
-                {% with visible = [options] %}{% include "_backend-rules" %}{% endwith %}
-                {% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}
-              {% endcall %}
-            {% endfor %}
+        {# Loaded from the start, so that selecting one of them needs no reload. Before 3.4, every new backend needs one. #}
+        {% set outliers = {"detects_outliers": true, "timeouts": [["check", 5000]]} %}
+        {% for balance in ["roundrobin", "leastconn", "random", "first", "source", "uri", "hash var(txn.hash)"] if haproxy.at_least(3, 4) %}
+          {% for options in [{}, {"has_affinity": true}, outliers, dict(outliers, has_affinity=true)] %}
+            {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
+              {% include "ingress-retries" +%}
+              {% with rules = dict(options, has_route_timeouts=true) %}{% include "_backend-rules" %}{% endwith %}
+              {% include "_original-path" ignore missing %}
+            {% endcall %}
           {% endfor %}
         {% endfor %}
     defaults/30-affinity:

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: annotations
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -756,55 +758,48 @@ spec:
   templateSnippets:
     _annotations-reader:
       template: |
-        {% from "_annotations" import read_options, translate %}
-        {% set read = {"annotations": item.metadata.annotations or {}, "closed": false} %}
-        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) or "haptic.rs/route-policy" in read.annotations %}
-          {% from "_ingress-policies" import with_policies %}
-          {% set read = result_of(with_policies, read.annotations, false) %}
-        {% endif %}
-        {% set summary, annotations = result_of(read_options, item, read.annotations), read.annotations %}
-        {% set summary = dict(summary, closed=true, guarded=true) if read.closed else summary %}
-        {{ emit("ingress-options", key=[item.metadata.namespace, item.metadata.name], value=summary) }}
+        {# Reports the findings of the annotations of the Ingress `item`, and emits their summary. #}
+        {% set metadata, reports = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]), false %}
+        {% from "_annotations" import settings, tables_with %}
+        {% from "_ingress-policies" import annotations, policies %}
+        {% set keys, claimed = annotations | reject("startingwith", "kubectl.kubernetes.io/") | list, hook("handled-annotations") | split | list %}
+        {% set summary = translate("haptic_ingress_options", {"metadata": metadata, "spec": item.spec, "annotations": select_keys(annotations, keys),
+            "claimed": claimed, "tables": result_of(tables_with, keys | map("basename") | list), "defaults": collected("annotation-defaults") | first,
+            "default_annotations": default_annotations or {}, "settings": settings, "publishes": true}) %}
+        {% set summary = dict(summary, closed=true, guarded=true) if policies and policies.closed else summary %}
+        {{ emit("ingress-options", key=[metadata.namespace, metadata.name], value=summary) }}
         {% if summary.options | dig("canary") %}
-          {% set namespace_name, state = item.metadata.namespace, namespace(closed=summary.closed, handled=summary.handled) %}
-          {% include "ingress-unhandled-annotations" %}
-          {% if not state.closed %}
-            {% do result_of(translate, "haptic_ingress_canary", {"metadata": item.metadata, "spec": item.spec, "summary": summary}) %}
+          {% set is_unenforced = translate("haptic_unhandled_annotations", {"annotations": annotations,
+              "keys": annotations | reject("in", claimed + (summary.handled or [])) | list, "unenforced_access_control": unenforced_access_control}) %}
+          {% if not (is_unenforced or summary.closed) %}
+            {% do translate("haptic_ingress_canary", {"metadata": item.metadata, "spec": item.spec, "summary": summary}) %}
           {% endif %}
         {% endif %}
     _annotations:
       template: |
-        {% from "_filters" import translate %}
         {% set settings = {"unenforced_access_control": unenforced_access_control, "max_header_bytes": max_header_bytes,
             "https_redirect": https_redirect, "hsts": hsts, "server_timeout": server_timeout, "tls_passthrough": tls_passthrough is true,
-            "passthrough_lists": tls_passthrough is true and "ingress-passthrough" in find_templates("passthrough_lists")} %}
+            "passthrough_lists": tls_passthrough is true} %}
 
         {# Returns the tables with only these rows, because the whole tables would be most of a filter's input. #}
         {% macro tables_with(names) %}
           {% macro reduced(table) %}{{ returns(dict(table, keys=select_keys(table["keys"], names))) }}{% endmacro %}
           {{ returns(results_of(reduced, annotation_vocabularies.values())) }}
         {% endmacro %}
-
-        {# Reports the findings of an Ingress's annotations, and returns their summary. #}
-        {% macro read_options(ingress, all, publishes=true) %}
-          {% set keys = all | reject("startingwith", "kubectl.kubernetes.io/") | list %}
-          {{ translate("haptic_ingress_options", {"metadata": select_keys(ingress.metadata, ["namespace", "name", "creationTimestamp"]),
-              "spec": ingress.spec, "annotations": select_keys(all, keys), "claimed": hook("handled-annotations") | split | list,
-              "tables": result_of(tables_with, keys | map("basename") | list), "defaults": collected("annotation-defaults") | first,
-              "default_annotations": default_annotations or {}, "settings": settings, "publishes": publishes}) }}
-        {% endmacro %}
     _default-access:
       template: |
-        {% from "_filters" import translate %}
-        {% do result_of(translate, "haptic_default_access", dict(item, namespace=installation.namespace)) %}
+        {% do translate("haptic_default_access", dict(item, namespace=installation.namespace)) %}
     _default-checks:
       template: |
-        {% from "_filters" import translate %}
-        {% do result_of(translate, "haptic_default_checks", item) %}
+        {% do translate("haptic_default_checks", item) %}
+    _lookup-tables:
+      template: |
+        {% from "_annotations" import tables_with %}
+        {{ returns(result_of(tables_with, key)) }}
     units/38-default-annotations:
       template: |
-        {% from "_annotations" import tables_with, translate, settings %}
-        {% do result_of(translate, "haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
+        {% from "_annotations" import tables_with, settings %}
+        {% do translate("haptic_default_annotations", {"annotations": default_annotations or {}, "settings": settings,
             "namespace": installation.namespace, "tables": result_of(tables_with, (default_annotations or {}) | map("basename") | list)}) %}
     units/40-annotations:
       template: |

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: base
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   extraContext:
@@ -328,6 +330,7 @@ spec:
         {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
         tune.memory.hot-size 2097152
         {{ global }}
+        {% include "_spoe-path" ignore missing %}
 
       defaults haptic-tcp
         mode tcp
@@ -371,14 +374,8 @@ spec:
 
       {{ sections }}
 
-      {% from "frontend-macros" import with_shortcuts %}
-      frontend http from haptic
-        {% set others %}{% with name = "http", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-        {% for port in [http_port] + others | split | map("int") | list %}
-        {{ bind("http", port, address=bind_address, dual_stack=true) }}
-        {% endfor %}
-        {{ with_shortcuts(hook("frontend") ~ hook("frontend-http")) }}
-        default_backend haptic-default
+      {# The result of a hook is memoized, and this template is not. #}
+      {{ hook("_http") }}
 
       {{ hook("frontends") }}
 
@@ -393,76 +390,49 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
-    _header-hints:
+    _frontend:
       template: |
-        {# Every rule for a header searches all headers. `acl NAME always_true #if-headers PREFIX…` marks rules that matter only if
-           a header's name starts with a PREFIX, or has a character other than a letter, a digit or `-`. One search then decides all
-           such ACLs, up to the first rule that may add a header. `#keeps-hints` marks a rule that adds none for a later ACL. #}
-        {% macro with_header_hints(rules) %}
-          {% set hint = "(?m)^[ \\t]*acl (?-u:\\w)+ always_true #if-headers.*" %}
-          {% set harmless = ["", "#.*", ".* #keeps-hints", "(?:acl|log|option|filter|compression|http-response|http-after-response) .*",
-              "http-request (?:(?:un)?set-var|set-src|set-log-level|set-path|normalize-uri|del-header|replace-header|deny|return).*"] %}
-          {% set span = rules | regex_search(hint ~ "\\n(?:[ \\t]*(?:" ~ harmless | join("|") ~ ")\\n)*") %}
-          {% set text = namespace(rules=rules, rest=rules.partition(span)[2] if span else "") %}
-          {% set hints = (span or "") | regex_findall(hint) | map("split") | list %}
-          {% set names = (span or "") | regex_findall("always_true #if-headers(.*)") | join | lower | split %}
-          {% set prefixes = names | map("regex_search", "^[a-z0-9-]+$") | select | unique | join("|") %}
-          {% set ordinary = "^(?:(?!" ~ (prefixes or ":") ~ ")[a-z0-9-]++:?)*+\\z" %}
-          {# The second copy of a snippet must see the headers that the first one has added. #}
-          {% for words in hints if words[1] not in text.rest and span.count("acl " ~ words[1] ~ " ") == 1 %}
-            {% set always %}acl {{ words[1] }} always_true #if-headers{% endset %}
-            {% set decided %}
-              {% if loop.first %}
-        http-request set-var(req.hinted_headers) bool(1) unless { req.hdr_names(:) -m reg {{ ordinary | literal }} }
-              {% endif %}
-        acl {{ words[1] }} var(req.hinted_headers) -m found #if-headers
-            {%- endset %}
-            {% set text.rules = text.rules | replace(always, decided) %}
+        {# Prints the rules of an HTTP frontend: the hook `frontend` with these `variables`, and then `own`. HAProxy can skip rules only up
+           to the end of a section, so `_skips` lists the kinds of rule of which none follows the hook `filters`. #}
+        {% macro frontend_rules(own, variables={"_lacks_listeners": true}) %}
+          {% set later = (hook("routed", after="60-filters") ~ hook("frontend", after="50-routing") ~ own) | regex_findall("(?m)^\\s*(\\S+)") %}
+          {% set skips = ["http-request", "http-response", "http-after-response"] | reject("in", later) | list %}
+          {% set rules = hook("frontend", variables=dict(variables, _skips=skips)) ~ own %}
+          {# Beside an SPOE filter, HAProxy requires a declaration for a cache and for compression. #}
+          {% set filters = rules | regex_findall("(?m)^\\s*filter\\s+(spoe|cache|comp)") %}
+          {% for name in rules | regex_findall("(?m)^\\s*http-\\S+\\s+cache-(?:use|store)\\s+(\\S+)") | unique if "spoe" in filters and "cache" not in filters %}
+        filter cache {{ name }}
           {% endfor %}
-          {{- text.rules -}}
+        {{ rules }}
+          {% if "spoe" in filters and "comp" not in filters and (hook("defaults") ~ rules) | regex_match("(?m)^\\s*compression\\s+algo") %}
+        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
+          {% endif %}
         {% endmacro %}
-    _pod-ports:
-      template: |
-        {# Prints the other numbers that HAProxy pods declare for the port with this `name` and `protocol`. A Service connects to the
-           number that each pod declares, so all of them must be open while a rollout changes it. The Helm chart watches the pods. #}
-        {% if resources.haptic_pods is defined %}
+
+        {# Returns `port` and the other numbers that HAProxy pods declare under this `name`. A Service connects to the number that each pod
+           declares, so all of them must be open while a rollout changes it. The Helm chart watches the pods. #}
+        {% macro ports_of(name, port, protocol="TCP") %}
           {% set fleet = namespace(ports=[], lowest=1) %}
-          {% for pod in resources.haptic_pods.list() %}
+          {% for pod in (resources.haptic_pods.list() if resources.haptic_pods is defined else []) %}
             {% for container in pod.spec.containers if container.name == "haproxy" %}
-              {% for declared in container | dig("ports") or [] if (declared | dig("protocol") or "TCP") == protocol %}
-                {% set fleet.ports = fleet.ports + [declared] %}
-              {% endfor %}
-              {% if "NET_BIND_SERVICE" not in (container | dig("securityContext", "capabilities", "add") or []) %}
-                {% set fleet.lowest = 1024 %}
-              {% endif %}
+              {% for declared in container.ports or [] if (declared.protocol or "TCP") == protocol %}{% set fleet.ports = fleet.ports + [declared] %}{% endfor %}
+              {% if "NET_BIND_SERVICE" not in (container | dig("securityContext", "capabilities", "add") or []) %}{% set fleet.lowest = 1024 %}{% endif %}
             {% endfor %}
           {% endfor %}
-          {% set taken = [http_port, https_port | default(none), metrics_port | default(none)]
+          {% set taken = fleet.ports and [http_port, https_port | default(none), metrics_port | default(none)]
               + tcp_services | default({}) | items | map("last") | map(attribute="port") | list
               + fleet.ports | rejectattr("name", "eq", name) | map(attribute="containerPort") | list %}
-          {% for other in fleet.ports | map(attribute="containerPort") | unique | sort if other >= fleet.lowest and other not in taken %}
-          {{ other }}
-          {% endfor %}
-        {% endif %}
-    _route-lookup:
+          {{ returns([port] + fleet.ports | map(attribute="containerPort") | unique | select("ge", fleet.lowest) | reject("in", taken) | sort) }}
+        {% endmacro %}
+    _http/frontend:
       template: |
-        {# Returns the expressions that look up `txn.key`, and then the default backend of `host`. #}
-        {% macro lookups(host) %}
-          {{ returns(["var(txn.key),map_str(" ~ map_file("path-exact.map") ~ ")", "var(txn.key),map_str(" ~ map_file("path-prefix-exact.map") ~ ")",
-              "var(txn.key),map_beg(" ~ map_file("path-prefix.map") ~ ")", host ~ ",map_str(" ~ map_file("host-default.map") ~ ")"]) }}
-        {% endmacro %}
-
-        {# HAProxy tries the lines of an ACL until one matches, whereas it would test the condition of every later rule. #}
-        {% macro try_maps(host) %}
-        {% for expression in result_of(lookups, host) %}
-        acl haptic_finds_backend {{ expression | literal }},set-var(txn.backend) -m found
-        {% endfor %}
-        {% endmacro %}
-
-        {# This line never matches. #}
-        {% macro assign(variable, value) %}
-        acl haptic_finds_backend {{ value | literal }},set-var({{ variable }}),length lt 0
-        {% endmacro %}
+        {% from "_frontend" import frontend_rules, ports_of %}
+        frontend http from haptic
+          {% for port in result_of(ports_of, "http", http_port) %}
+          {{ bind("http", port, address=bind_address, dual_stack=true) }}
+          {% endfor %}
+          {{ frontend_rules(hook("frontend-http")) }}
+          default_backend haptic-default
     _span-record:
       template: |
         {# The record from which the agent builds a request's span: `\x1e- span KEY=VALUE,…`, with percent-encoded values. A frontend
@@ -566,7 +536,7 @@ spec:
     frontend/00-accept-proxy:
       template: |
         {# The file has a fixed name, so that changing the networks needs no reload. #}
-        {% if proxy_protocol_sources %}
+        {% if proxy_protocol_sources and not _has_proxy_rule %}
         {% set sources = file("proxy-protocol-sources.list", proxy_protocol_sources | join("\n") ~ "\n") %}
         tcp-request connection expect-proxy layer4 if { src -f {{ sources }} } !{ so_name -m beg quic }
         {% endif %}
@@ -629,22 +599,16 @@ spec:
         http-request set-var(req.trace_flags) var(req.traceparent),field(4,-),hex2i,and(3) if { src -f {{ trusted }} }
         http-request set-var(req.tracestate) req.fhdr(tracestate) if { src -f {{ trusted }} } { req.fhdr_cnt(tracestate) eq 1 } { req.fhdr(tracestate) -m len le 512 }
         {% endif %}
-        http-request set-header traceparent 00-%[var(txn.trace_id)]-%[var(txn.span_id)]-0%[var(req.trace_flags)] #keeps-hints
+        http-request set-header traceparent 00-%[var(txn.trace_id)]-%[var(txn.span_id)]-0%[var(req.trace_flags)]
         {% from "_span-record" import save_request %}
         {{ save_request() }} if { var(req.trace_flags),and(1) eq 1 }
-        {% if "access-log" not in find_templates("_span-record") %}
-        {{ warn("requests get a traceparent but no span, because the override of the snippet access-log writes no span records",
-            hint="remove the override, or base it on the current snippet") }}
-        {% endif %}
         {% endif %}
     frontend/00-identify:
       template: |
         {# An incoming ID is kept, so that a request can be traced across proxies, unless it could not be logged as it is. #}
-        acl haptic_sent_id always_true #if-headers x-request-id
-        http-request set-var(txn.request_id) req.fhdr(x-request-id) if haptic_sent_id { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
+        http-request set-var(txn.request_id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
         http-request set-var(txn.request_id) uuid unless { var(txn.request_id) -m found }
-        http-request del-header X-Request-ID if haptic_sent_id
-        http-request add-header X-Request-ID %[var(txn.request_id)] #keeps-hints
+        http-request set-header X-Request-ID %[var(txn.request_id)]
     frontend/00-normalize-path:
       template: |
         {# `normalize-uri` would also rewrite the query string, so it is saved and restored. Most paths skip these rules. #}
@@ -662,21 +626,16 @@ spec:
     frontend/10-forwarded:
       template: |
         {# Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat `_` as `-`. #}
-        {% set prefixes = ["X-Forwarded", "X_Forwarded"] %}
-        {% set names = ["X-Real-IP", "X_Real_IP", "X_Real-IP", "X-Real_IP", "Forwarded", "X-Original-Forwarded-For", "X_Original-Forwarded-For",
-            "X-Scheme", "X_Scheme", "Proxy"] %}
-        {% set removed = "^(?:" ~ prefixes | join("|") ~ "|(?:" ~ names | join("|") ~ ")$)|(?:forwarded_for|_forwarded-for)$" %}
-        acl haptic_sent_forwarding always_true #if-headers {{ (prefixes + names) | words }}
-        http-request del-header {{ removed | lower | literal }} -m reg if haptic_sent_forwarding
-        http-request add-header X-Forwarded-For %[src] #keeps-hints
-        http-request add-header X-Forwarded-Proto %[var(txn.scheme)] #keeps-hints
-        http-request add-header X-Forwarded-Host %[req.hdr(host)] #keeps-hints
+        http-request del-header '^(?:x[-_]forwarded|(?:x[-_](?:real[-_]ip|original-forwarded-for|scheme)|forwarded|proxy)$)|(?:forwarded_for|_forwarded-for)$' -m reg
+        http-request add-header X-Forwarded-For %[src]
+        http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
+        http-request add-header X-Forwarded-Host %[req.hdr(host)]
         {# The pod's own port is not the one that the client used. #}
         http-request set-var(req.port) req.hdr(host),port_only
         http-request set-var(req.port) int(443) if !{ var(req.port) -m int 1:65535 } { var(txn.scheme) -m str https }
         http-request set-var(req.port) int(80) if !{ var(req.port) -m int 1:65535 }
-        http-request add-header X-Forwarded-Port %[var(req.port)] #keeps-hints
-        http-request add-header X-Real-IP %[src] #keeps-hints
+        http-request add-header X-Forwarded-Port %[var(req.port)]
+        http-request add-header X-Real-IP %[src]
     frontend/20-responses:
       template: |
         {% if server_header %}
@@ -695,13 +654,15 @@ spec:
       template: |
         {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
            The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
-        {% from "_route-lookup" import lookups, try_maps, assign %}
-        {# Looks up `txn.key`, for snippets that try further keys. #}
-        {% macro lookup(host) %}
-        {% for expression in result_of(lookups, host) %}
-        http-request set-var(txn.backend) {{ expression | literal }} if !{ var(txn.backend) -m found }
-        {% endfor %}
+        {# HAProxy tries the lines of an ACL until one matches, whereas it would test the condition of every later rule. #}
+        {% macro try_maps(host) %}
+        acl haptic_finds_backend var(txn.key),map_str({{ map_file("path-exact.map") }}),set-var(txn.backend) -m found
+        acl haptic_finds_backend var(txn.key),map_str({{ map_file("path-prefix-exact.map") }}),set-var(txn.backend) -m found
+        acl haptic_finds_backend var(txn.key),map_beg({{ map_file("path-prefix.map") }}),set-var(txn.backend) -m found
+        acl haptic_finds_backend {{ host | literal }},map_str({{ map_file("host-default.map") }}),set-var(txn.backend) -m found
         {% endmacro %}
+        {# This line never matches. #}
+        {% macro assign(variable, value) %}acl haptic_finds_backend {{ value | literal }},set-var({{ variable }}),length lt 0{% endmacro %}
         http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
@@ -716,28 +677,8 @@ spec:
         {{ assign("txn.key", "var(txn.path)") }}
         {{ try_maps("str(*)") }}
         http-request unset-var(txn.backend) unless haptic_finds_backend
-        {{ hook("routed") }}
+        {{ hook("routed", variables={"_skips": _skips}) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
-    frontend/51-routed:
-      template: |
-        {# An override of `frontend/50-routing` may be older than the hook `routed`, which enforces the access control of routes. #}
-        {% set name = "routed" %}
-        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
-        http-request deny deny_status 400 if { var(txn.host) -m sub / }
-        {{ hook(name) }}
-        {% endif %}
-    frontend-macros:
-      template: |
-        {# HAProxy can skip rules only up to the end of a section. A snippet may therefore offer `#shortcut:RULE` lines that skip the
-           rules before `#end-of-shortcuts`. They are enabled unless another rule of their kind follows that line. #}
-        {% macro with_shortcuts(rules) %}
-          {% from "_header-hints" import with_header_hints %}
-          {% set text = namespace(rules=with_header_hints(rules), rest=rules.rpartition("#end-of-shortcuts")[2]) %}
-          {% for kind in ["http-request", "http-response", "http-after-response"] if not text.rest | regex_match("(?m)^\\s*" ~ kind ~ "\\s") %}
-            {% set text.rules = text.rules | replace("#shortcut:" ~ kind, kind) %}
-          {% endfor %}
-          {{- text.rules }}
-        {% endmacro %}
     global/10-normalize-path:
       template: |
         {# HAProxy marks `normalize-uri` as experimental. #}
@@ -804,29 +745,3 @@ spec:
         {% endif %}
         http-request set-var(txn.hsts) var(txn.backend),map_str({{ map_file("hsts.map") }}) if { var(txn.scheme) -m str https }
         http-after-response set-header Strict-Transport-Security %[var(txn.hsts)] if { var(txn.hsts) -m beg max-age }
-    sections/99-older-main-template:
-      template: |
-        {# An override of the main template may be older than these sections, which other libraries refer to. #}
-        {% set own = ["haproxy.cfg", "sections/99-older-main-template"] %}
-        {% if "haproxy.cfg" in find_templates("(?m)^defaults haptic$") and find_templates("(?m)^\\s*defaults\\s+haptic-tcp\\s") == own[1:] %}
-        defaults haptic-tcp
-          mode tcp
-          option redispatch
-          retries 3
-          timeout connect {{ connect_timeout }}
-          timeout client {{ tunnel_timeout }}
-          timeout server {{ tunnel_timeout }}
-
-        {# A section without `from` takes the last defaults. #}
-        defaults haptic-http from haptic
-        {% endif %}
-        {% if not dns_servers and "haproxy.cfg" in find_templates("if dns_servers %.\\s+resolvers haptic\\s")
-            and not find_templates("(?m)^\\s*resolvers\\s+haptic\\s") | reject("in", own) | list %}
-        resolvers haptic
-          .if defined(HAPTIC_NO_RESOLV_CONF)
-          nameserver local 127.0.0.1:53
-          .else
-          parse-resolv-conf
-          .endif
-          accepted_payload_size 8192
-        {% endif %}

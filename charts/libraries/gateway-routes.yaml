@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway-routes
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   templateSnippets:
@@ -94,8 +96,42 @@ spec:
               overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
           {% if item[1] is startingwith("*.") %}{{ emit("routing-wildcards", key=["routes.map", listener]) }}{% endif %}
         {% endfor %}
-    _gateway-missing-parents:
+    _gateway-neighbours:
       template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "neighbours") %}
+    _gateway-patterns:
+      template: |
+        {% from "_gateway" import run_stage %}
+        {% do result_of(run_stage, "patterns") %}
+    _gateway-retries:
+      template: |
+        {% from "_routing-hops" import wait_for_small_body %}
+        retries {{ rules.route_retry[0] }}
+        {% if rules.route_retry[0] != "0" %}
+        retry-on {{ (["conn-failure", "empty-response"] + rules.route_retry[1:]) | words }}
+        {# The retries stop when the client is gone or the deadline has passed. #}
+        option abortonclose
+        {{ wait_for_small_body() }}
+        {% endif %}
+    _gateway-route-problem:
+      template: |
+        {# Repeats the problems of its backends as findings about the route `item`, because a backend's unit has no object. #}
+        {% for message in collected("_gateway-route-problems", item.kind | lower ~ "s", item.metadata.namespace, item.metadata.name) | unique %}
+          {{ warn(message, reason="UnresolvedReference", hint="fix the Service or the route's policies; until then its requests fail") }}
+        {% endfor %}
+    _gateway-route:
+      template: |
+        {# Declares the route `item` of the given `kind`. #}
+        {% if kind in ["HTTPRoute", "GRPCRoute"] %}{{ on_failure(render="_gateway-closed-route") }}{% endif %}
+        {% from "_gateway" import run_stage %}
+        {% from "route-declarations" import declare_route %}
+        {% for rule in result_of(run_stage, "route", kind) %}
+          {% for match in rule.matches %}
+            {% for place in rule.places %}{{ declare_route(dict(place, match=match, targets=rule.targets)) }}{% endfor %}
+          {% endfor %}
+        {% endfor %}
+
         {# Reports the parents of the route `item` that do not exist, because no controller gives it a status for them. Without a
            cluster, `haptic validate` reports them. #}
         {% for parent in ([] if installation.standalone else item.spec.parentRefs or []) %}
@@ -108,139 +144,29 @@ spec:
                 hint="create it, or fix spec.parentRefs") }}
           {% endif %}
         {% endfor %}
-    _gateway-neighbours:
+    _lookup-ca-bundle:
       template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "neighbours") %}
-    _gateway-patterns:
+        {% from "_secrets" import join_pem %}
+        {{ returns(ca_file(name, result_of(join_pem, key, "ca.crt"))) }}
+    _lookup-gateway-client:
       template: |
-        {% from "_gateway" import run_stage %}
-        {% do result_of(run_stage, "patterns") %}
-    _gateway-protocol:
-      template: |
-        {# Sets `target.options` to the server keywords of a backend, or sets `target.problem`. #}
-        {% set policy = collected("gateway-policies", namespace_name, name, port.name or "") | first
-            or collected("gateway-policies", namespace_name, name, "") | first if protocol != "tcp" else none %}
-        {% set given = variant.policy or {} %}
-        {% set chosen = given.protocol or (port.appProtocol or "") | lower if is_http else "" %}
-        {% set http2 = protocol == "grpc" or chosen in ["kubernetes.io/h2c", "h2c", "http2", "h2", "grpc", "grpcs"] %}
-        {% set is_tls = policy or chosen in ["https", "wss", "kubernetes.io/wss", "h2", "grpcs"] %}
-        {% set target.options = {} %}
-        {% if policy and policy.problem %}
-          {% set target.problem = ["InvalidBackendTLSPolicy",
-              "BackendTLSPolicy " ~ namespace_name ~ "/" ~ policy.name ~ " is invalid: " ~ policy.problem[1]] %}
-        {% elif given %}
-          {% set state = namespace(policy=dict(select_keys(given, ["client", "client_optional"]) if policy else given,
-              protocol=("h2" if http2 else "https") if is_tls else "h2c" if http2 else "http")) %}
-          {% include "ingress-protocol" %}
-          {% set target.problem = target.problem or target.options is none and ["InvalidTLSSettings", "the TLS settings are not usable"] %}
-        {% elif is_tls %}
-          {# Without a policy, a port that declares TLS is encrypted but not verified. #}
-          {% set target.options = {"ssl": true, "sni": "str(" ~ target.server_name ~ ")", "verify": "none",
-              "check_sni": target.server_name if target.keywords.check else none, "alpn": "h2" if http2 else "http/1.1" if is_http else none} %}
-        {% endif %}
-        {% if is_tls and not target.problem %}
-          {% from "_secrets" import find, join_pem, declare_key_pair %}
-          {% if policy %}
-            {% set target.options = dict(target.options, sni="str(" ~ policy.hostname ~ ")", verify="required", verifyhost=policy.hostname,
-                check_sni=policy.hostname if target.keywords.check else none, ca_file="@system-ca" if policy.uses_system_authorities
-                else ca_file("gateway_" ~ namespace_name ~ "_" ~ policy.name ~ "_ca.pem", result_of(join_pem, policy.authorities, "ca.crt"))) %}
-          {% endif %}
-          {% if client and not target.options.crt %}
-            {# The Gateway has checked its use of `client`. #}
-            {% set target.options = dict(target.options,
-                crt=result_of(declare_key_pair, result_of(find, "secrets", *client.split("/")), keep_last=false)) %}
-          {% endif %}
-        {% endif %}
-        {# Few servers accept WebSockets over HTTP/2, and a port that declares it usually speaks HTTP/1.1 too. #}
-        {% set websockets = "h1" if protocol == "http" and not given.protocol and chosen in ["kubernetes.io/h2c", "h2c", "http2"] else none %}
-        {% set target.options = dict(target.keywords, **dict(target.options or {}, proto="h2" if http2 else none, ws=websockets)) %}
-    _gateway-retries:
-      template: |
-        {# The backend's rules for `retry`, which has the number of retries and their conditions. #}
-        {% from "_routing-hops" import wait_for_small_body %}
-        {% set parts = retry | split | list %}
-        retries {{ parts[0] }}
-        {% if parts[0] != "0" %}
-        retry-on {{ (["conn-failure", "empty-response"] + parts[1:]) | words }}
-        {# The retries stop when the client is gone or the deadline has passed. #}
-        option abortonclose
-        {{ wait_for_small_body() }}
-        {% endif %}
-    _gateway-route-problem:
-      template: |
-        {# Repeats the problems of its backends as findings about the route `item`, because a backend's unit has no object. #}
-        {% for message in collected("_gateway-route-problems", item.kind | lower ~ "s", item.metadata.namespace, item.metadata.name) | unique %}
-          {{ warn(message, reason="UnresolvedReference", hint="fix the Service or the route's policies; until then its requests fail") }}
-        {% endfor %}
-    _gateway-variant:
-      template: |
-        {# The rules of a backend for `variant`, through the snippets of an Ingress. The rule's own `retry` wins over the policy's. #}
-        {% set options = select_keys(variant.rules, variant.rules | reject("in", ["retries", "retry-on"]) | list) if retry else variant.rules %}
-        {% include "_backend-rules" %}
-        {% for option in ["timeout-server", "timeout-connect", "request-header"] if option in options %}
-          {% set annotations, state = {"haptic.rs/" ~ option: options[option] | string}, namespace(policy={}) %}
-          {% from "ingress-annotations" import settings %}
-          {{ settings }}
-        {% endfor %}
-        {% if variant.directives %}
-          {{ variant.directives | raw }}
-        {% endif %}
+        {% from "_secrets" import find, declare_key_pair %}
+        {{ returns(result_of(declare_key_pair, result_of(find, "secrets", *name.split("/")), keep_last=false)) }}
     gateway-backend:
       template: |
-        {# Renders the backend with the key `item`. While its TLS settings are not usable, it has no servers. #}
-        {% set namespace_name, name, number, protocol, client, retry, backend_name = item %}
-        {% set check, service, is_http = none, resources.services.get_single(namespace_name, name), protocol in ["http", "grpc"] %}
-        {% from "route-declarations" import declare_backend %}
-        {% from "ingress-names" import shortened %}
-        {% from "ingress-endpoints" import endpoint_servers %}
-        {% set port = (service.spec.ports or []) | selectattr("port", "eq", number) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | first or {} %}
-        {% set external, variant = is_http and service | dig("spec", "type") == "ExternalName", collected("gateway-backends", *item) | first %}
-        {% set variant = variant if variant is mapping else {"balance": "roundrobin" if is_http else "leastconn", "keywords": {}, "rules": {}} %}
-        {% set cluster_ip = service | dig("spec", "clusterIP") %}
-        {% set target = namespace(name=name, port=port, number=number, keywords=variant.keywords,
-            address=cluster_ip if variant.is_upstream and cluster_ip != "None" else none,
-            server_name=(service.spec.externalName or "") | lower | regex_replace("\\.$", "") if external
-                else name ~ "." ~ namespace_name ~ ".svc") %}
-        {% include "_gateway-protocol" %}
-        {% set settings %}
-          {% if retry %}{% include "_gateway-retries" %}
-          {% elif is_http and "retry-on" not in variant.rules %}{% include "ingress-retries" %}
-          {% endif %}
-          {% if variant.rules or variant.directives %}{% include "_gateway-variant" %}
-          {% elif is_http %}{% include ["route-policies-backend", "routing-backend"] %}
-          {% endif %}
-        {% endset %}
-
-        {% macro declare_one(name, ref) %}
-          {% call declare_backend(name, mode="http" if is_http else "tcp", balance=variant.balance) %}
-            {{ settings }}
-            {% if not target.problem %}
-              {% with visible = [ref, service, external, endpoint_servers, namespace_name] %}{% include "_target-servers" %}{% endwith %}
-            {% endif %}
-          {% endcall %}
-        {% endmacro %}
-
-        {% set found = namespace() %}
-        {{ declare_one(backend_name, {"name": name, "found": found}) }}
-        {% if found.topology %}
-          {% from "_nearby-backends" import declare_nearby %}
-          {{ declare_nearby(backend_name, {"name": name}, found.topology, variant.balance, settings, declare_one) }}
-        {% endif %}
-        {% set problem = target.problem or found.is_empty and
-            ["NoReadyEndpoints", "Service " ~ namespace_name ~ "/" ~ name ~ " has no ready endpoint for port " ~ number] %}
-        {{ emit("_gateway-rendered-backends", key=[backend_name]) }}
-        {% if problem %}{{ emit("_gateway-backend-problems", key=[backend_name], value=problem) }}{% endif %}
+        {# Declares the backend with the key `item`. Its value has the settings from the route's policies. #}
+        {% set own, service, port, protocol, client, retry, name = item %}
+        {% set is_http, variant = protocol in ["http", "grpc"], collected("gateway-backends", *item) | first %}
+        {% set wanted = dict(variant if variant is mapping else {"balance": "roundrobin" if is_http else "leastconn"},
+            name=name, namespace=own, service=service, port=port, kind="timed" if is_http else "tcp", gateway={"protocol": protocol,
+            "client": client, "retry": retry, "has_tls_policies": collected("gateway-policies", own, service) | length > 0}) %}
+        {% with own_rules = none %}{% include "_backend" %}{% endwith %}
     gateway-grpcroute:
       template: |
-        {% set kind = "GRPCRoute" %}
-        {% include "gateway-route" %}
-        {% include "_gateway-missing-parents" %}
+        {% with kind = "GRPCRoute" %}{% include "_gateway-route" %}{% endwith %}
     gateway-httproute:
       template: |
-        {% set kind = "HTTPRoute" %}
-        {% include "gateway-route" %}
-        {% include "_gateway-missing-parents" %}
+        {% with kind = "HTTPRoute" %}{% include "_gateway-route" %}{% endwith %}
     gateway-policy-status:
       template: |
         {% from "_gateway" import run_stage %}
@@ -249,27 +175,12 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "policy") %}
-    gateway-route:
-      template: |
-        {# Declares the route `item` of the given `kind`. #}
-        {% if kind in ["HTTPRoute", "GRPCRoute"] %}{{ on_failure(render="_gateway-closed-route") }}{% endif %}
-        {% from "_gateway" import run_stage %}
-        {% from "route-declarations" import declare_route %}
-        {% for rule in result_of(run_stage, "route", kind) %}
-          {% for match in rule.matches %}
-            {% for place in rule.places %}{{ declare_route(dict(place, match=match, targets=rule.targets)) }}{% endfor %}
-          {% endfor %}
-        {% endfor %}
     gateway-tcproute:
       template: |
-        {% set kind = "TCPRoute" %}
-        {% include "gateway-route" %}
-        {% include "_gateway-missing-parents" %}
+        {% with kind = "TCPRoute" %}{% include "_gateway-route" %}{% endwith %}
     gateway-tlsroute:
       template: |
-        {% set kind = "TLSRoute" %}
-        {% include "gateway-route" %}
-        {% include "_gateway-missing-parents" %}
+        {% with kind = "TLSRoute" %}{% include "_gateway-route" %}{% endwith %}
     routed/10-closed-routes:
       template: |
         {# The backend of a route may be in another namespace, which routed/10-closed-paths would take for the owner. #}
@@ -289,9 +200,8 @@ spec:
         {% endif %}
     units/68-gateway-backend-problems:
       template: |
-        {# A unit that fails emits nothing, so its backend is found by its absence. An older override of the snippet emits nothing at all. #}
-        {% set rendered, wanted = collected("_gateway-rendered-backends") | length, collected_keys("gateway-backends") %}
-        {% set has_failed = rendered < wanted | length and "gateway-backend" in find_templates("_gateway-rendered-backends") %}
+        {# A unit that fails emits nothing, so its backend is found by its absence. #}
+        {% set has_failed = collected("_gateway-rendered-backends") | length < collected_keys("gateway-backends") | length %}
         {{ render_each("_gateway-backend-problem", collected_keys("_gateway-backend-users" if has_failed else "_gateway-backend-problems")) }}
         {% macro route_of(key) %}{{ returns(resources[key[0]].get_single(key[1], key[2])) }}{% endmacro %}
         {{ render_each("_gateway-route-problem", results_of(route_of, collected_keys("_gateway-route-problems"))) }}

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: gateway
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -480,21 +482,6 @@ spec:
         acl gateway_mtls so_name -m str {{ name }}
         {% endif %}
         {% endmacro %}
-
-        {# CGI-style servers treat `_` as `-`. The rules precede the routes' filters. #}
-        {% set identity %}
-        acl gateway_identifies always_false
-        http-request set-var(req.gateway_identifies) int(1) if gateway_identifies
-        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
-        http-request del-header {{ prefix }} -m beg if { var(req.gateway_identifies) -m found }
-        {% endfor %}
-        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates #keeps-hints
-        http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found } #keeps-hints
-        http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found } #keeps-hints
-        http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found } #keeps-hints
-        #listener-lookup
-        {% endset %}
-        {% macro with_identity(rules) %}{{ rules | replace("#listener-lookup", identity) }}{% endmacro %}
     _gateway-http-clients:
       template: |
         {# All listeners of a Gateway that validates clients remove the identity headers, because they can share backends. #}
@@ -506,16 +493,45 @@ spec:
         {% if port.client_validation %}
         {{ mark_socket(port, port.socket) }}
         {% endif %}
-    _gateway-http3:
+    _gateway-http-frontend:
       template: |
+        {% from "_frontend" import frontend_rules %}
+        {% from "_gateway-clients" import verify_clients %}
+        {% set before_lookup %}
+        {% if http3 is defined and http3.enabled and "https" in modes %}
         {# The QUIC bind of a port is named `quic/` and then like its TCP bind. The map has the public port of each such socket. #}
         {% set public_port = "var(txn.socket),map_str(" ~ map_file("http3-ports.map") ~ ")" %}
-        {% set quic %}
         http-request set-var(txn.socket) so_name,field(2,/,0) if { so_name -m beg quic/ }
         http-after-response set-header Alt-Svc 'h3=":%[{{ public_port }}]"; ma=86400' if { {{ public_port }} -m found }
-        #listener-lookup
+        {% endif %}
+        {% if "mtls" in modes %}
+        {# CGI-style servers treat `_` as `-`. #}
+        acl gateway_identifies always_false
+        http-request set-var(req.gateway_identifies) int(1) if gateway_identifies
+        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
+        http-request del-header {{ prefix }} -m beg if { var(req.gateway_identifies) -m found }
+        {% endfor %}
+        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates
+        http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found }
+        http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
+        http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
+        {% endif %}
         {% endset %}
-        {% macro with_http3(rules) %}{{ rules | replace("#listener-lookup", quic) }}{% endmacro %}
+        frontend gateway from haptic
+          {{ render_each("gateway-http-binds", ports) }}
+          {% if "mtls" in modes %}
+          {# HAProxy warns about a connection rule that follows a session rule. #}
+          {% include "frontend/00-accept-proxy" %}
+          {{ render_each("_gateway-http-clients", ports) }}
+          {{ verify_clients("gateway-clients") }}
+          {% endif %}
+          {{ frontend_rules(hook("frontend-gateway"), {"_before_lookup": before_lookup, "_has_proxy_rule": "mtls" in modes}) }}
+          default_backend haptic-invalid
+        {% if "mtls" in modes %}
+
+        backend gateway-clients from haptic
+          stick-table type binary len 32 size 100k expire 1h store gpt0
+        {% endif %}
     _gateway-stream-clients:
       template: |
         {% from "_gateway-clients" import mark_socket %}
@@ -523,20 +539,55 @@ spec:
         {% if port.client_validation %}
         {{ mark_socket(port, port.socket ~ "/tls") }}
         {% endif %}
+    _gateway-tcp-frontend:
+      template: |
+        {% from "log-macros" import log_connections %}
+        {% from "_routing-rules" import find_route, select_target, tcp_rule %}
+        {% from "_gateway-clients" import verify_clients %}
+        frontend gateway-tcp from haptic-tcp
+          {{ render_each("gateway-tcp-binds", ports) }}
+          {% include "frontend/00-accept-proxy" %}
+          {% if "stream-mtls" in modes %}
+          {{ render_each("_gateway-stream-clients", ports) }}
+          stick-table type binary len 32 size 100k expire 1h store gpt0
+          {{ verify_clients("gateway-tcp") }}
+          {% endif %}
+          {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
+          {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}
+          {{ select_target(tcp_rule(), "none") }}
+          {% include "routed/99-nearby" %}
+          use_backend %[var(txn.backend)]
+    _gateway-tls-frontend:
+      template: |
+        {# Routes by SNI name without decrypting. Listeners that terminate TLS on the same port take a second hop. #}
+        {% from "log-macros" import log_connections %}
+        {% from "_routing-rules" import find_route, select_target, tcp_rule %}
+        frontend gateway-tls from haptic-tcp
+          {{ render_each("gateway-tls-binds", ports) }}
+          {% include "frontend/00-accept-proxy" %}
+          {{ log_connections([["host", "var(txn.host),bytes(0,256)", "text"], ["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
+          tcp-request inspect-delay {{ request_timeout }}
+          tcp-request content reject unless { req.ssl_hello_type 1 }
+          tcp-request content reject if { req.ssl_sni -m sub / }
+          {{ find_route(tcp_rule(), "req.ssl_sni,lower", "str(/)", "none") }}
+          {{ select_target(tcp_rule(), "none") }}
+          tcp-request content set-log-level silent if { var(txn.backend) -m beg gateway-hop: }
+          {% include "routed/99-nearby" %}
+          use_backend %[var(txn.backend)]
+
+        {{ render_each("gateway-hops", gateways) }}
     _gateway:
       template: |
-        {% from "_filters" import translate %}
-
         {# Runs a stage of the plugin `gateway-api` for `item`, and returns its value. #}
-        {% macro run_stage(name, kind=none, item=item) %}
-          {{ translate("haptic_gateway_" ~ name, {"item": item, "kind": kind, "settings": {"namespace": installation.namespace,
+        {% macro run_stage(name, kind=none, object=item) %}
+          {{ returns(translate("haptic_gateway_" ~ name, {"item": object, "kind": kind, "settings": {"namespace": installation.namespace,
               "controller": gateway_controller, "bind_address": bind_address, "untrusted_tenants": untrusted_tenants,
               "unenforced_access_control": unenforced_access_control,
               "has_defaults": annotation_vocabularies is defined and default_annotations | bool,
               "http3": http3 is defined and http3.enabled is true,
               "sharing": {"gateways": shared_gateways, "http_port": http_port, "https_port": https_port | default(none),
                   "public_https_port": public_https_port, "tls_passthrough": tls_passthrough is true,
-                  "ingress_status": installation | dig("ingress_status")} if shared_gateways else {} }}) }}
+                  "ingress_status": installation | dig("ingress_status")} if shared_gateways else {} }})) }}
         {% endmacro %}
 
         {# Names the second hop of a port. Abstract sockets belong to the network namespace, so the name includes the address. #}
@@ -547,8 +598,9 @@ spec:
       template: |
         {# Loaded from the start, so that a new backend needs no reload on HAProxy 3.4. With policies, `backends/52-annotated` has the others. #}
         {% call profile(from="haptic", balance="roundrobin") %}
-          {% include "ingress-retries" %}
+          {% include "ingress-retries" +%}
           {% include "routing-backend" %}
+          {% include "_original-path" ignore missing %}
         {% endcall %}
         {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
     frontend/49-shared-gateways:
@@ -557,7 +609,6 @@ spec:
            name decides, and its value is the Gateway, or `-` for the Ingresses. The names of the maps sort after those of the routes, so
            that a host is added after its routes and deleted before them. #}
         {% if shared_gateways %}
-        {% from "routing-listeners" import lookup %}
         {% set hosts, parents, domains = map_file("shared-hosts.map"), map_file("shared-parents.map"), map_file("shared-domains.map") %}
         http-request set-var(req.shared_host) req.hdr(host),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
         http-request set-var(req.challenge) path if { path -m beg /.well-known/acme-challenge/ }
@@ -567,14 +618,13 @@ spec:
         {% for label in range(2, 10) %}
         http-request set-var(req.holder) var(req.shared_host),field({{ label }},.,0),map_str({{ domains }}) unless { var(req.holder) -m found }
         {% endfor %}
-        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 } #keeps-hints
+        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 }
         http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] if { var(req.holder) -m sub / }
         {# No listener on these ports validates clients, but its backends may also be behind one that does. #}
         {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
         http-request del-header {{ prefix }} -m beg if { var(req.holder) -m sub / }
         {% endfor %}
-        {{ lookup }}
-        #has-listeners
+        {% include "_listener-lookup" %}
         {% endif %}
     frontends/79-gateway-services:
       template: |
@@ -618,86 +668,19 @@ spec:
         {% set ports = collected_keys("gateway-sockets") | map("batch", 2) | map("first") | unique | list %}
         {% set gateways = resources.gateways.select("spec.gatewayClassName", classes) %}
         {% if "http" in modes or "https" in modes %}
-        {% include "gateway-http-frontend" %}
+        {% include "_gateway-http-frontend" %}
         {% endif %}
         {% if "passthrough" in modes or "terminate" in modes %}
-        {% include "gateway-tls-frontend" %}
+        {% include "_gateway-tls-frontend" %}
         {% endif %}
         {% if "tcp" in modes or "terminate" in modes %}
-        {% include "gateway-tcp-frontend" %}
+        {% include "_gateway-tcp-frontend" %}
         {% endif %}
         {% endif %}
     gateway-class:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "class") %}
-    gateway-http-frontend:
-      template: |
-        {% from "frontend-macros" import with_shortcuts %}
-        {% from "routing-listeners" import with_listeners %}
-        {% from "_gateway-clients" import verify_clients, with_identity %}
-        {% set rules = hook("frontend") ~ hook("frontend-gateway") %}
-        {% if http3 is defined and http3.enabled and "https" in modes %}
-          {% from "_gateway-http3" import with_http3 %}
-          {% set rules = with_http3(rules) %}
-          {{- emit("_gateway-quic-frontends", key=["gateway"]) }}
-        {%- endif %}
-        frontend gateway from haptic
-          {{ render_each("gateway-http-binds", ports) }}
-          {% if "mtls" in modes %}
-          {% if proxy_protocol_sources %}
-          {# HAProxy warns about a connection rule that follows a session rule. #}
-          {% set accept_proxy %}{% include "frontend/00-accept-proxy" %}{% endset %}
-          {% set rules = rules | replace(accept_proxy | trim, "") %}
-          {{ accept_proxy }}
-          {% endif %}
-          {{ render_each("_gateway-http-clients", ports) }}
-          {{ verify_clients("gateway-clients") }}
-          {% endif %}
-          {{ with_shortcuts(with_listeners(with_identity(rules) if "mtls" in modes else rules)) }}
-          default_backend haptic-invalid
-        {% if "mtls" in modes %}
-
-        backend gateway-clients from haptic
-          stick-table type binary len 32 size 100k expire 1h store gpt0
-        {% endif %}
-    gateway-tcp-frontend:
-      template: |
-        {% from "log-macros" import log_connections %}
-        {% from "routing-rules" import find_route, select_target, tcp_rule %}
-        {% from "_gateway-clients" import verify_clients %}
-        frontend gateway-tcp from haptic-tcp
-          {{ render_each("gateway-tcp-binds", ports) }}
-          {% include "frontend/00-accept-proxy" %}
-          {% if "stream-mtls" in modes %}
-          {{ render_each("_gateway-stream-clients", ports) }}
-          stick-table type binary len 32 size 100k expire 1h store gpt0
-          {{ verify_clients("gateway-tcp") }}
-          {% endif %}
-          {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
-          {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}
-          {{ select_target(tcp_rule(), "none") }}
-          {% include "routed/99-nearby" %}
-          use_backend %[var(txn.backend)]
-    gateway-tls-frontend:
-      template: |
-        {# Routes by SNI name without decrypting. Listeners that terminate TLS on the same port take a second hop. #}
-        {% from "log-macros" import log_connections %}
-        {% from "routing-rules" import find_route, select_target, tcp_rule %}
-        frontend gateway-tls from haptic-tcp
-          {{ render_each("gateway-tls-binds", ports) }}
-          {% include "frontend/00-accept-proxy" %}
-          {{ log_connections([["host", "var(txn.host),bytes(0,256)", "text"], ["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
-          tcp-request inspect-delay {{ request_timeout }}
-          tcp-request content reject unless { req.ssl_hello_type 1 }
-          tcp-request content reject if { req.ssl_sni -m sub / }
-          {{ find_route(tcp_rule(), "req.ssl_sni,lower", "str(/)", "none") }}
-          {{ select_target(tcp_rule(), "none") }}
-          tcp-request content set-log-level silent if { var(txn.backend) -m beg gateway-hop: }
-          {% include "routed/99-nearby" %}
-          use_backend %[var(txn.backend)]
-
-        {{ render_each("gateway-hops", gateways) }}
     global/93-shared-gateways:
       template: |
         {# Finds the holder of a host that has more labels than the rules in frontend/49-shared-gateways try. #}
@@ -755,9 +738,7 @@ spec:
         {% if classes %}
           {% set gateways = resources.gateways.select("spec.gatewayClassName", classes) %}
           {{ render_each("gateway-service", gateways if gateway_services.enabled else []) }}
-          {# An override of one of these snippets does not emit the sockets that it has bound. #}
-          {% set binders = ["gateway-binds", "gateway-http-binds", "gateway-tcp-binds", "gateway-tls-binds"] %}
-          {% if not binders | reject("in", find_templates("_gateway-bound-sockets|import binds")) | list %}{{ emit("_gateway-tracks-binds") }}{% endif %}
+          {{ emit("_gateway-tracks-binds") }}
           {{ render_each("gateway-status", gateways) }}
           {{ render_each("gateway-set-status", resources.listenersets.list() if resources.listenersets is defined else []) }}
           {{ render_each("gateway-policy-status", resources.backendtlspolicies.list() if resources.backendtlspolicies is defined else []) }}

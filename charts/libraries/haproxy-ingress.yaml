@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: haproxy-ingress
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -879,5 +881,4 @@ spec:
     frontend/11-haproxy-ingress:
       template: |
         {# Backends trust these headers on every route, also without `auth-tls-secret`. CGI-style servers treat `_` as `-`. #}
-        acl haptic_sent_certificate always_true #if-headers x-ssl-client
-        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg if haptic_sent_certificate
+        http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ingress-nginx
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -730,22 +732,21 @@ spec:
             - 'false'
             text: Tracing applies to all routes. Use the setting `request_tracing`.
   templateSnippets:
-    _original-path:
+    _original-path-before-hop:
       template: |
-        {# Every rule sees the normalised path, because only the last rule of a backend restores the one that the client has sent.
-           A path that a rule has edited stays as it is. Variables do not cross a hop, so a header carries the original there. #}
-        {% macro is_unedited() %}{ var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }{% endmacro %}
-        {% set place = original_path_at | default(none) %}
-        {% if place == "backend" %}
-        http-request set-pathq %[var(txn.sent_target)] if {{ is_unedited() }}
-        {% elif place == "before-hop" %}
+        {# Variables do not cross a hop, so a header carries the original path. #}
         http-request del-header x-haptic-target
-        http-request add-header x-haptic-target %[var(txn.sent_target)] if {{ is_unedited() }} { var(txn.sent_target),length le 8192 }
-        {% elif place == "behind-hop" %}
+        http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
+    _original-path-behind-hop:
+      template: |
         http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
         http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
         http-request del-header x-haptic-target
-        {% endif %}
+    _original-path:
+      template: |
+        {# Every rule sees the normalised path, because only this last rule of a backend restores the one that the client has sent.
+           A path that a rule has edited stays as it is. #}
+        http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
     filters/69-ingress-nginx:
       template: |
         {# These come after the policy, so that an authentication service never sees them. A route's own edits win. #}
@@ -773,16 +774,6 @@ spec:
         http-request lua.await_body 10000 if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
         http-request wait-for-body time {{ tunnel_timeout }} if { var(txn.buffered) -m found } !{ var(txn.slow_body) -m found }
         http-request unset-var(txn.buffered) if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
-    filters/99-ingress-nginx:
-      template: |
-        {# Other libraries restore the original path, which their copies from release 0.2.0 cannot do. #}
-        {% from "route-declarations" import restores_path as in_declarations %}
-        {% from "ingress-backend" import restores_path as in_backend %}
-        {% from "_routing-hops" import restores_path as behind_hops %}
-        {% for library, restores in [["ingress", in_declarations or in_backend], ["routing", behind_hops]] if nginx_defaults.original_path and not restores %}
-        {{ warn("backends may get the normalised path, because snippets of the library " ~ library ~ " are from an older release",
-            hint="use the bundled snippets or export them again, or set nginx_defaults.original_path to false") }}
-        {% endfor %}
     frontend/00-allow-raw-urls:
       template: |
         {# The option that admits bytes above 127 also turns off other checks, so these rules repeat them. #}
@@ -796,8 +787,7 @@ spec:
         http-request deny deny_status 400 if haptic_http1 !{ var(req.protocol) -m beg HTTP/ }
         {% endif %}
         http-request deny deny_status 400 if haptic_http1 { req.hdrs -m reg '\x00' }
-        acl haptic_odd_name always_true #if-headers
-        http-request deny deny_status 400 if haptic_odd_name haptic_http1 !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n]*+\n)*+\r\n\z' }
+        http-request deny deny_status 400 if haptic_http1 !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n]*+\n)*+\r\n\z' }
         {# The first term only sets the variable. #}
         {% set other_host %}!{ 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,),set-var(req.authority),length' lt 0 } !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }{% endset %}
         http-request deny deny_status 400 if haptic_http1 !{ url_beg / } !{ url '*' } {{ other_host }}
@@ -811,10 +801,9 @@ spec:
         {% set names = ["forwarded-for", "forwarded-proto", "forwarded-host", "forwarded-port", "forwarded-method", "forwarded-uri",
             "forwarded-prefix", "real-ip"] %}
         {# One rule sets all variables, so that other requests skip only one. #}
-        acl haptic_sent_originals always_true #if-headers x-forwarded x-real-ip
         http-request set-var-fmt(req.original_lengths) {% for name in names -%}
           %[req.fhdr(x-{{ name }}),set-var(txn.original_x_{{ name | replace("-", "_") }}),length]
-        {%- endfor %} if haptic_sent_originals
+        {%- endfor %} if { req.hdr_names -m reg x-forwarded|x-real-ip }
         {% if proxy_protocol_sources %}
         {# A load balancer that terminates TLS names the port that the client has used. #}
         http-request set-var(txn.scheme) str(https) if { fc_rcvd_proxy } { dst_port 443 } { fe_name -m str http }
@@ -828,20 +817,21 @@ spec:
         {# The filter `nginx` marks the routes that get nginx's defaults, and lists the exceptions. #}
         http-request set-var(txn.nginx) var(txn.filters),param(nginx)
         acl haptic_nginx var(txn.nginx) -m found
-        acl haptic_sent_nginx always_true #if-headers x-scheme x-forwarded x-original-forwarded-host x-haptic-depth
+        http-request set-var(req.nginx_headers) bool(1) if haptic_nginx { req.hdr_names -m reg _|-scheme|x-original-forwarded-host|x-haptic-depth }
+        acl haptic_sent_nginx var(req.nginx_headers) -m found
         http-request deny deny_status 405 if haptic_nginx METH_TRACE
         {% if not nginx_defaults.underscores_in_headers %}
-        http-request del-header _ -m sub if haptic_sent_nginx haptic_nginx !{ var(txn.nginx) -m sub underscores }
+        http-request del-header _ -m sub if haptic_sent_nginx !{ var(txn.nginx) -m sub underscores }
         {% endif %}
         {% if not nginx_defaults.backend_server_header %}
         http-response del-header Server if haptic_nginx !{ var(txn.nginx) -m sub server }
         {% endif %}
-        http-request del-header '^x-(?:scheme|forwarded-scheme|original-forwarded-host)$' -m reg if haptic_sent_nginx haptic_nginx
-        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx #keeps-hints
-        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx #keeps-hints
+        http-request del-header '^x-(?:scheme|forwarded-scheme|original-forwarded-host)$' -m reg if haptic_sent_nginx
+        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
         {% for name in ["for", "host"] %}
         {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
-        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx #keeps-hints
+        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
         {% endfor %}
 
         {# `filters/69-ingress-nginx` passes on the headers of a trusted proxy, or of a request to an authentication URL. #}

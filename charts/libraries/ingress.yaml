@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ingress
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -275,6 +277,65 @@ spec:
       assertions:
       - type: deterministic
   templateSnippets:
+    _backend-rules:
+      template: |
+        {# Prints the `rules` in which a backend differs from a plain one. #}
+        {% if rules.route_retry %}{% include "_gateway-retries" %}{% endif %}
+        {% if rules.has_route_timeouts %}{% include ["route-policies-backend", "routing-backend"] ignore missing %}{% endif %}
+        {% if rules.has_affinity %}cookie haptic-affinity insert indirect dynamic{% endif +%}
+        {% if rules.retry_on %}retry-on {{ rules.retry_on.conditions | words }}{% endif +%}
+        {% if rules.retry_on and not rules.retry_on.is_for_all_methods %}http-request disable-l7-retry if { method POST PATCH LOCK }{% endif +%}
+        {% if rules.retries is defined %}retries {{ rules.retries }}{% endif +%}
+        {% if rules.check_request %}option httpchk {{ rules.check_request[0] }} {{ rules.check_request[1] | literal }}{% endif +%}
+        {% if rules.detects_outliers %}option allbackups{% endif +%}
+        {% for kind, time in rules.timeouts or [] %}
+        timeout {{ kind }} {{ time }}
+        {% endfor %}
+        {% if rules.note %}http-request set-header X-Haptic-Note {{ rules.note | log_format }}{% endif +%}
+        {% for text in rules.directives or [] %}
+        {{ text | raw }}
+        {% endfor %}
+        {% for name, networks in rules.networks or [] %}
+          {% for network in networks %}
+        acl {{ name }} src {{ network }}
+          {% endfor %}
+        tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
+        {% endfor %}
+        {% if rules.is_misdirected %}http-request return status 421{% endif +%}
+    _backend:
+      template: |
+        {# Declares the backend `wanted` for a port of a Service, with the further `own_rules`. plugins/routes/src/backends.rs has its fields. #}
+        {% set service = resources.services.get_single(wanted.namespace, wanted.service) %}
+        {% set resolved = translate("haptic_backend", {"backend": wanted, "service": (service.spec or {}) if service else none,
+            "topology_mode": service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode"),
+            "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
+            "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
+
+        {% macro section(name, servers) %}
+          {% call backend(name, **resolved.profile) %}
+            {% set rules, external = resolved.rules, resolved.external %}
+            {% if resolved.has_default_retries %}{% include "ingress-retries" %}{% endif +%}
+            {% if rules %}{% include "_backend-rules" %}{% endif %}
+            {% if own_rules %}{{ own_rules }}{% endif +%}
+            {% if external %}{% include "_external-name" %}{% endif %}
+            {% for name, address, port, disabled, spare in servers %}
+              {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **resolved.keywords) }}
+              {% if spare %}{% include "_spare-server" %}{% endif %}
+            {% endfor %}
+            {% if resolved.profile.mode == "http" %}{% include "_original-path" ignore missing %}{% endif %}
+          {% endcall %}
+        {% endmacro %}
+
+        {{ section(wanted.name, resolved.servers) }}
+        {% if resolved.copies %}
+          {# `routed/99-nearby` selects the copy for the zone or the node of the HAProxy pod. #}
+          {% call try_part(field="the traffic distribution of Service " ~ wanted.service, severity="warning") %}
+            {% for copy in resolved.copies %}
+              {{ section(copy.name, copy.servers) }}
+              {% if copy.place %}{{ map_entry("nearby.map", key=[wanted.name, "|", copy.place], value=copy.name, backends=[copy.name]) }}{% endif %}
+            {% endfor %}
+          {% endcall %}
+        {% endif %}
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port. #}
@@ -287,36 +348,73 @@ spec:
         {% for local in ["dst 127.0.0.0/8", "dst_is_local"] %}
         http-request deny deny_status 503 if { {{ port | literal }},concat() -m reg "^(${HAPTIC_OWN_PORTS-0}|{{ own[0] }}|{{ own[1] }})\$" } { {{ local | split | words }} } !{ var(txn.own_host) -m found }
         {% endfor %}
-    _filters:
+    _external-name:
       template: |
-        {# Makes the function calls that a filter has returned. #}
-        {% macro apply(calls) %}
-          {% for name, first, arguments in calls %}
-            {% if name == "emit" %}{{ emit(first, **arguments) }}
-            {% elif name == "status" %}{{ status(item, first, **arguments) }}
-            {% elif name == "crt_list_entry" %}{{ crt_list_entry(first, arguments.certificate, sni=arguments.sni) }}
-            {% elif name == "resource" %}{{ resource(first) }}
-            {% elif name == "on_failure" %}{% call on_failure() %}{{ apply(first) }}{% endcall %}
-            {% else %}{{ {"map_entry": map_entry, "warn": warn, "fail": fail}[name](first, **arguments) }}
+        {# Connects to the name `external`. Each request waits for its address, so a new worker needs no warm-up, and a slow name server
+           delays no reload. The server without weight gets no traffic; it keeps the name in HAProxy's DNS cache. #}
+        {% if external.is_address %}
+        http-request set-var(req.address) str({{ external.host }}),ipmask(32)
+        {% else %}
+        http-request do-resolve(req.address,haptic,{{ external_names.prefer }}) str({{ external.host }})
+        {{ server("dns_cache", external.host, external.port, weight=0, resolve_prefer=external_names.prefer) }}
+        {% endif %}
+        http-request return status 503 default-errorfiles unless { var(req.address) -m found }
+        {% if external_names.denied_networks %}
+        {% set denied = file("external-name-denied.list", external_names.denied_networks | join("\n") ~ "\n") %}
+        http-request return status 503 default-errorfiles if { var(req.address) -m ip -f {{ denied }} }
+        {% endif %}
+        http-request set-dst var(req.address)
+        {% with port = "int(" ~ external.port ~ ")" %}{% include "_denied-destinations" %}{% endwith %}
+    _ingress-annotations:
+      template: |
+        {# Sets `context` to the annotations of the Ingress `item`, and to what the filter needs to apply them. #}
+        {% set reports = true %}
+        {% from "_ingress-policies" import annotations, policies %}
+        {% set summary = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) %}
+        {% macro marks_of(host) %}
+          {{ returns(collected_keys("ingress-host-marks", metadata.namespace, host)
+              + collected_keys("ingress-host-marks", metadata.namespace, host | regex_replace("^[^.]*", "*"))) }}
+        {% endmacro %}
+        {% set hosts = (spec | dig("rules") or []) | map("dig", "host") | map("default", "", true) | map("string") | unique | list
+            if summary | dig("options", "like-nginx") else [] %}
+        {% set context = {"own": annotations, "defaults": default_annotations if default_annotations is mapping else {}, "summary": summary,
+            "is_read": facts is not none and (annotations or concerns_all) | bool, "policies": policies, "claimed": hook("handled-annotations"),
+            "marks": results_of(marks_of, hosts), "unenforced_access_control": unenforced_access_control, "haproxy": haproxy.version,
+            "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}} %}
+    _ingress-certificate:
+      template: |
+        {# Declares the certificate `tls` of an Ingress. #}
+        {% from "_secrets" import find, declare_key_pair %}
+        {% set secret, label = result_of(find, "secrets", *tls.secret), "Secret " ~ tls.secret | join("/") %}
+        {% if resources.secrets is undefined %}
+          {{ warn(tls.field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
+        {% elif not secret %}
+          {{ warn(label ~ " does not exist", reason="UnresolvedReference", hint="create the Secret; until then its hosts get the default certificate") }}
+        {% else %}
+          {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
+          {% set is_filled = secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt") %}
+          {% call try_part(field=tls.field ~ " (" ~ label ~ ")", severity="error" if is_filled else "warning") %}
+            {% if tls.invalid_hosts %}
+              {{ warn(tls.field ~ ": hosts that are not lower-case DNS names are skipped: " ~ tls.invalid_hosts | join(", "),
+                  reason="InvalidValue", severity="error", hint="fix the hosts") }}
             {% endif %}
-          {% endfor %}
-        {% endmacro %}
-
-        {# Calls a filter until it has the results of all its lookups, and returns its value. #}
-        {% macro translate(filter, input, found=[]) %}
-          {% set result = [[input, found]] | map(filter) | first %}
-          {% if result.lookups %}
-            {% from "_lookups" import look_up %}
-            {{ translate(filter, input, found + result.lookups | zip(results_of(look_up, result.lookups)) | list) }}
-          {% else %}
-            {{ apply(result.calls) }}{{ returns(result.value) }}
-          {% endif %}
-        {% endmacro %}
+            {% set pem = result_of(declare_key_pair, secret) if tls.hosts or not tls.invalid_hosts else none %}
+            {% if pem and tls.entries == "plain" %}
+              {{ crt_list_entry("https.crtlist", pem, sni=tls.hosts) }}
+            {% elif pem %}
+              {% for entry in translate("haptic_ingress_certificate", {"metadata": metadata, "spec": spec if tls.entries == "annotated" else {},
+                  "names": tls.hosts or certificate_names(pem), "extra_hosts": declared.extra_hosts or {},
+                  "subjects": certificate_names(pem) if context | dig("summary", "options", "like-nginx") else []}) %}
+                {% if entry.ca %}{% include "_client-ca" %}{% else %}{{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}{% endif %}
+              {% endfor %}
+            {% endif %}
+          {% endcall %}
+        {% endif %}
     _ingress-closed:
       template: |
         {# Closes a protected Ingress whose unit has failed before it could declare the paths to close, such as for its size. #}
         {% set own, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
-        {% from "_ingress-filters" import close_paths %}
+        {% from "_ingress-guards" import close_paths %}
         {% macro listed(value) %}{{ returns(value if value is sequence and value is not mapping else []) }}{% endmacro %}
         {% set rules = result_of(listed, item | dig("spec", "rules")) or [{}] %}
         {% set summary = collected("ingress-options", own, item.metadata.name) | first | default(none) %}
@@ -349,154 +447,50 @@ spec:
             {% endfor %}
           {% endif %}
         {% endif %}
-    _ingress-filters:
+    _ingress-failed-path:
       template: |
-        {# Calls the filters of the plugin `routes` for the Ingress `item`. #}
-        {% from "_filters" import translate %}
-        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
-
-        {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
-
-        {% macro marks_of(host) %}
-          {{ returns(collected_keys("ingress-host-marks", metadata.namespace, host)
-              + collected_keys("ingress-host-marks", metadata.namespace, host | regex_replace("^[^.]*", "*"))) }}
-        {% endmacro %}
-
-        {% macro owned_spec() %}{{ translate("haptic_ingress_owned_spec", {"metadata": metadata, "spec": item.spec or {}}) }}{% endmacro %}
-
+        {# Closes the path of a `part` that has failed, so that its requests reach no other route. #}
+        {% from "route-declarations" import declare_route %}
+        {% set closing = part.closing %}
+        {% set is_closed | trim %}
+          {% if closing.has_target %}{% call try_part(field=part.field) %}
+            {{ declare_route(dict(closing.route, targets=[{"backend": "haptic-closed"}]), on_error="fail") }}true
+          {% endcall %}{% endif %}
+        {% endset %}
+        {% if is_closed or closing.is_guarded and closing.route.hosts %}
+          {% do translate("haptic_ingress_failed_path",
+              {"namespace": metadata.namespace, "hosts": [] if is_closed else closing.route.hosts, "path": closing.path}) %}
+        {% endif %}
+    _ingress-guards:
+      template: |
+        {# Closes the paths in `spec` of the Ingress `item`: `now`, or if its unit has `failed-and-restricted` access. Returns whether it does. #}
         {% macro close_paths(spec, when) %}
-          {{ translate("haptic_ingress_guards", {"namespace": metadata.namespace, "spec": spec, "annotations": annotations, "when": when,
-              "default_annotations": default_annotations if default_annotations is mapping else {}, "normalize_paths": normalize_paths is true,
-              "facts": results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none}) }}
-        {% endmacro %}
-
-        {% macro plan_routes(spec, balance, summary, shares_hosts=false) %}
-          {% set facts = results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else [] %}
-          {% set hosts = (spec | dig("rules") or []) | map("dig", "host") | map("default", "", true) | map("string") | unique | list
-              if summary | dig("options", "like-nginx") else [] %}
-          {% set context = {"summary": summary, "is_closed": state.closed | bool, "balance": balance, "policy": state.policy,
-              "marks": results_of(marks_of, hosts),
-              "settings": {"https_redirect": https_redirect, "public_https_port": public_https_port, "hsts": hsts}}
-              if summary or facts | select | first else none %}
-          {{ translate("haptic_ingress_routes",
-              {"metadata": metadata, "spec": spec, "facts": facts, "context": context, "shares_hosts": shares_hosts}) }}
+          {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", item.metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
+          {{ returns(translate("haptic_ingress_guards", {"namespace": item.metadata.namespace, "spec": spec, "when": when,
+              "annotations": item.metadata.annotations or {}, "default_annotations": default_annotations if default_annotations is mapping else {},
+              "facts": results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none,
+              "normalize_paths": normalize_paths is true})) }}
         {% endmacro %}
     _ingress-host-claims:
       template: |
-        {% from "_ingress-filters" import translate, metadata %}
+        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
         {% set options = collected("ingress-options", metadata.namespace, metadata.name) | first | default(none) | dig("options") %}
-        {% do result_of(translate, "haptic_ingress_host_claims", {"metadata": metadata, "spec": item.spec, "options": options}) %}
+        {% do translate("haptic_ingress_host_claims", {"metadata": metadata, "spec": item.spec, "options": options}) %}
     _ingress-host-owner:
       template: |
-        {% from "_filters" import translate %}
-        {% do result_of(translate, "haptic_ingress_host_owner", item[0]) %}
-    _ingress-older-overrides:
-      template: |
-        {# An older override of `ingress-path` or `ingress-rules` writes the name of a backend into the route maps. For an Ingress with
-           options, this `map_entry` writes the whole target instead, so that no policy is lost. #}
-        {% from "route-declarations" import encode_route %}
-        {% set write_entry = map_entry %}
-
-        {% macro map_entry(map, key, value, join=none, order=[], backends=[], guard=false, yields=false) %}
-          {% set path = state.plan.paths | selectattr("route.match.type", "eq", "default") | first if map == "host-default.map" else state.path %}
-          {% if not state.plan.annotated or "|" in value | string
-              or map not in ["path-exact.map", "path-prefix-exact.map", "path-prefix.map", "host-default.map"] %}
-            {{ write_entry(map, key=key, value=value, join=join, order=order, backends=backends, guard=guard, yields=yields) }}
-          {% elif not path %}
-            {{ write_entry(map, key=key, value="haptic-closed" if state.summary | dig("guarded") else value) }}
-          {% else %}
-            {% call(target) with_target(path) %}
-              {% set is_kept = target.backend == "haptic-closed" or value == name_of(path.backend) | trim %}
-              {% set encoded = result_of(encode_route, dict(path.route, targets=[target if is_kept else dict(target, backend=value)])) %}
-              {% if encoded.problem %}{{ fail(encoded.problem, hint="fix or shorten the settings of the route") }}{% endif %}
-              {{ write_entry(map, key=key, value=encoded.route.value, backends=encoded.route.backends, guard=encoded.route.guard) }}
-            {% endcall %}
-          {% endif %}
-        {% endmacro %}
-
-        {% from "ingress-path" import route as own_route %}
-
-        {# Such an override knows only exact paths and prefixes, and one host at a time. #}
-        {% macro route(host, path, state=state) %}
-          {% set state.path = path %}
-          {% if "ingress-path" not in find_templates("map_entry\\(") %}{{ own_route(host, path) }}
-          {% elif path.route.match.type not in ["exact", "prefix"] or path.route.match.ignore_case %}{{ declare_path(path) }}
-          {% else %}{% for name in path.route.hosts %}{{ own_route(name, path) }}{% endfor %}
-          {% endif %}
-          {% set state.path = none %}
-        {% endmacro %}
-    _ingress-other-path:
-      template: |
-        {# Returns the translation of a path that an override of `ingress-rules` takes from `spec`, or has built itself. #}
-        {% macro translated(host, path, plan_routes, balance, state) %}
-          {% set known = state.plan.paths | selectattr("host", "eq", host) | selectattr("path", "eq", path.path or "/")
-              | selectattr("pathType", "eq", path.pathType or none) | selectattr("backend", "eq", path.backend) | first %}
-          {% set summary = dict(state.summary or {}, options=state.options) if state.plan.annotated else none %}
-          {% set plan = none if known else result_of(plan_routes, {"rules": [{"host": host, "http": {"paths": [path]}}]}, balance, summary) %}
-          {{ returns(known or dict(plan.paths[0], annotated=plan.annotated)) }}
-        {% endmacro %}
+        {% do translate("haptic_ingress_host_owner", item[0]) %}
     _ingress-policies:
       template: |
-        {# Returns the `annotations` of the Ingress `item` with those of its RoutePolicies, whether its routes are `closed`,
-           and the policies that it has `named`. #}
-        {% from "_filters" import translate %}
-        {% macro with_policies(annotations, reports) %}
-          {{ returns({"annotations": annotations, "closed": true, "named": []}) }}
-          {% call try_part(field="the list of its RoutePolicies") %}
-            {{ translate("haptic_policy_annotations",
-                {"namespace": item.metadata.namespace, "name": item.metadata.name, "annotations": annotations, "reports": reports}) }}
-          {% endcall %}
-        {% endmacro %}
-    _ingress-routes:
-      template: |
-        {# Translates the paths, and declares them through `ingress-rules` and `ingress-path`. #}
-        {% set state.plan, state.routed = result_of(plan_routes, spec, balance, state.summary, not untrusted_tenants), 0 %}
-        {% if state.plan.annotated %}
-          {% from "_annotated-target" import with_target, close_failed_path, declare_other_routes %}
-          {% set state.options, state.policy = state.options or {}, {} %}
-        {% else %}
-          {# Declares the backend of a path, and passes its target to the call block. #}
-          {% macro with_target(path) %}
-            {% if path.problem %}{{ fail(path.problem.message, hint=path.problem.hint) }}{% endif %}
-            {% set name = name_of(path.backend) | trim %}
-            {{ declare(name, path.backend | dig("service")) }}
-            {% set state.declared = state.declared if name in state.declared else state.declared + [name] %}
-            {{ caller({"backend": name}) }}
+        {# Sets `annotations` to those of the Ingress `item` and of its RoutePolicies. `policies` has their names, and whether they close it. #}
+        {% set annotations, policies = item.metadata.annotations or {}, none %}
+        {% if collected("_route-policy-targets", item.metadata.namespace, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
+          {% macro applied(input) %}
+            {% call try_part(field="the list of its RoutePolicies") %}{{ returns(translate("haptic_policy_annotations", input)) }}{% endcall %}
           {% endmacro %}
-          {% if state.closed %}{% do result_of(close_paths, spec, "now") %}{% endif %}
+          {% set policies = result_of(applied, {"namespace": item.metadata.namespace, "name": item.metadata.name, "annotations": annotations,
+              "reports": reports}) or {"annotations": annotations, "closed": true, "named": []} %}
+          {% set annotations = policies.annotations %}
         {% endif %}
-
-        {% macro declare_path(path) %}
-          {% call(target) with_target(path) %}{{ declare_route(dict(path.route, targets=[target]), on_error="fail") }}{% endcall %}
-        {% endmacro %}
-
-        {% if find_templates("map_entry\\(") | select("in", ["ingress-path", "ingress-rules"]) | first %}
-          {% from "_ingress-older-overrides" import map_entry, route as route_path %}
-        {% else %}
-          {% from "ingress-path" import route as route_path %}
-        {% endif %}
-
-        {# An error costs only its path. A default backend and a closed path are not left to an override. #}
-        {% macro route(host, path) %}
-          {% if not path.route %}
-            {% from "_ingress-other-path" import translated %}
-            {% set path = result_of(translated, host, path, plan_routes, balance, state) %}
-          {% endif %}
-          {% set before = state.routed %}
-          {% call try_part(field=path.field) %}
-            {% set is_own = path.host is none or path.route.match.type == "default" or path.target and path.target.index is none %}
-            {{ declare_path(path) if is_own else route_path(path.host, path) }}
-            {% set state.routed = state.routed + 1 %}
-          {% endcall %}
-          {% if state.routed == before %}
-            {# A failed part has discarded its backends. #}
-            {% set state.declared = [] %}
-            {% if state.plan.annotated %}{{ close_failed_path(path) }}{% endif %}
-          {% endif %}
-        {% endmacro %}
-
-        {% include "ingress-rules" %}
-        {% if state.plan.annotated %}{{ declare_other_routes() }}{% endif %}
     _ingress-sharing:
       template: |
         {# Warns both sides where a newer Ingress takes requests from one of another namespace. #}
@@ -518,110 +512,55 @@ spec:
                 reason="HostShared", hint=hint) }}{% break %}
           {% endif %}
         {% endfor %}
-    _lookups:
+    _lookup-authority:
       template: |
-        {# The lookups that filters can request. plugins/translation/src/lookups.rs describes them. #}
-        {% macro look_up(query) %}
-          {% set kind, name, key, path = query %}
-          {% if kind in ["object", "objects"] and resources[name] is undefined %}
-          {% elif kind == "object" %}{{ returns(resources[name].get_single(*key) | dig(*path)) }}
-          {% elif kind == "objects" %}{{ returns(resources[name].fetch(*key) | map("dig", *path) | list) }}
-          {% elif kind == "collected" %}{{ returns(collected(name, key)) }}
-          {% elif kind == "first" %}{{ returns(collected(name, key) | first | default(none) | dig(*path)) }}
-          {% elif kind == "count" %}{{ returns(collected(name, key) | length) }}
-          {% elif kind == "keys" %}{{ returns(collected_keys(name, key)) }}
-          {% elif kind == "setting" %}{{ returns(extraContext | dig(name, *path)) }}
-          {% elif kind == "setting-keys" %}{{ returns((extraContext | dig(name, *path) or {}) | list) }}
-          {% elif kind == "hook" %}{{ returns(hook("handled-annotations") | split | list) }}
-          {% elif kind == "filter" %}{{ returns(key[:1] | map(name, *key[1:]) | first | dig(*path) if name is filter else none) }}
-          {% elif kind == "translation" %}{% from "_filters" import translate %}{{ returns(result_of(translate, name, key[0] | fromjson)) }}
-          {% elif kind == "templates" %}{{ returns(find_templates(name)) }}
-          {% elif kind == "tables" %}{% from "_annotations" import tables_with %}{{ returns(result_of(tables_with, key)) }}
-          {% elif kind == "raw-text" %}{{ returns(result_of(allows_raw_text, name)) }}
-          {% elif kind == "check" %}{% from "_route-checks" import resolve_check %}{{ returns(result_of(resolve_check, key[0] | fromjson)) }}
-          {% elif kind == "yaml" %}{% call try_part(field=name) %}{{ returns(key[0] | fromyaml) }}{% endcall %}
-          {% else %}{% from "_secrets" import inspect %}{{ returns(result_of(inspect, kind, name, *key)) }}
-          {% endif %}
-        {% endmacro %}
-
-        {% macro allows_raw_text(field) %}
-          {% call try_part(field=field) %}
-            {% if untrusted_tenants %}
-              {{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}
-            {% endif %}
-            {{ "" | raw }}{{ returns(true) }}
-          {% endcall %}
-        {% endmacro %}
-    _nearby-backends:
+        {% from "_secrets" import find, read %}
+        {% set object = result_of(find, name, *key) %}
+        {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
+        {{ returns(object and {"has_certificates": ca | bool, "error": ca_error(ca),
+            "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
+    _lookup-certificate:
       template: |
-        {# Declares a copy of the backend `name` for each zone and node that prefers some of its endpoints. `declare_one` gets the name
-           of each copy and the reference to its endpoints. `routed/99-nearby` selects the copy for the HAProxy pod. #}
-        {% macro declare_nearby(name, ref, topology, balance, settings, declare_one) %}
-          {% from "ingress-names" import shortened %}
-          {% set service, adds_backends = topology.service, haproxy.at_least(3, 4) %}
-          {% set distribution = service | dig("spec", "trafficDistribution") %}
-          {% set mode = service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode") or "disabled" %}
-          {% set is_requested = distribution or mode | lower != "disabled" %}
-          {# Pods in different zones must select the same server for a cookie or hash, and other directives may not work in a copy. #}
-          {% set obstacle = balance | regex_search("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") or settings | regex_findall("(?m)^\\s*([^#\\s]+)")
-              | reject("in", ["http-request", "http-response", "http-after-response", "option", "retries", "retry-on", "timeout"]) | first %}
-          {% if obstacle and is_requested %}
-            {{ warn("the traffic distribution of Service " ~ service.metadata.namespace ~ "/" ~ ref.name ~ " has no effect on a backend with `"
-                ~ obstacle ~ "`", reason="UnsupportedValue", hint="remove the affinity, hashing or directive, or accept requests across zones") }}
-          {% elif not obstacle and (is_requested or adds_backends) %}
-            {% call try_part(field="the traffic distribution of Service " ~ ref.name, severity="warning") %}
-              {% for group in {"distribution": distribution, "slices": topology.slices, "adds_backends": adds_backends} | haptic_nearby_endpoints %}
-                {% set copy = shortened(name ~ ":" ~ group.name) | string %}
-                {{ declare_one(copy, dict(ref, slices=group.slices)) }}
-                {% if group.place %}{{ map_entry("nearby.map", key=[name, "|", group.place], value=copy, backends=[copy]) }}{% endif %}
-              {% endfor %}
-            {% endcall %}
-          {% endif %}
-        {% endmacro %}
-    _outliers:
+        {% from "_secrets" import find, declare_key_pair %}
+        {% set secret = result_of(find, "secrets", *key) %}
+        {% call try_part(field=name, severity="warning") %}
+          {% set path = secret and result_of(declare_key_pair, secret, invalid="") %}
+          {{ returns(path and {"path": path, "names": certificate_names(path)}) }}
+        {% endcall %}
+    _lookup-check:
       template: |
-        {# Outlier detection. HAProxy ejects even the last server, so each endpoint is also a backup server that is not observed. #}
-        {% macro outlier_rules(check_timeout=none) %}
-        option allbackups
-        {# Otherwise a check may last as long as its interval. #}
-        timeout check {{ check_timeout or 5000 }}
-        {% endmacro %}
-
-        {# `downinter` marks checks that only end ejections. A cookie of its own lets affinity leave an ejected endpoint. #}
-        {% macro spare_server(name, address, port, disabled, options) %}
-          {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **dict(options, backup=true,
-              check=not options.downinter, observe=none, error_limit=none, on_error=none, downinter=none, fastinter=none, rise=none,
-              slowstart=none, cookie=(name | hmac_sha256(affinity_cookie_key | default("haptic")))[:16])) }}
-        {% endmacro %}
-    _route-checks:
+        {{ returns({"Err": "it needs the library annotations"}) }}
+        {% with check = key[0] | fromjson %}{% include "_request-checks" ignore missing %}{% endwith %}
+    _lookup-key-pair:
       template: |
-        {# Declares checks of the request host. The result for each is `{"Ok": CHECK}` or `{"Err": PROBLEM}`. #}
-        {% macro resolve_check(check) %}
-          {% if "filters/68-checks" in find_templates("\\S") and "_request-checks" in find_templates("declare_check") %}
-            {% from "_request-checks" import declare_check %}
-            {% set result = result_of(declare_check, check) %}
-            {% set claims = check | dig("settings", "claim_headers") if result.id and check.kind != "plugin" else none %}
-            {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
-                "headers": (claims or []) | map("first") | list,
-                "name": "plugin:" ~ check.plugin if check.kind == "plugin" else check.kind, "is_optional": check.on_failure == "allow"}}) }}
-          {% else %}
-            {{ returns({"Err": "it needs the library annotations, and current versions of route-policies and route-access"}) }}
-          {% endif %}
-        {% endmacro %}
-
-        {# Returns a route with the results of its checks. They belong to the namespace and the object in the route's name. #}
-        {% macro with_checks(route) %}
-          {% set parts = ["Route", "", ""][:3 - (route.name or "").split("/") | length] + (route.name or "").split("/") %}
-          {% macro resolve(check) %}
-            {% set defaults = {"owner": parts[0] ~ "/" ~ parts[-1], "settings": {}, "on_failure": "deny"} %}
-            {{ returns(result_of(resolve_check, dict(dict(defaults, **check), tenant=parts[-2]))) }}
-          {% endmacro %}
-          {{ returns(dict(route, checks=results_of(resolve, route.checks) if parts[-2] else [{"Err": "the route has no name"}])) }}
-        {% endmacro %}
+        {% from "_secrets" import find, read %}
+        {% set secret = result_of(find, "secrets", *key) %}
+        {{ returns(secret and {"error": certificate_error(result_of(read, secret, "tls.crt", ""), result_of(read, secret, "tls.key", ""))}) }}
+    _lookup-raw-text:
+      template: |
+        {% call try_part(field=name) %}
+          {% if untrusted_tenants %}{{ fail("the setting untrusted_tenants does not allow HAProxy directives", hint="remove the annotation") }}{% endif %}
+          {{ "" | raw }}{{ returns(true) }}
+        {% endcall %}
+    _lookup-rules:
+      template: |
+        {# Returns whether the rules of a backend can be printed. #}
+        {% call try_part(field=name) %}
+          {% set printable %}{% with rules = key[0] %}{% include "_backend-rules" %}{% endwith %}{% endset %}{{ returns(true) }}
+        {% endcall %}
+    _lookup-secret-file:
+      template: |
+        {# Declares the file `name` for a server keyword. Its path is none without the Secret, and empty without the entry. #}
+        {% from "_secrets" import find, read, declare_key_pair %}
+        {% set secret, entry, keyword = result_of(find, "secrets", key[0], key[1]), key[2], key[3] %}
+        {% set pem = result_of(read, secret, entry) %}
+        {{ returns(secret and pem and (result_of(declare_key_pair, secret, name) if keyword == "crt" else ca_file(name, pem))) }}
+    _lookup-yaml:
+      template: |
+        {% call try_part(field=name) %}{{ returns(key[0] | fromyaml) }}{% endcall %}
     _route-policy-status:
       template: |
-        {% from "_filters" import translate %}
-        {% do result_of(translate, "haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
+        {% do translate("haptic_policy_status", {"metadata": select_keys(item.metadata, ["namespace", "name"]),
             "targets": item | dig("spec", "targetRefs"), "controller": ingress_controller}) %}
     _route-policy-targets:
       template: |
@@ -637,12 +576,11 @@ spec:
       template: |
         {# Reads the RoutePolicy `item`. Its targets remain if the unit fails, and are then closed. #}
         {{ on_failure(render="_route-policy-targets") }}
-        {% from "_filters" import translate %}
         {% include "_route-policy-targets" %}
         {% call try_part(field="spec") %}
           {% set known = namespace(settings=none) %}
           {% if annotation_vocabularies is defined %}{% from "_annotations" import settings %}{% set known.settings = settings %}{% endif %}
-          {% do result_of(translate, "haptic_policy_options",
+          {% do translate("haptic_policy_options",
               {"metadata": select_keys(item.metadata, ["namespace", "name"]), "spec": item | dig("spec"), "settings": known.settings}) %}
         {% endcall %}
     _secrets:
@@ -669,67 +607,11 @@ spec:
           {% macro text_of(source) %}{{ returns(result_of(read, result_of(find, *source), key) | trim ~ "\n") }}{% endmacro %}
           {{ returns(results_of(text_of, sources) | join) }}
         {% endmacro %}
-
-        {# Returns the result of a lookup of the kind `authority`, `key-pair` or `certificate`. #}
-        {% macro inspect(kind, subject, namespace_name, name) %}
-          {% set object = result_of(find, subject if kind == "authority" else "secrets", namespace_name, name) %}
-          {% if object and kind == "authority" %}
-            {% set ca, crl = result_of(read, object, "ca.crt", ""), result_of(read, object, "ca.crl", "?") %}
-            {{ returns({"has_certificates": ca | bool, "error": ca_error(ca),
-                "revocations": "valid" if "-----END X509 CRL-----" in crl else "invalid" if crl else "absent"}) }}
-          {% elif object and kind == "key-pair" %}
-            {{ returns({"error": certificate_error(result_of(read, object, "tls.crt", ""), result_of(read, object, "tls.key", ""))}) }}
-          {% elif object %}
-            {% call try_part(field=subject, severity="warning") %}
-              {% set path = result_of(declare_key_pair, object, invalid="") %}
-              {{ returns({"path": path, "names": certificate_names(path)}) }}
-            {% endcall %}
-          {% endif %}
-        {% endmacro %}
-    _service-backend:
+    _spare-server:
       template: |
-        {# Declares the servers of a Service port outside of an Ingress. #}
-        {% macro service_servers(service, protocol=none, mode="http", options={}, ref={}) %}
-          {% set namespace_name, check, state = service.namespace, none, namespace(policy={"protocol": protocol} if protocol else {}) %}
-          {% from "ingress-names" import shortened %}
-          {% from "ingress-endpoints" import endpoint_servers %}
-          {% from "ingress-service" import servers %}
-          {{ servers(dict(ref, name=service.name, port={"name" if service.port is string else "number": service.port}), mode, options) }}
-        {% endmacro %}
-
-        {# Implements `declare_backend` without a call block. #}
-        {% macro declare_service(name, service, protocol, balance, mode, options) %}
-          {% from "route-declarations" import declare_backend %}
-          {% if protocol not in [none, "http", "https", "h2c", "h2", "grpc", "grpcs"] %}
-            {{ fail("the protocol " ~ protocol ~ " is unknown", hint="use http, https, h2c, h2, grpc or grpcs") }}
-          {% endif %}
-          {% set checked, found = options | haptic_backend_resilience if options else {"keywords": {}}, namespace() %}
-          {% if checked.error %}{{ fail(checked.error, hint="fix the options of declare_backend") }}{% endif %}
-          {% macro declare_one(name, ref) %}
-            {% call declare_backend(name, balance=balance, mode=mode) %}
-              {% include "ingress-retries" %}
-              {% include ["route-policies-backend", "routing-backend"] ignore missing %}
-              {% if checked.keywords.observe %}{% from "_outliers" import outlier_rules %}{{ outlier_rules() }}{% endif %}
-              {{ service_servers(service, protocol, options=checked.keywords, ref=ref) }}
-            {% endcall %}
-          {% endmacro %}
-          {{ declare_one(name, {"found": found}) }}
-          {% if found.topology %}
-            {% from "_nearby-backends" import declare_nearby %}
-            {{ declare_nearby(name, {"name": service.name}, found.topology, balance, "", declare_one) }}
-          {% endif %}
-        {% endmacro %}
-    _target-servers:
-      template: |
-        {# Declares the servers of `target`, a port of `service`, with the keywords `target.options`. #}
-        {% if external %}
-          {% set target.options = dict(target.options, check=none, observe=none) %}
-          {% include "ingress-external-name" %}
-        {% elif target.address %}
-          {{ server(target.name, target.address, target.number, weight=server_weight, **target.options) }}
-        {% else %}
-          {{ endpoint_servers(ref, service, target.port, target.options) }}
-        {% endif %}
+        {# Takes the requests while outlier detection has ejected all servers. A cookie of its own lets affinity leave an ejected one. #}
+        {{ server(spare, address, port, weight=server_weight, merge=true, disabled=disabled,
+            cookie=(spare | hmac_sha256(affinity_cookie_key | default("haptic")))[:16], **resolved.spare_keywords) }}
     backends/40-ingress-closed:
       template: |
         backend haptic-closed from haptic
@@ -740,73 +622,16 @@ spec:
           {% endif %}
     backends/50-ingress:
       template: |
-        {# Loaded from the start, so that an Ingress without annotations never needs a reload on HAProxy 3.4. #}
-        {% for original_path_at in [none, "backend"] %}
-          {% call profile(from="haptic", balance="roundrobin") %}{% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}{% endcall %}
-        {% endfor %}
-    backends/51-ingress-retries:
+        {# Loaded from the start, so that a plain backend needs no reload on HAProxy 3.4: of `backend`, of `declare_backend`, of an Ingress. #}
+        {% call profile(from="haptic", balance="roundrobin") %}{% endcall %}
+        {% call profile(from="haptic", balance="roundrobin") %}{% include "_original-path" ignore missing %}{% endcall %}
+        {% call profile(from="haptic", balance="roundrobin") %}
+          {% include "ingress-retries" +%}
+          {% include "_original-path" ignore missing %}
+        {% endcall %}
+    ingress-backend-rules:
       template: |
-        {% for original_path_at in [none, "backend"] %}
-          {% call profile(from="haptic", balance="roundrobin") %}
-            {% include "ingress-retries" %}
-            {% with visible = [original_path_at] %}{% include "_original-path" ignore missing %}{% endwith %}
-          {% endcall %}
-        {% endfor %}
-    ingress-annotations:
-      template: |
-        {# Reads the haptic.rs/ annotations into `balance`, `check` and `settings`, the body of every backend of the Ingress. #}
-        {# Annotations apply to every path, so a bad one fails the whole Ingress. A closed Ingress must keep its routes. #}
-        {% set read = annotations | haptic_basic_annotations if annotations and not (state.closed or state.has_only_options) else none %}
-        {% set balance = read.balance if read else "roundrobin" %}
-        {% set check = annotations | dig("haptic.rs/check") == "true" or none %}
-        {% set settings %}
-          {% if read %}
-            {% for finding in read.warnings %}{{ warn(finding.message, reason=finding.reason, hint=finding.hint) }}{% endfor %}
-            {% if read.error %}{{ fail(read.error, hint=read.hint) }}{% endif %}
-            {% for kind, time in read.timeouts %}
-              timeout {{ kind }} {{ time }}
-            {% endfor %}
-            {% if annotations["haptic.rs/request-header"] %}
-              http-request set-header X-Haptic-Note {{ annotations["haptic.rs/request-header"] | log_format }}
-            {% endif %}
-            {% if annotations["haptic.rs/backend-snippet"] and untrusted_tenants %}
-              {{ fail("the setting untrusted_tenants does not allow haptic.rs/backend-snippet", hint="remove the annotation") }}
-            {% elif annotations["haptic.rs/backend-snippet"] %}
-              {{ annotations["haptic.rs/backend-snippet"] | raw }}
-            {% endif %}
-          {% endif %}
-        {% endset %}
-    ingress-backend:
-      template: |
-        {# `declare(name, ref)` declares a backend, unless an earlier path of the Ingress has declared it. #}
-        {% if declare_backend is undefined %}{% from "route-declarations" import declare_backend %}{% endif %}
-        {% set restores_path = true %}
-        {% macro declare(name, ref) %}
-          {% if "passthrough" in state.policy %}
-            {# A client that sent another SNI name must connect again. #}
-            {% call declare_backend(name) %}http-request return status 421{% endcall %}
-            {{ map_entry("https-redirect.map", key=name, value="true") }}
-          {% elif not state.closed and name not in state.declared %}
-            {% macro declare_one(name, ref) %}
-              {% call declare_backend(name, balance=balance) %}
-                {% if not has_own_retries %}{% include "ingress-retries" %}{% endif %}
-                {{ settings }}
-                {{ servers(ref) }}
-                {# Only an older override of `route-declarations` leaves this to the caller. #}
-                {% if not state.restores_path %}{% with original_path_at = "backend" %}{% include "_original-path" ignore missing %}{% endwith %}{% endif %}
-              {% endcall %}
-            {% endmacro %}
-            {% set found = namespace() %}
-            {{ declare_one(name, dict(ref, found=found)) }}
-            {% if found.topology %}
-              {% from "_nearby-backends" import declare_nearby %}
-              {{ declare_nearby(name, ref, found.topology, balance, settings, declare_one) }}
-            {% endif %}
-            {% for field, map in [["redirect", "https-redirect.map"], ["hsts", "hsts.map"]] if field in state.policy %}
-              {{ map_entry(map, key=name, value=state.policy[field]) }}
-            {% endfor %}
-          {% endif %}
-        {% endmacro %}
+        {# Replace this snippet to add rules to each HTTP backend of the Ingress `item`. `backend` has its `name`, `service` and `port`. #}
     ingress-classes:
       template: |
         {# `each_ingress(snippet, field)` renders a snippet for every Ingress of haptic's classes, or only for those that have a field. #}
@@ -822,184 +647,6 @@ spec:
         {{ render_each(snippet, resources.ingresses.select(["metadata", "annotations", "kubernetes.io/ingress.class"],
             names + ([none, ""] if ns.default else []), set=field, unset="spec.ingressClassName")) }}
         {% endmacro %}
-    ingress-endpoints:
-      template: |
-        {# `endpoint_servers(ref, service, service_port, options)` declares one server for each endpoint of a Service port.
-           `ref.slices` replaces the Service's EndpointSlices, and the namespace `ref.found` gets the facts that the caller needs. #}
-        {% macro endpoint_servers(ref, service, service_port, options={}) %}
-          {% set is_whole, wanted = ref.slices is undefined, service_port.name or "" %}
-          {% set slices = resources.endpointslices.fetch(namespace_name, ref.name) if is_whole else ref.slices %}
-          {% set options, seen = dict({"check": check}, **options), ref.found | default(namespace()) %}
-          {% set seen.port, seen.is_empty, has_spares = false, true, options.observe and is_whole %}
-          {% if slices | length > 1 %}
-            {# A pod of a dual-stack Service is in a slice of each family. It is one server, of the primary family. #}
-            {% set slices = slices | sort(attribute="addressType", reverse=service | dig("spec", "ipFamilies") == ["IPv6", "IPv4"]) %}
-          {% endif %}
-          {% set endpoints = [] | chain(*slices | map("dig", "endpoints") | select) | list %}
-          {% set has_ready = endpoints | map("dig", "conditions", "ready") | reject("false") | list %}
-          {% for slice in slices if slice.addressType in ["IPv4", "IPv6"] %}
-            {% for port in slice.ports or [] if port | dig("port") is not none and (port.protocol or "TCP") == "TCP" and (port.name or "") == wanted %}
-              {% set seen.port = true %}
-              {% for endpoint in slice.endpoints or [] if endpoint | dig("addresses") %}
-                {% set conditions, name = endpoint.conditions or {}, endpoint | dig("targetRef", "name") or endpoint.addresses[0] ~ "-" ~ port.port %}
-                {% if conditions.ready is not false or conditions.terminating %}
-                  {# A terminating endpoint is drained, unless it still serves and no other is ready. #}
-                  {% set disabled = conditions.ready is false and (conditions.serving is false or has_ready | bool) %}
-                  {% set seen.is_empty = seen.is_empty and disabled %}
-                  {{ server(shortened(name) if name | length > 250 else name, endpoint.addresses[0], port.port, weight=server_weight, merge=true,
-                      disabled=disabled, **options) }}
-                  {% if has_spares %}
-                    {% from "_outliers" import spare_server %}
-                    {{ spare_server(shortened(name ~ ":spare"), endpoint.addresses[0], port.port, disabled, options) }}
-                  {% endif %}
-                {% endif %}
-              {% endfor %}
-            {% endfor %}
-          {% endfor %}
-          {% if service | dig("spec", "trafficDistribution") or service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode")
-              or endpoints | map("dig", "hints") | select | list %}
-            {% set seen.topology = {"service": service, "slices": slices} %}
-          {% endif %}
-          {% if has_ready and is_whole and not seen.port %}
-            {% set meant = wanted | closest_name([] | chain(*slices | map("dig", "ports") | select) | map("dig", "name") | select | reject("eq", wanted) | list) %}
-            {{ warn("no IPv4 or IPv6 EndpointSlice of Service " ~ namespace_name ~ "/" ~ ref.name ~ " has a TCP port "
-                ~ ("named `" ~ wanted ~ "`" if wanted else "without a name") ~ ("; did you mean `" ~ meant ~ "`?" if meant else ""),
-                reason="UnresolvedReference", hint="give the port the same name in the Service and its EndpointSlices; until then clients get 503") }}
-          {% endif %}
-        {% endmacro %}
-    ingress-external-name:
-      template: |
-        {# Declares the servers of an ExternalName Service. Each request waits for its address, so a new worker needs no warm-up, and
-           a slow name server delays no reload. The server without weight gets no traffic; it keeps the name in HAProxy's DNS cache. #}
-        {% set host = target.server_name %}
-        {% set owner = host | regex_search("([^.]+)\\.(?:svc|pod)\\." ~ external_names.cluster_domain | replace(".", "\\.") ~ "$") %}
-        {% if owner not in [none, namespace_name] and not (external_names.cross_namespace or dns_servers) %}
-          {% set target.problem = ["ExternalNameNotAllowed",
-              "Service " ~ namespace_name ~ "/" ~ target.name ~ " is an ExternalName for another namespace: " ~ host] %}
-          {{ warn(target.problem[1], reason="UnresolvedReference", hint="set extraContext.external_names.cross_namespace; until then clients get 503") }}
-        {% elif not host | regex_match("^[a-z0-9_][a-z0-9._-]{0,252}$") %}
-          {{ fail("the externalName of Service " ~ namespace_name ~ "/" ~ target.name ~ " is not a DNS name", hint="fix the Service") }}
-        {% else %}
-          {% set is_address = host | regex_match("^[0-9]+(?:\\.[0-9]+){3}$") %}
-          {% if is_address %}
-          http-request set-var(req.address) str({{ host }}),ipmask(32)
-          {% else %}
-          http-request do-resolve(req.address,haptic,{{ external_names.prefer }}) str({{ host }})
-          {{ server("dns_cache", host, target.number, weight=0, resolve_prefer=external_names.prefer) }}
-          {% endif %}
-          http-request return status 503 default-errorfiles unless { var(req.address) -m found }
-          {% if external_names.denied_networks %}
-          {% set denied = file("external-name-denied.list", external_names.denied_networks | join("\n") ~ "\n") %}
-          http-request return status 503 default-errorfiles if { var(req.address) -m ip -f {{ denied }} }
-          {% endif %}
-          http-request set-dst var(req.address)
-          {% with port = "int(" ~ target.number ~ ")" %}{% include "_denied-destinations" %}{% endwith %}
-          {{ server(target.name, "0.0.0.0", target.number, weight=server_weight, **target.options) }}
-        {% endif %}
-    ingress-names:
-      template: |
-        {# `name_of(ref)` prints the HAProxy backend name for a backend of the Ingress. #}
-        {# Kubernetes allows longer names than HAProxy's runtime API does. #}
-        {% macro shortened(name) %}
-          {{- name if name | length <= 250 else name[:200] ~ "_" ~ (name | sha256)[:32] }}
-        {%- endmacro %}
-
-        {% macro name_of(ref) %}
-          {%- if state.closed %}haptic-closed
-          {%- elif not ref | dig("service") %}
-            {{- fail("a backend of an Ingress must be a Service", reason="InvalidValue", hint="set backend.service") }}
-          {%- else %}
-            {%- set parts = [namespace_name, item.metadata.name, ref.service.name,
-                ref.service | dig("port", "name") or ref.service | dig("port", "number")] %}
-            {%- if parts | join("_") | length > 246 %}
-              {#- Logs and metrics split the name, so only the Ingress's part is shortened. #}
-              {%- set parts = [parts[0], parts[1][:67] ~ "-" ~ (parts[1] | sha256)[:32]] + parts[2:] %}
-            {%- endif %}
-            {{- shortened(parts | join("_")) }}
-          {%- endif %}
-        {%- endmacro %}
-    ingress-passthrough:
-      template: |
-        {# Claims the TLS connections of every host, so that a newer Ingress cannot divert them with passthrough. #}
-        {% set rules = spec | dig("rules") or [] %}
-        {% if "passthrough" not in state.policy %}
-          {% set hosts = namespace(all=rules | map("dig", "host") | list) %}
-          {% for tls in spec | dig("tls") or [] %}
-            {% set hosts.all = hosts.all + (tls | dig("hosts") or []) %}
-          {% endfor %}
-          {% for host in hosts.all | select | unique if host | length <= 253 and host | regex_match(host_pattern) %}
-            {{ map_entry("tls-hosts.map", key=host, value="haptic-terminate") }}
-          {% endfor %}
-        {% else %}
-          {% set ignored = (annotations | map("regex_search", "^haptic\\.rs/(?:backend-.*|timeout-.*|request-header|hsts|https-redirect)$")
-              | select | sort) + (["spec.tls"] if spec | dig("tls") and spec.tls | map("dig", "secretName") | select | list else [])
-              + (["spec.defaultBackend"] if spec | dig("defaultBackend") else []) %}
-          {% if ignored %}
-            {{ warn("these have no effect with TLS passthrough: " ~ ignored | join(", "), hint="remove them") }}
-          {% endif %}
-          {% for rule in rules %}
-            {% call try_part(field="spec.rules[" ~ loop.index0 ~ "]") %}
-              {% set paths = rule | dig("http", "paths") or [] %}
-              {% if not rule | dig("host") or paths | length != 1 or (paths[0] | dig("path") or "/") != "/" or not paths[0].backend | dig("service") %}
-                {{ fail("TLS passthrough needs a host, and exactly one path / with a Service", hint="paths are encrypted, so use one rule for each host") }}
-              {% endif %}
-              {% set name = name_of(paths[0].backend) | trim ~ ":tls" %}
-              {% call backend(name, from="haptic-tcp", mode="tcp", balance=balance, hash_type="consistent" if balance == "source" else none) %}
-                {% for name, networks in (state.summary | dig("passthrough_lists") or {}) | dictsort if networks %}
-                  {% for network in networks %}
-                    acl {{ name }} src {{ network }}
-                  {% endfor %}
-                  tcp-request content reject {{ "if" if name == "deny-list" else "unless" }} {{ name }}
-                {% endfor %}
-                {{ servers(paths[0].backend.service, mode="tcp", options=state.server_options | default({})) }}
-              {% endcall %}
-              {{ map_entry("tls-hosts.map", key=rule.host, value=name) }}
-            {% endcall %}
-          {% endfor %}
-        {% endif %}
-    ingress-path:
-      template: |
-        {# `route(host, path)` declares the backend and the route of one path. #}
-        {% macro route(host, path) %}
-          {% call(target) with_target(path) %}
-            {{ declare_route(dict(path.route, targets=[target]), on_error="fail") }}
-          {% endcall %}
-        {% endmacro %}
-    ingress-policy:
-      template: |
-        {# Reads the annotations for redirects, HSTS, passthrough and the backend's protocol into `state.policy`. #}
-        {% if not (state.closed or state.has_only_options) %}
-          {% with read = annotations | haptic_basic_annotations %}
-            {% if read.policy_error %}{{ fail(read.policy_error, hint=read.hint) }}{% endif %}
-            {% set state.policy = dict(state.policy, **read.policy) %}
-          {% endwith %}
-        {% endif %}
-        {% if "passthrough" in state.policy and not tls_passthrough %}
-          {{ fail("annotation haptic.rs/tls-passthrough is not enabled", hint="load the library ssl and set extraContext.tls_passthrough") }}
-        {% endif %}
-    ingress-protocol:
-      template: |
-        {# Sets `target.options` to the server keywords for the protocol of `target.port`, or to none with a `target.problem`. #}
-        {% from "_secrets" import find, read, declare_key_pair %}
-        {% set protocol = {"policy": state.policy, "app_protocol": target.port | dig("appProtocol") if use_app_protocol else none,
-            "namespace": namespace_name, "service": target.name, "server_name": target.server_name,
-            "has_check": (check or target.keywords | dig("check")) | bool} | haptic_backend_protocol %}
-        {% set target.options = protocol.keywords %}
-        {% if protocol.problem %}
-          {% set target.problem = ["InvalidTLSSettings", protocol.problem.message] %}
-          {{ warn(protocol.problem.message, reason="InvalidValue", severity="error", hint=protocol.problem.hint) }}
-        {% endif %}
-        {% for wanted in protocol.files %}
-          {% set secret = result_of(find, "secrets", *wanted.secret) %}
-          {% set pem = result_of(read, secret, wanted.key) %}
-          {% if secret and not pem and wanted.is_optional %}{% continue %}{% endif %}
-          {% if not pem %}
-            {% set target.problem = ["SecretNotFound", "Secret " ~ wanted.secret | join("/") ~ " does not exist or has no " ~ wanted.key] %}
-            {{ warn(target.problem[1], reason="UnresolvedReference", hint="create the Secret and load the library ssl; until then clients get 503") }}
-          {% endif %}
-          {% set path = pem and (result_of(declare_key_pair, secret, wanted.name) if wanted.keyword == "crt" else ca_file(wanted.name, pem)) %}
-          {% set target.options = dict(target.options, **{wanted.keyword: path}) if path and target.options else none %}
-        {% endfor %}
     ingress-retries:
       template: |
         {# A backend may close an idle connection just as HAProxy reuses it. #}
@@ -1007,194 +654,73 @@ spec:
         retry-on conn-failure empty-response
         http-request disable-l7-retry unless { method GET HEAD OPTIONS }
         {% endif %}
-    ingress-rules:
-      template: |
-        {# Loops over the paths of all rules, and then over the default backend for each host. #}
-        {% for path in state.plan.paths %}
-          {{ route(path.host, path) }}
-        {% endfor %}
-    ingress-service:
-      template: |
-        {# `servers(ref)` resolves a reference to a Service port and declares its servers, or a single one at `address`. #}
-        {# An include inside a macro sees only the variables that the macro names. #}
-        {% macro protocol_and_servers(ref, service, target, external, namespace_name=namespace_name, state=state, check=check, endpoint_servers=endpoint_servers) %}
-          {% include "ingress-protocol" %}
-          {% if target.options is not none %}
-            {% set target.options = dict(target.keywords, **target.options) %}
-            {% with visible = [ref, service, external] %}{% include "_target-servers" %}{% endwith %}
-          {% endif %}
-        {% endmacro %}
-
-        {% macro servers(ref, mode="http", options={}, address=none) %}
-          {% set service, wanted = resources.services.get_single(namespace_name, ref.name), ref | dig("port", "name") or ref | dig("port", "number") %}
-          {% set ports = (service | dig("spec", "ports") or []) | rejectattr("protocol", "in", ["UDP", "SCTP"]) | list %}
-          {# ingress-nginx also finds a port by its target, and connects to the target port of an ExternalName. #}
-          {% set by_target = state | dig("options", "like-nginx") %}
-          {% set port = ports | selectattr("name" if wanted is string else "port", "eq", wanted) | first
-              or by_target and ports | selectattr("targetPort", "eq", wanted) | first or none %}
-          {% set external = service | dig("spec", "type") == "ExternalName" %}
-          {% set number = ref | dig("port", "number") if external and port is none
-              else port.targetPort if external and by_target and port.targetPort is integer else port | dig("port") %}
-          {% if not number or external and mode == "tcp" %}
-            {% set problem, hint = ["does not exist", "create the Service or fix the backend; until then clients get 503"] if not service
-                else ["has no port " ~ wanted ~ " for TCP", "use a port of the Service; until then clients get 503"] if not number
-                else ["is an ExternalName, which works only for HTTP", "use a Service with endpoints"] %}
-            {{ warn("Service " ~ namespace_name ~ "/" ~ ref.name ~ " " ~ problem, reason="UnresolvedReference", hint=hint) }}
-          {% elif not (external or address or state.policy or port.appProtocol) or mode == "tcp" %}
-            {{ endpoint_servers(ref, service, port, options) }}
-          {% else %}
-            {% set server_name = (service.spec.externalName or "") | lower | regex_replace("\\.$", "") if external else ref.name ~ "." ~ namespace_name ~ ".svc" %}
-            {{ protocol_and_servers(ref, service,
-                namespace(name=ref.name, port=port, number=number, options={}, keywords=options, address=address, server_name=server_name), external) }}
-          {% endif %}
-        {% endmacro %}
-    ingress-tls:
-      template: |
-        {# The certificates of an Ingress. A bad Secret affects only its own entry of spec.tls. #}
-        {% from "_secrets" import find, declare_key_pair %}
-        {% for tls in spec.tls %}
-          {% if not tls | dig("secretName") %}{% continue %}{% endif %}
-          {% set field, secret_name = "spec.tls[" ~ loop.index0 ~ "]", namespace_name ~ "/" ~ tls.secretName %}
-          {% set secret = result_of(find, "secrets", namespace_name, tls.secretName) %}
-          {% if resources.secrets is undefined %}
-            {{ warn(field ~ " has no effect, because the library ssl is not loaded", hint="add ssl to spec.libraryRefs") }}
-          {% elif not secret %}
-            {{ warn("Secret " ~ secret_name ~ " does not exist", reason="UnresolvedReference",
-                hint="create the Secret; until then its hosts get the default certificate") }}
-          {% else %}
-            {# An issuer may create the Secret empty and fill it once a challenge has passed through this Ingress. #}
-            {% set placeholder = not (secret | dig("stringData", "tls.crt") or secret | dig("data", "tls.crt")) %}
-            {% call try_part(field=field ~ " (Secret " ~ secret_name ~ ")", severity="warning" if placeholder else "error") %}
-              {% set wanted = tls.hosts or (spec.rules or []) | map("dig", "host") | select | list %}
-              {% set hosts = wanted | map("regex_search", host_pattern) | select | list %}
-              {% if hosts | length < wanted | length %}
-                {{ warn(field ~ ": hosts that are not lower-case DNS names are skipped: " ~ wanted | reject("in", hosts) | join(", "),
-                    reason="InvalidValue", severity="error", hint="fix the hosts") }}
-              {% endif %}
-              {# Without any host, the names in the certificate apply. #}
-              {% set pem = result_of(declare_key_pair, secret) if hosts or not wanted else none %}
-              {% if pem and (state | dig("options") is not none or annotation_vocabularies is defined and hosts | select("startingwith", "*.") | first) %}
-                {% with visible = [pem, hosts, spec, namespace_name] %}{% include "annotated-certificate" %}{% endwith %}
-              {% elif pem %}
-                {{ crt_list_entry("https.crtlist", pem, sni=hosts) }}
-              {% endif %}
-            {% endcall %}
-          {% endif %}
-        {% endfor %}
-    ingress-unhandled-annotations:
-      template: |
-        {# Reports annotations that have no effect, and sets `state.closed` if one of them restricts access. A library that
-           implements annotations prints their keys in a snippet of the hook `handled-annotations`. #}
-        {% with keys = annotations | reject("in", hook("handled-annotations") | split | list) | reject("in", state.handled or []) | list %}
-          {% if keys %}
-            {% from "_filters" import translate %}
-            {% set state.closed = result_of(translate, "haptic_unhandled_annotations",
-                {"annotations": annotations, "keys": keys, "unenforced_access_control": unenforced_access_control}) or state.closed %}
-          {% endif %}
-        {% endwith %}
     ingress:
       template: |
-        {# Renders one Ingress, `item`. It prints nothing; it declares backends, map entries and certificates.
-           Each `ingress-*` snippet can be overridden on its own. It sees the variables and macros that are defined above its import. #}
+        {# Declares the backends, map entries and certificates of the Ingress `item`. An error costs only its part. #}
         {{ on_failure(render="_ingress-closed") }}
-        {% set namespace_name, annotations = item.metadata.namespace, item | dig("metadata", "annotations") or {} %}
-        {% set policies = collected("_route-policy-targets", namespace_name, "ingress", item.metadata.name) or "haptic.rs/route-policy" in annotations %}
-        {% if policies %}
-          {% from "_ingress-policies" import with_policies %}
-          {% set policies = result_of(with_policies, annotations, true) %}
-          {% set annotations = policies.annotations %}
+        {% set metadata = select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]) %}
+        {% set spec = translate("haptic_ingress_owned_spec", {"metadata": metadata, "spec": item.spec or {}}) if untrusted_tenants else item.spec %}
+        {% macro facts_of(rule) %}{{ returns(collected("ingress-hosts", metadata.namespace, (rule | dig("host") or "") | string)) }}{% endmacro %}
+        {% set facts = results_of(facts_of, spec | dig("rules") or []) if annotation_vocabularies is defined else none %}
+        {% set context, concerns_all = none, default_annotations or (annotation_vocabularies or {}) | length > 1 %}
+        {% if item.metadata.annotations or concerns_all or facts and facts | select | first
+            or collected("_route-policy-targets", metadata.namespace, "ingress", metadata.name) %}
+          {% from "_ingress-annotations" import context %}
         {% endif %}
-        {% set host_pattern = "^(?:\\*\\.)?(?:[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?\\.)*[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$" %}
-        {% set state = namespace(closed=false, declared=[], policy={}, options=none, summary=none) %}
-        {% from "_ingress-filters" import owned_spec, close_paths, plan_routes %}
-        {% set spec = result_of(owned_spec) if untrusted_tenants else item.spec %}
-        {# First, so that a protected Ingress is closed whichever later step fails. #}
-        {% if annotation_vocabularies is defined %}
-          {% include "_annotated-options" %}
-          {% if policies and state.summary %}{% set state.summary = dict(state.summary, policies=policies.named) %}{% endif %}
-        {% elif annotations or default_annotations %}
-          {% do result_of(close_paths, spec, "failed-and-restricted") %}
+        {% set declared = translate("haptic_ingress", {"metadata": metadata, "spec": spec, "facts": facts, "annotations": context,
+            "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true}) %}
+        {% if declared.rules %}
+          {# These apply to every path, so an error in them fails the whole Ingress. #}
+          {% set printable %}{% with rules = declared.rules %}{% include "_backend-rules" %}{% endwith %}{% endset %}
         {% endif %}
-        {% if policies and policies.closed %}
-          {% do result_of(close_paths, spec, "failed") %}
-          {% set state.closed, state.policy = true, {} %}
-        {% endif %}
-        {# The paths to close are declared by now. #}
-        {{ on_failure(render=none) }}
-        {% if annotations %}
-          {% include "ingress-unhandled-annotations" %}
-          {% set state.policy = {} if state.closed else state.policy %}
-          {% include "ingress-policy" %}
-        {% endif %}
-        {% from "ingress-annotations" import balance, check, settings %}
-        {% from "ingress-names" import shortened, name_of %}
-        {% from "ingress-endpoints" import endpoint_servers %}
-        {% from "ingress-service" import servers %}
-        {% from "route-declarations" import declare_backend, declare_route %}
-        {% from "ingress-backend" import declare %}
-        {% include "_ingress-routes" %}
-        {% if tls_passthrough and not state.options | dig("canary") %}
-          {% include "ingress-passthrough" %}
-        {% endif %}
-        {% if spec | dig("tls") and not state.policy | dig("passthrough") and not state.options | dig("canary") %}
-          {% include "ingress-tls" %}
-        {% endif %}
+
+        {% macro declare(used) %}
+          {% call try_part(field=used.field) %}
+            {% set wanted = used.backend %}
+            {% set own_rules %}{% if wanted | dig("kind") != "tcp" %}{% with backend = wanted %}{% include "ingress-backend-rules" %}{% endwith %}{% endif %}{% endset %}
+            {% include "_backend" %}{{ returns(true) }}
+          {% endcall %}
+        {% endmacro %}
+        {% set is_declared = results_of(declare, declared.backends) %}
+
+        {% macro route(part) %}
+          {% for position in part.backends if not is_declared[position] %}{% else %}
+            {% call try_part(field=part.field) %}
+              {% if part.problem %}{{ fail(part.problem.message, hint=part.problem.hint) }}{% endif %}
+              {% for arguments, keys in part.entries %}{% for map, key in keys %}{{ map_entry(map, key=key, **arguments) }}{% endfor %}{% endfor %}
+              {{ returns(true) }}
+            {% endcall %}
+          {% endfor %}
+        {% endmacro %}
+        {% for part in declared.parts %}
+          {% if not result_of(route, part) and part.closing %}{% include "_ingress-failed-path" %}{% endif %}
+        {% endfor %}
+        {% for tls in declared.certificates or [] %}{% include "_ingress-certificate" %}{% endfor %}
     route-declarations:
       template: |
         {# The calls that declare routes and their backends. docs/reference/routes.md describes their arguments. #}
 
-        {# Returns the map entries of a route, or its problem. #}
-        {% macro encode_route(route) %}
-          {% set support = "policies" if annotation_vocabularies is defined
-              else "filters" if "routing-rules" in find_templates("txn\\.filters") else "backends" %}
-          {# An override of routing.lua may be older than fragments. #}
-          {% set format = "fragments" if route.listener and find_templates("function\\sread_fragments") else "inline" %}
-          {% if route.checks %}{% from "_route-checks" import with_checks %}{% set route = result_of(with_checks, route) %}{% endif %}
-          {{ returns([route, normalize_paths is true, support, format] | haptic_route_entries) }}
-        {% endmacro %}
-
         {# An invalid route is closed. With `on_error="fail"`, it fails the enclosing part instead. #}
         {% macro declare_route(route, on_error="close") %}
-          {% set result = result_of(encode_route, route) %}
-          {% set declared = result.route %}
-          {% if result.problem and (on_error == "fail" or not declared) %}
-            {{ fail(result.problem, hint="fix or shorten the settings of the route") }}
-          {% elif result.problem %}
-            {{ warn("the route is closed with 403: " ~ result.problem, reason="RouteClosed", severity="error",
-                hint="fix the object or the template; `haptic docs reference/routes` lists the fields") }}
-          {% endif %}
-          {% for entry in declared.entries %}
-            {{ map_entry(entry.map, key=entry.key, join=entry.join or none, guard=declared.guard, value=entry.value or declared.value,
-                order=none if entry.value else declared.order, backends=none if entry.value else declared.backends,
-                yields=route.yields and not entry.join) }}
+          {% set support | trim %}{% if annotation_vocabularies is defined %}policies{% else %}{% include "_route-support" ignore missing %}{% endif %}{% endset %}
+          {% for arguments, keys in translate("haptic_route", {"route": dict(route, checks=[]) if route.checks else route, "checks": route.checks or [],
+              "on_error": on_error, "encoder": {"normalize_paths": normalize_paths is true, "support": support or "backends", "format": "fragments"}}) %}
+            {% for map, key in keys %}{{ map_entry(map, key=key, **arguments) }}{% endfor %}
           {% endfor %}
-          {% for candidate in declared.candidates or [] %}
-            {% for key in candidate["keys"] %}
-              {{ map_entry("routes.map", key=key, value=candidate.value, join="^", guard=declared.guard, backends=declared.backends,
-                  order=candidate.order or declared.order, shadowed_by_guards=candidate.shadowed_by_guards is true,
-                  condition=candidate.condition, overflow={"prefix": "?", "skipped": "haptic-invalid||guard=1"}) }}
-            {% endfor %}
-          {% endfor %}
-          {% for key in declared.fragments or [] %}{{ map_entry("routes.map", key=key, value=declared.fragments[key]) }}{% endfor %}
-          {% if route.listener and route.hosts | select("startingwith", "*.") | list %}
-            {{ emit("routing-wildcards", key=["routes.map", route.listener]) }}
-          {% endif %}
         {% endmacro %}
-
-        {# For `filters/99-ingress-nginx`. An Ingress, which defines `name_of`, gets the original path whatever its overrides. #}
-        {% set restores_path = true %}
 
         {# Declares a backend with the endpoints of a Service port, or with the rules and servers of a call block. #}
         {% macro declare_backend(name, service=none, protocol=none, balance="roundrobin", mode="http", options={}) %}
           {% if caller is defined %}
-            {% set body, is_for_ingress = caller, name_of is defined and state is defined and mode == "http" %}
-            {% if is_for_ingress %}{% set state.restores_path = true %}{% endif %}
+            {% set body = caller %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
                 hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}
-              {% if is_for_ingress %}{% with original_path_at = "backend" %}{% include "_original-path" ignore missing %}{% endwith %}{% endif %}
+              {% if mode == "http" %}{% include "_original-path" ignore missing %}{% endif %}
             {% endcall %}
           {% else %}
-            {% from "_service-backend" import declare_service %}{{ declare_service(name, service, protocol, balance, mode, options) }}
+            {% set own_rules, wanted = none, {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,
+                "kind": "timed" if mode == "http" else mode, "balance": balance, "policy": {"protocol": protocol} if protocol else {}, "options": options or {}} %}
+            {% include "_backend" %}
           {% endif %}
         {% endmacro %}
 

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: metrics
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -43,9 +45,9 @@ spec:
     frontends/90-metrics:
       template: |
         {# This frontend does not route by host, so it uses neither the routing table nor the `frontend` hook. #}
+        {% from "_frontend" import ports_of %}
         frontend metrics from haptic
-          {% set others %}{% with name = "metrics", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-          {% for port in [metrics_port] + others | split | map("int") | list %}
+          {% for port in result_of(ports_of, "metrics", metrics_port) %}
           {{ bind("metrics", port, address=metrics_address or bind_address, dual_stack=true) }}
           {% endfor %}
           http-request use-service prometheus-exporter if { path /metrics }

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: route-access
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   extraContext:
@@ -72,8 +74,7 @@ spec:
         -- An authentication URL may lead back to a route that needs authentication.
         local MAX_DEPTH = 3
         local CERTIFICATE_HEADERS = { "ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert" }
-        -- An older override of route-request.lua lacks the list.
-        local CONDITIONS = Request.conditions or { "addresses", "api_key", "auth", "basic", "certificate" }
+        local CONDITIONS = Request.conditions
         local NONE = {}
 
         -- Returns the 4 or 16 bytes of an address, or nil.
@@ -409,13 +410,7 @@ spec:
           if policy.auth and policy.auth.copy then remove_forged_headers(request, policy.auth) end
         end
 
-        -- An override of route-policy.lua may call this instead, once for all levels.
-        function access.hide_keys(request)
-          for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
-          for _, level in ipairs(request.levels) do hide_key(request, level.policy.api_key) end
-        end
-
-        -- Exported for route-levels.lua.
+        -- For route-levels.lua.
         access.reserve, access.is_reserved = reserve, is_reserved
         access.remove_forged_headers, access.copy_headers = remove_forged_headers, copy_headers
 
@@ -478,8 +473,7 @@ spec:
             -- A proxy behind HAProxy would drop the identity headers that a client lists here.
             request:set_header("connection", request:header("upgrade") and "upgrade")
           end
-          -- With an older override of route-policy.lua, all levels share the blocks, which belong to the first.
-          for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
+          for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
           local by_snippet = check_address(request, innermost)
           if by_snippet == 403 and request.in_location then request:reply(403) end
           local denied, challenge
@@ -663,12 +657,21 @@ spec:
           end
         end)
   templateSnippets:
-    _compression-filter:
+    _client-ca:
       template: |
-        {# Beside another filter, HAProxy requires a declaration for the compression that a configuration's own snippet enables. #}
-        {% if not compression.enabled and find_templates("(?m)^\\s*compression\\s+algo") | length > 1 and not find_templates("(?m)^\\s*filter\\s+comp") %}
-        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
-        {% endif %}
+        {# Declares the crt-list `entry` of the certificate `pem` for a host with a client CA. It requests a certificate but does not
+           require one, because the host's other Ingresses may need none. #}
+        {% from "_secrets" import find, read %}
+        {% set secret, name = result_of(find, "secrets", *entry.ca.split("/")), entry.ca | replace("/", "_") %}
+        {% set ca, crl = result_of(read, secret, "ca.crt"), result_of(read, secret, "ca.crl") %}
+        {% set version = ((ca ~ crl) | sha256)[:16] %}
+        {{ crt_list_entry("https.crtlist", pem, sni=entry.sni, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", ca).strip()
+            ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", crl).strip() if crl else "")) }}
+        {{ map_entry("client-cas.map", key=entry.sni[0], value=entry.ca, guard=true) }}
+        {{ map_entry("client-cas.map", key=[entry.sni[0], "|", certificate_fingerprint(pem)], value=entry.ca, guard=true) }}
+        {{ map_entry("client-ca-versions.map", key=entry.ca, value=version, guard=true) }}
+        {# Only a reload empties the session cache, so that valid clients verify their certificates again. #}
+        {% do file("client-ca_" ~ name ~ ".version", version) %}
     _firewall-messages:
       template: |
         {# The SPOE engine of the `agent` with this `name`. The message is that of coraza-spoa, which requires `app` first. #}
@@ -710,16 +713,9 @@ spec:
         http-request set-var(txn.firewalls) "var(txn.firewalls),regsub(',{{ application }},',',')" if {{ selected }}
         {% endfor %}
         {% endfor %}
-    _request-check-rules:
-      template: |
-        {# Returns whether the rules for checks can be loaded. An override from an older release lacks its part of them. #}
-        {% macro has_rules() %}
-          {{ returns(find_templates("include \"_request-host-rule[s]\"") and find_templates("lua-load.* general/route-hos[t]\\.lua")) }}
-        {% endmacro %}
     _request-checks:
       template: |
         {# Reads the Secrets of a check, and declares it for the request host. Secrets never reach a filter plugin. #}
-        {% from "_request-check-rules" import has_rules %}
         {% from "_secrets" import find, read %}
 
         {# Returns `{entries}` with a pair of name and text for each key, or `{error}`. Without `keys`, it reads all, as REFERENCE/KEY. #}
@@ -741,56 +737,31 @@ spec:
               "error": results_of(problem, used) | select | first | default(none) if secret else label ~ " is missing"}) }}
         {% endmacro %}
 
-        {# `check` has tenant, owner, kind, plugin, settings, on_failure and secret: {name, keys, optional_keys}.
-           Returns `{id, reads_body}` or `{error}`. #}
-        {% macro declare_check(check) %}
-          {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference)) }}{% endmacro %}
-          {% set plugin, own = check | dig("plugin"), check | dig("secret") %}
-          {% set secrets = results_of(read_granted, request_plugin_secrets(plugin)) if plugin
-              else [result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own | dig("optional_keys") or [])] if own
-              else [] %}
-          {# With this line after ours, HAProxy would stay in the directory of the SPOE file and reject the whole configuration. #}
-          {% set conflicts = find_templates("(?m)^[ \\t]*default-path[ \\t]+config\\b") | reject("eq", "haproxy.cfg") | list %}
-          {% set error = "the operator must change the snippet `" ~ conflicts[0] ~ "` to `default-path current`" if conflicts
-              else "the operator must update the overrides of `filters/65-policy` and `global/91-route-policies`" if not result_of(has_rules)
-              else secrets | map(attribute="error") | select | first | default(none) %}
-          {% set result = {"error": error} if error else declare_request_check(dict(
-              select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
-              secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
-          {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
-          {{ returns(result) }}
-        {% endmacro %}
-    annotated-certificate:
+        {# `check` has tenant, owner, kind, plugin, settings, on_failure and secret: {name, keys, optional_keys}. #}
+        {% macro read_granted(reference) %}{{ returns(result_of(read_secret, check.tenant, reference)) }}{% endmacro %}
+        {% set own = check.secret %}
+        {% set secrets = results_of(read_granted, request_plugin_secrets(check.plugin)) if check.plugin
+            else [result_of(read_secret, check.tenant, own.name, own | dig("keys") or [], own.optional_keys or [])] if own else [] %}
+        {% set result = secrets | selectattr("error") | first or declare_request_check(dict(
+            select_keys(check, ["tenant", "owner", "kind", "plugin", "settings", "on_failure"]),
+            secrets=[] | chain(*(secrets | map(attribute="entries"))) | list, allowed_urls=request_checks.allowed_urls)) %}
+        {% if result.id is defined %}{{ emit("_request-checks", key=["all"]) }}{% endif %}
+        {{ returns({"Err": result.error} if result.error else {"Ok": {"id": result.id, "reads_body": result.reads_body is true,
+            "headers": [] if check.kind == "plugin" else (check | dig("settings", "claim_headers") or []) | map("first") | list,
+            "name": "plugin:" ~ check.plugin if check.kind == "plugin" else check.kind, "is_optional": check.on_failure == "allow"}}) }}
+    _spoe-path:
       template: |
-        {# Declares the crt-list entries of the certificate `pem` for `hosts`. A host with a client CA requests a certificate but
-           does not require one, because its other Ingresses may need none. #}
-        {% from "_ingress-filters" import translate, metadata %}
-        {% from "_secrets" import find, read %}
-        {% for entry in result_of(translate, "haptic_ingress_certificate", {"metadata": metadata, "spec": spec,
-            "names": hosts or certificate_names(pem), "subjects": certificate_names(pem) if state | dig("options", "like-nginx") else [],
-            "extra_hosts": state | dig("plan", "annotated", "extra_hosts") or {}}) %}
-          {% if entry.ca %}
-            {% set secret, name = result_of(find, "secrets", *entry.ca.split("/")), entry.ca | replace("/", "_") %}
-            {% set ca, crl = result_of(read, secret, "ca.crt"), result_of(read, secret, "ca.crl") %}
-            {% set version = ((ca ~ crl) | sha256)[:16] %}
-            {{ crt_list_entry("https.crtlist", pem, sni=entry.sni, options="verify optional ca-file " ~ ca_file(name ~ "_ca.pem", ca).strip()
-                ~ (" crl-file " ~ crl_file(name ~ "_crl.pem", crl).strip() if crl else "")) }}
-            {{ map_entry("client-cas.map", key=entry.sni[0], value=entry.ca, guard=true) }}
-            {{ map_entry("client-cas.map", key=[entry.sni[0], "|", certificate_fingerprint(pem)], value=entry.ca, guard=true) }}
-            {{ map_entry("client-ca-versions.map", key=entry.ca, value=version, guard=true) }}
-            {# Only a reload empties the session cache, so that valid clients verify their certificates again. #}
-            {% do file("client-ca_" ~ name ~ ".version", version) %}
-          {% else %}
-            {{ crt_list_entry("https.crtlist", pem, sni=entry.sni) }}
-          {% endif %}
-        {% endfor %}
+        {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The
+           agent and the checks start HAProxy in the directory of haproxy.cfg. #}
+        {% if firewall_agents or emitted_anywhere("_request-checks") %}
+        default-path current
+        {% endif %}
     annotation-password:
       template: |
         {% set total = namespace(cost=0) %}
-        {% set by_agent = "@general/route-passwords.lua" in find_templates("HAPTIC_PASSWORD_SOCKET") %}
         {% for entry in collected("password-hashes", item[0]) | unique(attribute="user") %}
           {% set total.cost = total.cost + entry.cost %}
-          {% if total.cost <= 32768 and by_agent and entry.hash is startingwith("$") %}
+          {% if total.cost <= 32768 and entry.hash is startingwith("$") %}
             {{ map_entry("credentials.map", key=["crypt|", entry.user], value=entry.hash) }}
         .if !defined(HAPTIC_PASSWORD_SOCKET)
         user {{ entry.user }} password {{ entry.hash | literal }}
@@ -815,9 +786,6 @@ spec:
       template: |
         {# `txn.firewalls` lists the applications that have not admitted the request yet, as `,NAME,NAME,`. #}
         {% if firewall_agents %}
-        {% if not emitted_anywhere("_request-checks") %}
-        {% include "_compression-filter" %}
-        {% endif %}
         {% for name, agent in firewall_agents | dictsort %}
         {% set messages %}{% include "_firewall-messages" %}{% endset %}
         filter spoe engine haptic-firewall-{{ name }} config {{ file("spoe-firewall-" ~ name ~ ".conf", messages) }}
@@ -827,13 +795,6 @@ spec:
         {% endif %}
         {# During a change of the setting, a route can name an application that this worker lacks. #}
         http-request deny deny_status 500 if { var(txn.filters),param(firewall) -m found } !{ var(txn.firewalls) -m len 1 }
-    global/05-spoe-path:
-      template: |
-        {# With `default-path config`, HAProxy stays in the directory of an SPOE file, which breaks all later relative paths. The
-           agent and the checks start HAProxy in the directory of haproxy.cfg. #}
-        {% if firewall_agents or emitted_anywhere("_request-checks") %}
-        default-path current
-        {% endif %}
     units/61-passwords:
       template: |
         {# The hashes that only crypt(3) can verify. Their user names are digests, which credentials.map refers to. #}
@@ -843,11 +804,5 @@ spec:
         {% endif %}
     units/62-preload-checks:
       template: |
-        {# Loads the rules for checks before any route has one, so that no tenant causes a reload with its first or last. HAProxy rejects
-           those rules after another `default-path`, and beside a cache without its own `filter` line. #}
-        {% from "_request-check-rules" import has_rules %}
-        {% set has_other_path = find_templates("(?m)^[ \\t]*default-path[ \\t]+(config|parent|origin)\\b") | reject("eq", "haproxy.cfg") | list %}
-        {% set has_implicit_cache = find_templates("(?m)^[ \\t]*http-\\w+[ \\t]+cache-(use|store)\\b") and not find_templates("(?m)^[ \\t]*filter[ \\t]+cache\\b") %}
-        {% if request_checks.preload is not false and result_of(has_rules) and not has_other_path and not has_implicit_cache %}
-        {{ emit("_request-checks", key=["all"]) }}
-        {% endif %}
+        {# Loads the rules for checks before any route has one, so that no tenant causes a reload with its first or last. #}
+        {% if request_checks.preload is not false %}{{ emit("_request-checks", key=["all"]) }}{% endif %}

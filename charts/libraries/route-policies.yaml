@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: route-policies
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   files:
@@ -370,9 +372,7 @@ spec:
           end
           request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
           request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
-          if access.find_credentials then access.find_credentials(request) end
-          -- An override of route-access.lua may have only the older function.
-          if not access.hide_identity and access.hide_keys then access.hide_keys(request) end
+          access.find_credentials(request)
           return request
         end
 
@@ -409,7 +409,7 @@ spec:
           local address = policy.address_header and read_client_address(level, policy.address_header)
           level.client = address or level.client
           if policy.basic and level.number < rawlen(level.levels) then hide_password(level) end
-          if access.hide_identity then access.hide_identity(level, level.claim_headers) end
+          access.hide_identity(level, level.claim_headers)
           if address then
             level:set_header("x-forwarded-for", address)
             level:set_header("x-real-ip", address)
@@ -489,8 +489,6 @@ spec:
           request.started = true
           return request, has_limits
         end
-
-        core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
         -- The request host's checks follow the other access control of their level.
         core.register_action("reach_checks", { "http-req" }, function(txn)
@@ -709,7 +707,7 @@ spec:
           apply_edits(request, request.response_edits)
         end))
 
-        -- Exported for route-levels.lua.
+        -- For route-levels.lua.
         package.loaded["haptic.steps"] = {
           start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
           check_blocks = check_blocks, apply_edits = apply_edits, with_fields = with_fields,
@@ -725,9 +723,6 @@ spec:
           applet:start_response()
           if applet.method ~= "HEAD" then applet:send(body) end
         end)
-
-        -- An override of `filters/65-policy` may name this action. `filters/65-policy-pages` sends the page.
-        core.register_action("send_page", { "http-res" }, function() end)
 
         -- Passes on what the backend's rules need after the second hop.
         core.register_action("describe_metered", { "http-req" }, function(txn)
@@ -769,7 +764,7 @@ spec:
         -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.
         local checks = require("haptic.checks")
 
-        local SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+        local SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
         local SUBREQUEST_SOCKET = SOCKET:gsub("mirror", "subrequests")
         local ERROR_PAGES = "{{ error_pages | join(' ') }}"
         local MAX_CACHED_BYTES = 1024 * 1024
@@ -944,7 +939,7 @@ spec:
           return filters
         end)
 
-        -- Exported for route-levels.lua.
+        -- For route-levels.lua.
         Request.parse_json, Request.parse_filters = parse_json, parse_filters
 
         function Request.new(txn)
@@ -1312,14 +1307,11 @@ spec:
         {# `txn.check_ids` is set only for a request that has reached its checks. SPOE fails open, so a rule denies a missing result. #}
         {% set messages %}{% include "_request-host-messages" %}{% endset %}
         filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
-        {% include "_compression-filter" %}
         acl haptic_checks var(txn.check_ids) -m found
         acl haptic_checks_body var(txn.filters),param(checks_body) -m found
         http-request set-var(txn.check_ids) var(txn.filters),param(checks) if !{ var(txn.reply) -m found } !{ var(txn.error_page) -m found }
         http-request set-var(txn.check_client) src if haptic_checks
-        {% if find_templates('register_action\\("reach_checks"') %}
         http-request lua.reach_checks if haptic_checks haptic_policy
-        {% endif %}
         http-request wait-for-body time 10s if haptic_checks haptic_checks_body
         http-request send-spoe-group haptic-checks check-body if haptic_checks haptic_checks_body
         http-request send-spoe-group haptic-checks check if haptic_checks !haptic_checks_body
@@ -1334,10 +1326,6 @@ spec:
         http-request del-header connection if { var(txn.checks.request_remove) -m sub connection }
         http-request set-header connection upgrade if { var(txn.checks.request_remove) -m sub connection } { req.fhdr(upgrade) -m found }
         {% endif %}
-    _route-levels:
-      template: |
-        {# route-levels.lua builds on four other scripts. With an older override of one, guards run among the route's own steps. #}
-        {% macro has_levels() %}{{ returns(find_templates("Exported for route-levels[.]lua") | length >= 4) }}{% endmacro %}
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
@@ -1365,14 +1353,13 @@ spec:
         {% endif %}
     filters/00-early-policy:
       template: |
-        {# If `plain` could skip a route's other filters, the policy runs first, and a request that needs no edit skips the rest.
-           `00-native` is absent if a user's script or filter depends on the usual order. #}
-        {% if "filters/00-native" in find_templates("native_direct") and find_templates('register_action\\("apply_policy"') %}
+        {# If `plain` could skip a route's other filters, the policy runs first, and a request that needs no edit skips the rest. #}
+        {% if "http-request" in (_skips or []) %}
         {% set skippable = "policy|guard|claims|body|hsts|https|https_port|timeout|tunnel|connect|queue|nginx" %}
-        #shortcut:http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
-        #shortcut:http-request lua.apply_policy if { var(req.early_policy) -m found }
-        #shortcut:http-request unset-var(txn.filtered) if { var(txn.admitted) -m found } !{ var(txn.new_target) -m found } !{ var(txn.edits_response) -m found } !{ var(txn.replaces_errors) -m found }
-        #shortcut:http-request allow if { var(txn.admitted) -m found } !{ var(txn.filtered) -m found }
+        http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
+        http-request lua.apply_policy if { var(req.early_policy) -m found }
+        http-request unset-var(txn.filtered) if { var(txn.admitted) -m found } !{ var(txn.new_target) -m found } !{ var(txn.edits_response) -m found } !{ var(txn.replaces_errors) -m found }
+        http-request allow if { var(txn.admitted) -m found } !{ var(txn.filtered) -m found }
         {% endif %}
     filters/60-client-ca:
       template: |
@@ -1384,8 +1371,6 @@ spec:
     filters/60-containing-levels:
       template: |
         {# The policies around a route run before all of its filters. `txn.waits` names what the script needs from these rules. #}
-        {% from "_route-levels" import has_levels %}
-        {% if result_of(has_levels) %}
         http-request lua.start_levels if { var(txn.filters),param(levels) -m found }
         acl haptic_outer_limits var(txn.waits) -m str limits
         http-request track-sc3 var(txn.connection_key) table haptic-connections if haptic_outer_limits
@@ -1403,7 +1388,6 @@ spec:
         {% if firewall_agents is defined and firewall_agents %}
         {% include "_firewall-rules" %}
         http-request lua.continue_levels if { var(txn.waits) -m str firewall } { var(txn.firewalls) -m len 1 }
-        {% endif %}
         {% endif %}
     filters/61-body-size:
       template: |
@@ -1457,9 +1441,7 @@ spec:
       template: |
         {# HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit. #}
         acl haptic_policy var(txn.filters),param(policy) -m found
-        {# An override of the script or its loader may lack the action that does both steps in one call. #}
-        {% set has_apply = "filters/00-native" in find_templates("native_direct") and find_templates('register_action\\("apply_policy"') %}
-        http-request lua.{{ "apply" if has_apply else "start" }}_policy if haptic_policy !{ var(req.early_policy) -m found }
+        http-request lua.apply_policy if haptic_policy !{ var(req.early_policy) -m found }
         http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
         http-request track-sc3 var(txn.connection_key) table haptic-connections
         {# By the time of the script, the count could include later requests of other threads. #}
@@ -1490,11 +1472,11 @@ spec:
         http-request set-pathq %[var(txn.new_target)] if { var(txn.new_target) -m found }
     filters/67-guards:
       template: |
-        {# An override of a script may be older than the guards of a policy. #}
+        {# A script may have failed before the guards of a policy. #}
         http-request deny deny_status 500 if { var(txn.filters),param(policy) -m sub '"guards":' } !{ var(txn.guards_passed) -m found }
     filters/68-checks:
       template: |
-        {# A script may have failed before the checks, and an override of `filters/65-policy` may lack their rules. #}
+        {# A script may have failed before the checks, and an old worker may lack their rules. #}
         http-request deny deny_status 500 if { var(txn.filters),param(checks) -m found } !{ var(txn.check_ids) -m found }
     filters/77-checked-responses:
       template: |
@@ -1507,11 +1489,8 @@ spec:
     filters/77-containing-levels:
       template: |
         {# The headers of the policies around a route win over the edits of its filters and checks. #}
-        {% from "_route-levels" import has_levels %}
-        {% if result_of(has_levels) %}
         http-request lua.keep_request_headers if { var(txn.route_filters) -m found }
         http-after-response lua.keep_response_headers if { var(txn.route_filters) -m found }
-        {% endif %}
     filters/86-metered-tunnels:
       template: |
         {# The backend `haptic-metered` has filters, so HAProxy 3.0 applies the client and server timeouts to its tunnels. #}
@@ -1536,21 +1515,14 @@ spec:
       template: |
         {# The next snippets replace these headers, but the option `client-address-header` may name one of them. #}
         {% if not trusted_proxies %}
-        acl haptic_sent_address always_true #if-headers x-forwarded x-real-ip
-        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1) if haptic_sent_address
-        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1) if haptic_sent_address
-        {% endif %}
-    frontend/49-metered:
-      template: |
-        {# Without the hook `routed`, an override of `frontend/50-routing` selects the backend before `routed/99-metered` could. #}
-        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
-        {% include "routed/99-metered" %}
+        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1)
+        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1)
         {% endif %}
     frontends/96-route-policies:
       template: |
         {# Any local process can connect to these sockets, so each request carries the worker's token. #}
         {% from "_routing-hops" import outlast_attempts, report_server, read_report %}
-        {% set socket %}{% include "routing-mirror-socket" %}{% endset %}
+        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
         {# Lua would keep a whole response in memory, so it gets a copy that fits into one buffer. #}
         frontend haptic-subrequests from haptic
@@ -1673,11 +1645,8 @@ spec:
         lua-load general/route-rates.lua
     global/92-route-levels:
       template: |
-        {% from "_route-levels" import has_levels %}
-        {% if result_of(has_levels) %}
         lua-load-per-thread general/route-levels.lua
-        {% endif %}
-    global/93-older-haproxy:
+    global/93-haproxy-3-0:
       template: |
         {% if not haproxy.at_least(3, 2) %}
         lua-load general/route-pages.lua
@@ -1700,7 +1669,7 @@ spec:
         acl haptic_patterns var(txn.wildcard),regsub(.*,),concat(,txn.host),concat(,txn.path),{{ found }} -m found
         http-request set-var-fmt(txn.plain_keys) '%[var(txn.key),map_str_key(maps/path-exact.map)]?%[var(txn.key),map_str_key(maps/path-prefix-exact.map)]?%[var(txn.key),map_beg_key(maps/path-prefix.map)]' if haptic_patterns !{ var(txn.listener) -m found }
         {% include "_own-pattern" ignore missing %}
-        http-request lua.match_patterns if { var(txn.plain_keys) -m found } #keeps-hints
+        http-request lua.match_patterns if { var(txn.plain_keys) -m found }
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
@@ -1713,4 +1682,4 @@ spec:
       template: |
         {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
            Raw bytes above 127 get the route of their escapes. #}
-        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' } #keeps-hints
+        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }

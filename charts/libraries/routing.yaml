@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: routing
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -277,7 +279,7 @@ spec:
         -- The route filters that HAProxy's rules cannot express: CORS, mirroring, and header edits before HAProxy 3.4.
         local checks = require("haptic.checks")
 
-        local MIRROR_SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+        local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
         -- The limit for each namespace and thread.
         local MAX_MIRRORS_IN_FLIGHT = 128
         local MIRROR_TIMEOUT_MS = 10000
@@ -351,7 +353,7 @@ spec:
           if preflight then txn:set_var("txn.cors_preflight", 1) end
         end)
         core.register_action("cors_request", { "http-req" }, cors_request)
-        -- Exported for route-levels.lua.
+        -- For route-levels.lua.
         package.loaded["haptic.cors"] = cors_request
 
         -- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.
@@ -615,9 +617,9 @@ spec:
           return request.budgets[tenant]
         end
 
-        -- Charges the request's work to a tenant once it is worth counting. An older override of route-checks.lua lacks `spend`.
+        -- Charges the request's work to a tenant once it is worth counting.
         local function charge(request, tenant)
-          if request.work < MIN_CHARGED_SECONDS or not checks.spend then return end
+          if request.work < MIN_CHARGED_SECONDS then return end
           checks.spend(budget_of(request, tenant), request.work)
           request.work = 0
         end
@@ -826,7 +828,7 @@ spec:
         local function restrictions_of(target)
           local function items(filter) return (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") end
           local found, policy = {}, target:match("[|&]policy=([^&]*)")
-          -- An override of route-access.lua may lack the function.
+          -- The library route-access may not be loaded.
           local list = (package.loaded["haptic.access"] or {}).restrictions
           for _, item in ipairs(policy and list and list(policy) or { policy }) do found[item] = true end
           for application in items("firewall") do found[application] = true end
@@ -932,6 +934,17 @@ spec:
           txn:set_var("txn.backend", find_target(txn, {}, value) or otherwise)
         end, 1)
   templateSnippets:
+    _listener-lookup:
+      template: |
+        {% from "_routing-rules" import find_route, http_rule %}
+        {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
+        {# On the ports of the Ingresses, a connection can serve any host, also while that host moves. #}
+        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
+        http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
+    _route-support:
+      template: |
+        {# What `declare_route` may use with this library. #}
+        filters
     _routing-hops:
       template: |
         {# Rules for requests that take a second hop inside HAProxy. docs/timeouts.md describes the hop for deadlines. #}
@@ -959,13 +972,10 @@ spec:
         {% set reported = [["backend", "be_name"], ["server", "srv_name"], ["address", "bc_dst"], ["port", "bc_dst_port"],
             ["state", "txn.sess_term_state"], ["retries", "txn.conn_retries"]] %}
 
-        {# For `filters/99-ingress-nginx`. #}
-        {% set restores_path = true %}
-
         {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
         {% macro report_server() %}
         http-request set-timeout client 24d
-        {% with original_path_at = "behind-hop" %}{% include "_original-path" ignore missing %}{% endwith %}
+        {% include "_original-path-behind-hop" ignore missing %}
         {% for name, fetch in reported %}
         http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
         {% endfor %}
@@ -974,7 +984,7 @@ spec:
 
         {# For the backend before a hop. Its own termination state counts unless the other side has failed before responding. #}
         {% macro read_report() %}
-        {% with original_path_at = "before-hop" %}{% include "_original-path" ignore missing %}{% endwith %}
+        {% include "_original-path-before-hop" ignore missing %}
         http-response set-var(txn.hop) res.fhdr(x-haptic-hop)
         http-response del-header x-haptic-hop
         {% for name, _ in reported %}
@@ -982,6 +992,44 @@ spec:
         http-response set-var(txn.hop_{{ name }}) {{ value }}{% if name in ["state", "retries"] %} unless { {{ value }} -m str 0 -- }{% endif +%}
         {% endfor %}
         {% endmacro %}
+    _routing-mirror-socket:
+      template: |
+        {# Abstract sockets belong to the network namespace, so the name includes the address. #}
+        abns@haptic-mirror-{{ ((bind_address or "") ~ ":" ~ http_port) | sha256 | regex_search("^.{16}") -}}
+    _routing-rules:
+      template: |
+        {# Macros that print the rules. `rule` is `http-request` or `tcp-request content`. #}
+        {# Looks up the exact host name and a wildcard for its first label. Deeper wildcards are left to Lua. #}
+        {% macro find_route(rule, host, path, otherwise) %}
+        {% set listeners = map_file("listeners.map") %}
+        {% set routes = map_file("routes.map") %}
+        {{ rule }} set-var(txn.socket) so_name if { so_name -m beg routes: }
+        {{ rule }} set-var(txn.host) {{ host | literal }} if { var(txn.socket) -m found }
+        {{ rule }} set-var(txn.parent) var(txn.host),field(2,.,0)
+        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|,txn.host),map_str({{ listeners }})
+        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|*.,txn.parent),map_str({{ listeners }}) unless { var(txn.listener) -m found }
+        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|/),map_str({{ listeners }}) unless { var(txn.listener) -m found }
+        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|),map_str({{ listeners }},-) unless { var(txn.listener) -m found }
+        {{ rule }} lua.find_listener if { var(txn.listener) -m str ? }
+        {{ rule }} set-var(txn.route_path) {{ path | literal }},concat(/?) if { var(txn.listener) -m found }
+        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|,txn.host,|),concat(,txn.route_path),map_beg({{ routes }})
+        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|*.,txn.parent,|),concat(,txn.route_path),map_beg({{ routes }}) unless { var(txn.backend) -m found }
+        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|/),map_beg({{ routes }}) unless { var(txn.backend) -m found }
+        {{ rule }} set-var(txn.backend) var(txn.listener),concat(||,txn.route_path),map_beg({{ routes }},{{ otherwise }}) unless { var(txn.backend) -m found }
+        {% endmacro %}
+
+        {# Splits a map value into `txn.backend`, `txn.route` and `txn.filters`. A plain backend name stays as it is.
+           On long text, `regsub` is faster than `field`. #}
+        {% macro select_target(rule, otherwise) %}
+        {{ rule }} lua.select_target {{ otherwise }} if { var(txn.backend) -m beg ? }
+        {{ rule }} set-var(txn.target) var(txn.backend),regsub('\^.*','') if { var(txn.backend) -m sub | } !{ var(txn.backend) -m beg ? }
+        {{ rule }} set-var(txn.backend) var(txn.target),field(1,|)
+        {{ rule }} set-var(txn.route) var(txn.target),field(2,|)
+        {{ rule }} set-var(txn.filters,ifnotempty) 'var(txn.target),regsub("^[^|]*+[|][^|]*+[|]?","")'
+        {% endmacro %}
+
+        {% macro http_rule() %}http-request{% endmacro %}
+        {% macro tcp_rule() %}tcp-request content{% endmacro %}
     backends/30-routing:
       template: |
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
@@ -1042,13 +1090,15 @@ spec:
         http-request set-var(req.native_draw) rand(1000000000) if { {{ field("share") }} -m found }
         http-request set-var(req.native_backend) {{ field("canary") }} if { var(req.native_draw) -m found } { {{ field("share") }},sub(req.native_draw) gt 0 }
 
+        {% if "http-request" in (_skips or []) %}
         acl haptic_native_direct {{ field("direct") }} -m str any
         acl haptic_native_direct {{ field("direct") }},strcmp(txn.scheme) eq 0
-        #shortcut:http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
+        http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
         http-request set-pathq %[var(req.native_target)] if haptic_native_target { var(req.native_direct) -m found }
         http-request set-var(txn.backend) var(req.native_backend) if { var(req.native_backend) -m found } { var(req.native_direct) -m found }
         http-request unset-var(txn.filtered) if { var(req.native_direct) -m found } !{ var(txn.native_cors) -m found }
-        #shortcut:http-request allow if { var(req.native_direct) -m found }
+        http-request allow if { var(req.native_direct) -m found }
+        {% endif %}
     filters/59-method:
       template: |
         {# Some frameworks read `delete` as `DELETE`, which a route's conditions would not. #}
@@ -1130,19 +1180,15 @@ spec:
         acl haptic_timed var(txn.filters),param({{ name }}) -m found
         {% endfor %}
         http-request set-var(txn.timed) int(1) if haptic_timed !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
-    frontend/49-more-hops:
-      template: |
-        {# Without the hook `routed`, an override of `frontend/50-routing` selects the backend before `routed/99-more-hops` could. #}
-        {% if not find_templates("hook\\(\\s*.routed.\\s*\\)") %}
-        {% include "routed/99-more-hops" %}
-        {% endif %}
     frontend/49-route-tables:
       template: |
-        #listener-lookup
+        {# Looks up the requests of binds whose name starts with `routes:`. With shared Gateways, the next snippet does. #}
+        {% if _before_lookup %}{{ _before_lookup }}{% endif %}
+        {% if not _lacks_listeners and not (gateway_controller is defined and shared_gateways) %}{% include "_listener-lookup" %}{% endif %}
     frontends/95-routing-mirror:
       template: |
         {# Receives the copies that Lua sends. Any local process can connect to the socket, so a copy carries the worker's token. #}
-        {% set socket %}{% include "routing-mirror-socket" %}{% endset %}
+        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         frontend routing-mirror from haptic
           {{ bind("routing-mirror", address=socket) }}
           http-request deny unless { req.fhdr(x-haptic-mirror),field(1,|),strcmp(proc.mirror_token) eq 0 }
@@ -1158,10 +1204,10 @@ spec:
         {# The hop for deadlines, and for the retries that a backend cannot do. For those, the backend `haptic-timed` sends the request
            again whenever the frontend responds with 425, and the frontend counts the attempts and waits between them. #}
         {% from "_routing-hops" import parameter, wait_for_small_body, outlast_attempts, report_server, read_report %}
-        {% set socket %}{% include "routing-mirror-socket" %}{% endset %}
+        {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         {% set socket = socket | string | replace("mirror", "timed") %}
         {# Only the library route-policies adds stick counters, and only with it can a route's backend use the first three. #}
-        {% set counter = 3 if "global/91-route-policies" in find_templates("tune\\.stick-counters 5") else 2 %}
+        {% set counter = 3 if annotation_vocabularies is defined else 2 %}
         {% macro field(number) %}var(req.sent),field({{ number }},|){% endmacro %}
         backend haptic-timed from haptic
           no option redispatch
@@ -1266,7 +1312,7 @@ spec:
         http-request set-var(txn.backend) 'rand,mod(req.native_total),sub(req.native_weight),concat(,txn.backend),regsub("^(?:-|[^!]*!)[^*]*\*([^!^]*).*","\1")' if { var(req.native_total) -m found }
     routed/00-select-target:
       template: |
-        {% from "routing-rules" import select_target, http_rule %}
+        {% from "_routing-rules" import select_target, http_rule %}
         {{ select_target(http_rule(), "haptic-default") }}
     routed/01-readings:
       template: |
@@ -1275,7 +1321,7 @@ spec:
         {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
         acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
         {% endfor %}
-        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host #keeps-hints
+        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host
     routed/60-filters:
       template: |
         {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
@@ -1283,12 +1329,14 @@ spec:
         acl haptic_filters var(txn.filters) -m found
         acl haptic_plain var(txn.filters),param(plain) -m str any
         acl haptic_plain var(txn.filters),param(plain),strcmp(txn.scheme) eq 0
-        #shortcut:http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
+        {% if "http-request" in (_skips or []) %}
+        http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
+        {% endif %}
         http-request set-var(txn.filtered) int(1)
-        #shortcut:http-response allow unless { var(txn.filtered) -m found }
-        #shortcut:http-after-response allow unless { var(txn.filtered) -m found }
-        {{ hook("filters") }}
-        #end-of-shortcuts
+        {% for kind in _skips or [] if kind != "http-request" %}
+        {{ kind }} allow unless { var(txn.filtered) -m found }
+        {% endfor %}
+        {{ hook("filters", variables={"_skips": _skips}) }}
     routed/99-more-hops:
       template: |
         {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.
@@ -1298,56 +1346,6 @@ spec:
       template: |
         {# Include this in the body of a backend, because a frontend cannot set the server timeout. #}
         http-request set-timeout server var(txn.filters),param(timeout) if { var(txn.filters),param(timeout) -m found }
-    routing-listeners:
-      template: |
-        {# `with_listeners(rules)` adds the lookup in the route tables to a frontend's rules. Other frontends do not pay for it.
-           Rules that have it already are marked with `#has-listeners`. #}
-        {% from "routing-rules" import find_route, http_rule %}
-        {% set lookup %}
-        {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
-        {# On the ports of the Ingresses, a connection can serve any host, also while that host moves. #}
-        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found } #keeps-hints
-        http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
-        {% endset %}
-        {% macro with_listeners(rules) %}{{ rules if "#has-listeners" in rules else rules | replace("#listener-lookup", lookup) }}{% endmacro %}
-    routing-mirror-socket:
-      template: |
-        {# Abstract sockets belong to the network namespace, so the name includes the address. #}
-        abns@haptic-mirror-{{ ((bind_address or "") ~ ":" ~ http_port) | sha256 | regex_search("^.{16}") -}}
-    routing-rules:
-      template: |
-        {# Macros that print the rules. `rule` is `http-request` or `tcp-request content`. #}
-        {# Looks up the exact host name and a wildcard for its first label. Deeper wildcards are left to Lua. #}
-        {% macro find_route(rule, host, path, otherwise) %}
-        {% set listeners = map_file("listeners.map") %}
-        {% set routes = map_file("routes.map") %}
-        {{ rule }} set-var(txn.socket) so_name if { so_name -m beg routes: }
-        {{ rule }} set-var(txn.host) {{ host | literal }} if { var(txn.socket) -m found }
-        {{ rule }} set-var(txn.parent) var(txn.host),field(2,.,0)
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|,txn.host),map_str({{ listeners }})
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|*.,txn.parent),map_str({{ listeners }}) unless { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|/),map_str({{ listeners }}) unless { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|),map_str({{ listeners }},-) unless { var(txn.listener) -m found }
-        {{ rule }} lua.find_listener if { var(txn.listener) -m str ? } #keeps-hints
-        {{ rule }} set-var(txn.route_path) {{ path | literal }},concat(/?) if { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|,txn.host,|),concat(,txn.route_path),map_beg({{ routes }})
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|*.,txn.parent,|),concat(,txn.route_path),map_beg({{ routes }}) unless { var(txn.backend) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|/),map_beg({{ routes }}) unless { var(txn.backend) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(||,txn.route_path),map_beg({{ routes }},{{ otherwise }}) unless { var(txn.backend) -m found }
-        {% endmacro %}
-
-        {# Splits a map value into `txn.backend`, `txn.route` and `txn.filters`. A plain backend name stays as it is.
-           On long text, `regsub` is faster than `field`. #}
-        {% macro select_target(rule, otherwise) %}
-        {{ rule }} lua.select_target {{ otherwise }} if { var(txn.backend) -m beg ? } #keeps-hints
-        {{ rule }} set-var(txn.target) var(txn.backend),regsub('\^.*','') if { var(txn.backend) -m sub | } !{ var(txn.backend) -m beg ? }
-        {{ rule }} set-var(txn.backend) var(txn.target),field(1,|)
-        {{ rule }} set-var(txn.route) var(txn.target),field(2,|)
-        {{ rule }} set-var(txn.filters,ifnotempty) 'var(txn.target),regsub("^[^|]*+[|][^|]*+[|]?","")'
-        {% endmacro %}
-
-        {% macro http_rule() %}http-request{% endmacro %}
-        {% macro tcp_rule() %}tcp-request content{% endmacro %}
     routing-wildcards:
       template: |
         {# Marks a socket or listener that has wildcard host names, so that the others never call Lua for them. #}

@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: ssl
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -93,8 +95,31 @@ spec:
       description: Allows the annotation `haptic.rs/tls-passthrough`. Every TLS connection then takes a second hop inside HAProxy.
       type: boolean
   templateSnippets:
+    _tls-passthrough:
+      template: |
+        {# Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
+        {% from "log-macros" import log_connections %}
+        {% set hosts = map_file("tls-hosts.map") %}
+        frontend tls from haptic-tcp
+          {% for port in result_of(ports_of, "https", https_port) %}
+          {{ bind("tls", port, address=bind_address, dual_stack=true) }}
+          {% endfor %}
+          {% include "frontend/00-accept-proxy" %}
+          {{ log_connections([["host", "var(sess.sni),bytes(0,256)", "text"], ["backend", "%b", "word"]]) }}
+          tcp-request inspect-delay {{ request_timeout }}
+          tcp-request content reject unless { req.ssl_hello_type 1 }
+          tcp-request content set-var(sess.sni) req.ssl_sni,lower
+          tcp-request content set-var(sess.parent) var(sess.sni),field(2,.,0)
+          tcp-request content set-var(sess.backend) str(*.),concat(,sess.parent),map_str({{ hosts }},haptic-terminate)
+          tcp-request content set-var(sess.backend) var(sess.sni),map_str({{ hosts }})
+          tcp-request content set-log-level silent if { var(sess.backend) -m str haptic-terminate }
+          use_backend %[var(sess.backend)]
+
+        backend haptic-terminate from haptic-tcp
+          server https {{ inner }} send-proxy-v2
     frontends/50-https:
       template: |
+        {% from "_frontend" import frontend_rules, ports_of %}
         {% set secret = resources.secrets.get_single(default_certificate.namespace, default_certificate.name)
           if default_certificate.name else none %}
         {% set path %}
@@ -117,26 +142,23 @@ spec:
         {% if tls_passthrough %}
         {# Abstract sockets belong to the network namespace, so the name includes the address. #}
         {% set inner = "abns@haptic-https-" ~ (bind_address or "") | replace("*", "") ~ ":" ~ https_port %}
-        {% include "tls-passthrough" %}
+        {% include "_tls-passthrough" %}
         {% endif %}
         frontend https from haptic
           {% if tls_passthrough %}
           {{ bind("https", address=inner, accept_proxy=true, alpn=alpn, **tls) }}
           {% else %}
-          {% set others %}{% with name = "https", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-          {% for port in [https_port] + others | split | map("int") | list %}
+          {% for port in result_of(ports_of, "https", https_port) %}
           {{ bind("https", port, address=bind_address, dual_stack=true, alpn=alpn, **tls) }}
           {% endfor %}
           {% endif %}
           {% if http3.enabled %}
-          {% set others %}{% with name = "http3", protocol = "UDP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-          {% for port in [https_port] + others | split | map("int") | list %}
+          {% for port in result_of(ports_of, "http3", https_port, "UDP") %}
           {{ bind("https", port, address=bind_address, dual_stack=true, quic=true, name="quic", alpn="h3", **tls) }}
           {% endfor %}
           http-after-response set-header Alt-Svc 'h3=":{{ public_https_port }}"; ma=86400'
           {% endif %}
-          {% from "frontend-macros" import with_shortcuts %}
-          {{ with_shortcuts(hook("frontend") ~ hook("frontend-https")) }}
+          {{ frontend_rules(hook("frontend-https")) }}
           default_backend haptic-default
     global/40-fallback-certificate:
       template: |
@@ -164,26 +186,3 @@ spec:
         ssl-default-bind-options ssl-min-ver {{ minimum_tls_version }} no-tls-tickets
         ssl-default-server-options ssl-min-ver {{ minimum_tls_version }}
         tune.ssl.default-dh-param 2048
-    tls-passthrough:
-      template: |
-        {# Routes TLS connections by their SNI name. The map names a TCP backend, or `haptic-terminate` for the HTTPS frontend. #}
-        {% from "log-macros" import log_connections %}
-        {% set hosts = map_file("tls-hosts.map") %}
-        frontend tls from haptic-tcp
-          {% set others %}{% with name = "https", protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-          {% for port in [https_port] + others | split | map("int") | list %}
-          {{ bind("tls", port, address=bind_address, dual_stack=true) }}
-          {% endfor %}
-          {% include "frontend/00-accept-proxy" %}
-          {{ log_connections([["host", "var(sess.sni),bytes(0,256)", "text"], ["backend", "%b", "word"]]) }}
-          tcp-request inspect-delay {{ request_timeout }}
-          tcp-request content reject unless { req.ssl_hello_type 1 }
-          tcp-request content set-var(sess.sni) req.ssl_sni,lower
-          tcp-request content set-var(sess.parent) var(sess.sni),field(2,.,0)
-          tcp-request content set-var(sess.backend) str(*.),concat(,sess.parent),map_str({{ hosts }},haptic-terminate)
-          tcp-request content set-var(sess.backend) var(sess.sni),map_str({{ hosts }})
-          tcp-request content set-log-level silent if { var(sess.backend) -m str haptic-terminate }
-          use_backend %[var(sess.backend)]
-
-        backend haptic-terminate from haptic-tcp
-          server https {{ inner }} send-proxy-v2

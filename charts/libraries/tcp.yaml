@@ -3,6 +3,8 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: tcp
+  annotations:
+    haptic.rs/library-edition: v3
 spec:
   revision: '1'
   requires:
@@ -45,12 +47,21 @@ spec:
     backends/70-tcp:
       template: |
         {# Separate from the frontends, so that a change of endpoints renders only this snippet. #}
-        {% for name, entry in tcp_services | dictsort %}
-          {% include "tcp-backend" %}
+        {% macro declare(name, entry) %}
+          {% call try_part(field="the TCP service " ~ name) %}
+            {% set own_rules, wanted = none, {"name": "tcp-service:" ~ name, "namespace": entry.namespace, "service": entry.service,
+                "port": entry.service_port, "kind": "tcp", "balance": "leastconn", "keywords": {"send_proxy_v2": entry | dig("send_proxy")}} %}
+            {% include "_backend" %}{{ returns(true) }}
+          {% endcall %}
+        {% endmacro %}
+        {# The frontend needs its backend even if the tenant's endpoints are unusable. #}
+        {% for name, entry in tcp_services | dictsort if not result_of(declare, name, entry) %}
+          {% call backend("tcp-service:" ~ name, from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
         {% endfor %}
     frontends/70-tcp:
       template: |
         {% from "log-macros" import log_connections %}
+        {% from "_frontend" import ports_of %}
         {% set ports = namespace(used=[http_port, extraContext | dig("https_port"), extraContext | dig("metrics_port")]) %}
         {% for name, entry in tcp_services | dictsort %}
         {% if entry.port in ports.used %}
@@ -58,28 +69,10 @@ spec:
         {% endif %}
         {% set ports.used = ports.used + [entry.port] %}
         frontend tcp:{{ name }} from haptic-tcp
-          {% set others %}{% with protocol = "TCP" %}{% include "_pod-ports" ignore missing %}{% endwith %}{% endset %}
-          {% for port in [entry.port] + others | split | map("int") | list %}
+          {% for port in result_of(ports_of, name, entry.port) %}
           {{ bind("tcp:" ~ name, port, address=bind_address, dual_stack=true) }}
           {% endfor %}
           {% include "frontend/00-accept-proxy" %}
           {{ log_connections([["namespace", entry.namespace, "word"], ["service", entry.service, "word"]]) }}
           default_backend tcp-service:{{ name }}
         {% endfor %}
-    tcp-backend:
-      template: |
-        {% from "route-declarations" import declare_backend %}
-        {% from "_service-backend" import service_servers %}
-        {% set declared %}
-        {% call try_part(field="the TCP service " ~ name) %}
-          {% call declare_backend("tcp-service:" ~ name, mode="tcp", balance="leastconn") %}
-            {{ service_servers({"namespace": entry.namespace, "name": entry.service, "port": entry.service_port}, mode="tcp",
-                options={"send_proxy_v2": entry | dig("send_proxy")}) }}
-          {% endcall %}
-          true
-        {% endcall %}
-        {% endset %}
-        {# The frontend needs its backend even if the tenant's endpoints are unusable. #}
-        {% if not declared | trim %}
-          {% call declare_backend("tcp-service:" ~ name, mode="tcp", balance="leastconn") %}{% endcall %}
-        {% endif %}

@@ -37,6 +37,7 @@ TIERS = [
     (r"e2e/standalone request_checks::authoring::(templates|python|javascript)_", Tier.LONG),
     (r"e2e/cluster migrate::serves_the_ingresses|e2e/charts (install::rejected|ports::rollout)", Tier.LONG),
     (r"e2e/standalone compatibility::overrides::third_release_works_with_all_libraries", Tier.LONG),
+    (r"e2e/standalone annotations::editions::", Tier.LONG),
     # The model test of a large installation has the same libraries.
     (r"e2e/standalone model::annotations_and_gateway_routes", Tier.LONG),
     # These need root, Go, plugin toolchains or a browser.

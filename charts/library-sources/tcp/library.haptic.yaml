@@ -3,6 +3,7 @@ apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
   name: tcp
+  annotations: {haptic.rs/library-edition: v3}
 spec:
   revision: "1"
   requires: {libraries: [ingress]}

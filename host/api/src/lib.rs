@@ -33,8 +33,8 @@ mod validation_test;
 pub use conditions::{ConfigConditionType, ConfigReason, OutputConditionType, OutputReason};
 pub use config::{
     ControllerSettings, Deployment, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateConfigStatus,
-    IngressStatus, LeaderElection, LibraryRef, PluginRef, PodSelector, RawText, RenderGate, SecretRef, ServiceRef,
-    Templating, UnitFailure, Validator,
+    IngressStatus, LeaderElection, LibraryEdition, LibraryRef, PluginRef, PodSelector, RawText, RenderGate, SecretRef,
+    ServiceRef, Templating, UnitFailure, Validator,
 };
 pub use crds::{crds, manifest, manifests};
 pub use decode::{FieldError, Kind, ManifestSource, decode, nearest, validate};

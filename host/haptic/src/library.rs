@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, ensure};
 use clap::Subcommand;
-use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary};
+use haptic_pipeline::config::{BUNDLED_LIBRARIES, BundledLibrary, snippet_to_override};
 use haptic_store::{DirectorySource, LIBRARY_MANIFEST};
 use serde_json::json;
 
@@ -21,7 +21,7 @@ pub(crate) enum LibraryCommand {
     Show {
         /// Name of the library
         name: String,
-        /// Print only the template of this snippet
+        /// Print only this snippet, from the edition that an override of it selects
         #[arg(long, value_name = "NAME")]
         snippet: Option<String>,
         #[command(flatten)]
@@ -68,11 +68,11 @@ impl LibraryCommand {
             }
             Self::Show { name, snippet: Some(snippet), output } => {
                 let snippets = &find(&name)?.spec().template_snippets;
-                let text = snippets.get(&snippet).with_context(|| {
-                    let known: Vec<_> = snippets.keys().map(String::as_str).collect();
+                let text = snippet_to_override(find(&name)?, &snippet).with_context(|| {
+                    let known: Vec<_> = snippets.keys().map(String::as_str).filter(|it| !it.starts_with('_')).collect();
                     format!("the library {name} has no snippet `{snippet}`; use one of {}", known.join(", "))
                 })?;
-                output.print(&json!({ "name": snippet, "template": text.template }), || text.template.clone())?;
+                output.print(&json!({ "name": snippet, "template": text }), || text.to_owned())?;
             }
             Self::Pack { directory, output } => pack(&directory, output)?,
             Self::Export { directory, names, output } => {

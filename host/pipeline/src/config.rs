@@ -4,8 +4,7 @@
 
 mod basic;
 mod bundled;
-mod copies;
-mod frozen;
+mod edition;
 mod layers;
 mod locate;
 mod merge;
@@ -24,6 +23,7 @@ use std::{
 };
 
 pub use bundled::{BUNDLED_LIBRARIES, BundledLibrary};
+pub use edition::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
 use haptic_api::{
     HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
     WatchedResource,
@@ -204,11 +204,10 @@ impl ConfigObjects {
             return Err(findings);
         }
         let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
-        let mut libraries = dependencies.libraries(&libraries)?;
-        let (edition, mut warnings) = frozen::select(raw, &mut libraries);
-        let libraries = copies::completed(libraries, edition);
+        let edition::Selection { edition, libraries, mut warnings } =
+            edition::select(raw, config.spec.templating.library_edition, &dependencies.libraries(&libraries)?)?;
         let required_plugins = dependencies.plugins(&libraries, &plugins);
-        let mut candidate = merge::candidate(raw, config, libraries, plugins)?;
+        let mut candidate = merge::candidate(raw, config, edition, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
         Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
     }

@@ -1,6 +1,6 @@
-# The frozen libraries close what they cannot enforce, and nothing else.
+# The libraries of edition v1 close what they cannot enforce, and nothing else.
 defaults:
-  # Only the frozen libraries have this snippet.
+  # Only the libraries of edition v1 have this snippet.
   config: {templateSnippets: {annotation-form/unused: {template: "{# none #}"}}}
   settings: {tls_passthrough: true}
   reload: true
@@ -48,7 +48,7 @@ cases:
     findings: [RouteClosed]
     requests: [{scheme: https, expect: {status: {0: [0, 1], 403: [0, 1]}, backend: none}}]
 
-  # The current tables read these keys with a form or an option that the frozen libraries lack.
+  # The current tables read these keys with a form or an option that the libraries of edition v1 lack.
   - name: changed-keys
     ingresses:
       - {paths: [/a], annotations: {haproxy.org/ssl-redirect: "false", haproxy.org/cors-enable: "true"}}

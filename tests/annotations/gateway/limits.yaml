@@ -55,3 +55,11 @@ cases:
     policies: [{allowList: [<client>]}]
     findings: [TemplateFailed out of fuel, RouteClosed]
     requests: [*closed, {<<: *closed, host: b.<host>}, *open]
+
+  - name: rules-of-an-ingress
+    config: {templateSnippets: {ingress-backend-rules: {template: *exhaust}}}
+    ingresses:
+      - {name: heavy, host: a.<host>, paths: [/admin], annotations: {haptic.rs/allow-list: <client>}}
+      - {namespace: <other_namespace>, host: "*.<host>", service: other, age: 1}
+    findings: [TemplateFailed out of fuel]
+    requests: [*closed, *open]

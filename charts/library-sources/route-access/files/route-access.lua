@@ -9,8 +9,7 @@ package.loaded["haptic.access"] = access
 -- An authentication URL may lead back to a route that needs authentication.
 local MAX_DEPTH = 3
 local CERTIFICATE_HEADERS = { "ssl-client-verify", "ssl-client-subject-dn", "ssl-client-issuer-dn", "ssl-client-cert" }
--- An older override of route-request.lua lacks the list.
-local CONDITIONS = Request.conditions or { "addresses", "api_key", "auth", "basic", "certificate" }
+local CONDITIONS = Request.conditions
 local NONE = {}
 
 -- Returns the 4 or 16 bytes of an address, or nil.
@@ -346,13 +345,7 @@ function access.hide_identity(request, claim_headers)
   if policy.auth and policy.auth.copy then remove_forged_headers(request, policy.auth) end
 end
 
--- An override of route-policy.lua may call this instead, once for all levels.
-function access.hide_keys(request)
-  for name in (request:filter("check_headers") or ""):gmatch("[^,]+") do reserve_header(request, name) end
-  for _, level in ipairs(request.levels) do hide_key(request, level.policy.api_key) end
-end
-
--- Exported for route-levels.lua.
+-- For route-levels.lua.
 access.reserve, access.is_reserved = reserve, is_reserved
 access.remove_forged_headers, access.copy_headers = remove_forged_headers, copy_headers
 
@@ -415,8 +408,7 @@ function access.enforce(request)
     -- A proxy behind HAProxy would drop the identity headers that a client lists here.
     request:set_header("connection", request:header("upgrade") and "upgrade")
   end
-  -- With an older override of route-policy.lua, all levels share the blocks, which belong to the first.
-  for _, block in ipairs(request.is_inner and NONE or request.blocks) do innermost = block.access or innermost end
+  for _, block in ipairs(request.blocks) do innermost = block.access or innermost end
   local by_snippet = check_address(request, innermost)
   if by_snippet == 403 and request.in_location then request:reply(403) end
   local denied, challenge

@@ -59,9 +59,7 @@ local function start_request(txn)
   end
   request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
   request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
-  if access.find_credentials then access.find_credentials(request) end
-  -- An override of route-access.lua may have only the older function.
-  if not access.hide_identity and access.hide_keys then access.hide_keys(request) end
+  access.find_credentials(request)
   return request
 end
 
@@ -98,7 +96,7 @@ local function enter_level(level)
   local address = policy.address_header and read_client_address(level, policy.address_header)
   level.client = address or level.client
   if policy.basic and level.number < rawlen(level.levels) then hide_password(level) end
-  if access.hide_identity then access.hide_identity(level, level.claim_headers) end
+  access.hide_identity(level, level.claim_headers)
   if address then
     level:set_header("x-forwarded-for", address)
     level:set_header("x-real-ip", address)
@@ -178,8 +176,6 @@ local function start_policy(txn)
   request.started = true
   return request, has_limits
 end
-
-core.register_action("start_policy", { "http-req" }, function(txn) start_policy(txn) end)
 
 -- The request host's checks follow the other access control of their level.
 core.register_action("reach_checks", { "http-req" }, function(txn)
@@ -398,7 +394,7 @@ core.register_action("edit_response", { "http-after-res" }, checks.editing(funct
   apply_edits(request, request.response_edits)
 end))
 
--- Exported for route-levels.lua.
+-- For route-levels.lua.
 package.loaded["haptic.steps"] = {
   start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
   check_blocks = check_blocks, apply_edits = apply_edits, with_fields = with_fields,
@@ -414,9 +410,6 @@ core.register_service("reply", "http", function(applet)
   applet:start_response()
   if applet.method ~= "HEAD" then applet:send(body) end
 end)
-
--- An override of `filters/65-policy` may name this action. `filters/65-policy-pages` sends the page.
-core.register_action("send_page", { "http-res" }, function() end)
 
 -- Passes on what the backend's rules need after the second hop.
 core.register_action("describe_metered", { "http-req" }, function(txn)

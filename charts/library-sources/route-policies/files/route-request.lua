@@ -1,7 +1,7 @@
 -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.
 local checks = require("haptic.checks")
 
-local SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+local SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
 local SUBREQUEST_SOCKET = SOCKET:gsub("mirror", "subrequests")
 local ERROR_PAGES = "{{ error_pages | join(' ') }}"
 local MAX_CACHED_BYTES = 1024 * 1024
@@ -176,7 +176,7 @@ local parse_filters = Request.cached(function(text)
   return filters
 end)
 
--- Exported for route-levels.lua.
+-- For route-levels.lua.
 Request.parse_json, Request.parse_filters = parse_json, parse_filters
 
 function Request.new(txn)

@@ -1,7 +1,7 @@
 -- The route filters that HAProxy's rules cannot express: CORS, mirroring, and header edits before HAProxy 3.4.
 local checks = require("haptic.checks")
 
-local MIRROR_SOCKET = "{% set socket %}{% include 'routing-mirror-socket' %}{% endset %}{{ socket }}"
+local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
 -- The limit for each namespace and thread.
 local MAX_MIRRORS_IN_FLIGHT = 128
 local MIRROR_TIMEOUT_MS = 10000
@@ -75,7 +75,7 @@ local cors_request = checks.editing(function(txn)
   if preflight then txn:set_var("txn.cors_preflight", 1) end
 end)
 core.register_action("cors_request", { "http-req" }, cors_request)
--- Exported for route-levels.lua.
+-- For route-levels.lua.
 package.loaded["haptic.cors"] = cors_request
 
 -- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.

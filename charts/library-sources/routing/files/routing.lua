@@ -55,9 +55,9 @@ local function budget_of(request, tenant)
   return request.budgets[tenant]
 end
 
--- Charges the request's work to a tenant once it is worth counting. An older override of route-checks.lua lacks `spend`.
+-- Charges the request's work to a tenant once it is worth counting.
 local function charge(request, tenant)
-  if request.work < MIN_CHARGED_SECONDS or not checks.spend then return end
+  if request.work < MIN_CHARGED_SECONDS then return end
   checks.spend(budget_of(request, tenant), request.work)
   request.work = 0
 end
@@ -266,7 +266,7 @@ end
 local function restrictions_of(target)
   local function items(filter) return (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") end
   local found, policy = {}, target:match("[|&]policy=([^&]*)")
-  -- An override of route-access.lua may lack the function.
+  -- The library route-access may not be loaded.
   local list = (package.loaded["haptic.access"] or {}).restrictions
   for _, item in ipairs(policy and list and list(policy) or { policy }) do found[item] = true end
   for application in items("firewall") do found[application] = true end

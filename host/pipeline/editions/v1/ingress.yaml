@@ -122,8 +122,8 @@ spec:
               value={"name": item.metadata.name, "section": (target.sectionName or "") | string}) }}
           {{ emit("_unenforced-kinds", key=[kind]) }}
         {% endfor %}
-        {{ warn("the policy is not enforced and its routes are closed, because the frozen libraries are in use", reason="Invalid",
-            hint="update your copy of the library ingress, or the snippet that selects the frozen libraries") }}
+        {{ warn("the policy is not enforced and its routes are closed, because the libraries of edition v1 are in use", reason="Invalid",
+            hint="update your copy of the library ingress, or the snippet that selects edition v1") }}
     _unenforced:
       template: |
         {# Returns the policies for a section of an object. One for an unknown section counts for all. #}
@@ -143,8 +143,8 @@ spec:
         {% endmacro %}
 
         {% macro report(kind, causes) %}
-          {% set message = "routes are closed, because the frozen libraries cannot enforce " ~ causes | unique | sort | join(", ") %}
-          {{ warn(message, reason="RouteClosed", hint="update your copy of the library ingress, or the snippet that selects the frozen libraries") }}
+          {% set message = "routes are closed, because the libraries of edition v1 cannot enforce " ~ causes | unique | sort | join(", ") %}
+          {{ warn(message, reason="RouteClosed", hint="update your copy of the library ingress, or the snippet that selects edition v1") }}
           {{ emit("_closed-" ~ kind, key=[item.metadata.namespace, item.metadata.name], value=message) }}
         {% endmacro %}
 

@@ -1,8 +1,11 @@
-//! The template libraries that are built into haptic: the files that the Helm chart installs, and their frozen copy.
+//! The template libraries that are built into haptic: the files that the Helm chart installs, and older editions.
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::HashSet,
+    sync::{Arc, OnceLock},
+};
 
-use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec};
+use haptic_api::{HAProxyTemplateLibrary, HAProxyTemplateLibrarySpec, LibraryEdition};
 use haptic_store::RawObject;
 
 /// A library with the object that it was decoded from.
@@ -16,14 +19,8 @@ pub struct BundledLibrary {
     /// The manifest.
     pub text: &'static str,
     decoded: OnceLock<Library>,
-}
-
-/// One of the two sets of bundled libraries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Edition {
-    Current,
-    /// The libraries with all their logic in templates. They get only security fixes.
-    Frozen,
+    /// The keys of the maps in `spec`.
+    keys: OnceLock<HashSet<&'static str>>,
 }
 
 macro_rules! libraries {
@@ -31,7 +28,8 @@ macro_rules! libraries {
         /// The libraries in load order.
         pub static BUNDLED_LIBRARIES: [BundledLibrary; 17] =
             [$(libraries!($name, $summary, "<bundled>/", "../../../../charts/libraries/")),*];
-        static FROZEN_LIBRARIES: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<frozen>/", "../../editions/v1/")),*];
+        static V2: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<bundled-v2>/", "../../editions/v2/")),*];
+        static V1: [BundledLibrary; 17] = [$(libraries!($name, $summary, "<bundled-v1>/", "../../editions/v1/")),*];
     };
     ($name:literal, $summary:literal, $shown:literal, $directory:literal) => {
         BundledLibrary {
@@ -40,6 +38,7 @@ macro_rules! libraries {
             file: concat!($shown, $name, ".yaml"),
             text: include_str!(concat!($directory, $name, ".yaml")),
             decoded: OnceLock::new(),
+            keys: OnceLock::new(),
         }
     };
 }
@@ -64,36 +63,29 @@ libraries! {
     "metrics": "HAProxy's Prometheus exporter",
 }
 
-// === impl Edition ===
-
-impl Edition {
-    fn libraries(self) -> &'static [BundledLibrary] {
-        match self {
-            Self::Current => &BUNDLED_LIBRARIES,
-            Self::Frozen => &FROZEN_LIBRARIES,
-        }
+pub(super) fn libraries_of(edition: LibraryEdition) -> &'static [BundledLibrary] {
+    match edition {
+        LibraryEdition::V1 => &V1,
+        LibraryEdition::V2 => &V2,
+        LibraryEdition::V3 => &BUNDLED_LIBRARIES,
     }
+}
 
-    pub(super) fn find(self, name: &str) -> Option<&'static BundledLibrary> {
-        self.libraries().iter().find(|library| library.name == name)
-    }
-
-    /// Returns the bundled library that has exactly these snippets. The object's name may have a prefix.
-    pub(super) fn unchanged(self, (raw, library): &Library) -> Option<&'static BundledLibrary> {
-        let mut named = self.libraries().iter().filter(|bundled| raw.name.ends_with(bundled.name));
-        named.find(|bundled| {
-            let (known, spec) = (bundled.spec(), &library.spec);
-            known.template_snippets == spec.template_snippets
-                && (!spec.template_snippets.is_empty() || known.requires == spec.requires)
-        })
-    }
+/// Returns the library of an edition that has exactly these snippets. The object's name may have a prefix.
+pub(super) fn unchanged(edition: LibraryEdition, (raw, library): &Library) -> Option<&'static BundledLibrary> {
+    let mut named = libraries_of(edition).iter().filter(|bundled| raw.name.ends_with(bundled.name));
+    named.find(|bundled| {
+        let (known, spec) = (bundled.spec(), &library.spec);
+        known.template_snippets == spec.template_snippets
+            && (!spec.template_snippets.is_empty() || known.requires == spec.requires)
+    })
 }
 
 // === impl BundledLibrary ===
 
 impl BundledLibrary {
     pub fn find(name: &str) -> Option<&'static Self> {
-        Edition::Current.find(name)
+        BUNDLED_LIBRARIES.iter().find(|library| library.name == name)
     }
 
     /// Returns the names of all bundled libraries, for a message.
@@ -113,36 +105,38 @@ impl BundledLibrary {
         self.decoded().clone()
     }
 
-    pub(super) fn frozen(&self) -> &'static Self {
-        Edition::Frozen.find(self.name).expect("both editions have the same libraries")
+    pub fn in_edition(&self, edition: LibraryEdition) -> &'static Self {
+        libraries_of(edition).iter().find(|it| it.name == self.name).expect("all editions have the same libraries")
     }
 
-    /// Returns the snippets that only the frozen copy has.
-    pub(super) fn retired(&self) -> impl Iterator<Item = &'static str> {
-        let frozen = self.frozen().spec().template_snippets.keys();
-        frozen.filter(|name| !self.spec().template_snippets.contains_key(*name)).map(String::as_str)
+    /// Returns this library in each edition, the newest first.
+    pub fn editions(&self) -> [&'static Self; 3] {
+        [LibraryEdition::V3, LibraryEdition::V2, LibraryEdition::V1].map(|edition| self.in_edition(edition))
     }
 
-    /// Returns the macros that only the frozen copy of a snippet has, each as `NAME(`.
-    pub(super) fn retired_macros(&'static self, snippet: &str) -> impl Iterator<Item = &'static str> + use<> {
-        let macros = |library: &'static Self| -> Vec<_> {
-            let text = library.spec().template_snippets.get(snippet).map_or("", |it| &it.template);
-            text.split("{% macro ").skip(1).filter_map(|rest| rest.split_inclusive('(').next()).collect()
-        };
-        let is_public = self.spec().template_snippets.contains_key(snippet) && !snippet.starts_with('_');
-        let (current, frozen) = (macros(self), if is_public { macros(self.frozen()) } else { Vec::new() });
-        frozen.into_iter().filter(move |name| !current.contains(name))
+    /// Returns the text of a snippet.
+    pub fn snippet(&self, name: &str) -> Option<&str> {
+        self.may_have(name).then(|| self.spec().template_snippets.get(name)).flatten().map(|it| it.template.as_str())
+    }
+
+    pub(super) fn has_file(&self, name: &str) -> bool {
+        self.may_have(name) && self.spec().files.contains_key(name)
+    }
+
+    /// Searches the manifest for a name, which avoids decoding the libraries that are not in use.
+    fn may_have(&self, name: &str) -> bool {
+        let key_of =
+            |line: &'static str| line.strip_prefix("    ").filter(|it| !it.starts_with(' '))?.split(':').next();
+        self.keys.get_or_init(|| self.text.lines().filter_map(key_of).collect()).contains(name)
     }
 
     /// Returns whether `other` is an exported copy of any release. It may have been edited or renamed.
     pub(super) fn is_original_of(&self, (raw, other): &Library) -> bool {
-        if BUNDLED_LIBRARIES.iter().any(|bundled| *raw.source.file == *bundled.file) {
+        if BUNDLED_LIBRARIES.iter().flat_map(Self::editions).any(|bundled| *raw.source.file == *bundled.file) {
             return *raw.name == *self.name;
         }
-        [self, self.frozen()].into_iter().any(|bundled| {
-            // Searching the text avoids decoding the libraries that are not loaded.
-            let snippets = other.spec.template_snippets.keys();
-            let shared = snippets.filter(|name| bundled.text.contains(&format!("\n    {name}:"))).count();
+        self.editions().into_iter().any(|bundled| {
+            let shared = other.spec.template_snippets.keys().filter(|name| bundled.snippet(name).is_some()).count();
             let has_watch = |name| bundled.spec().watched_resources.contains_key(name);
             shared > 0
                 && (*raw.name == *self.name

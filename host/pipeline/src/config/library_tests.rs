@@ -1,12 +1,20 @@
 //! Tests of which libraries and plugins a configuration loads.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use haptic_api::HAProxyTemplateConfigSpec;
+use haptic_api::{
+    HAProxyTemplateConfigSpec,
+    LibraryEdition::{self, V1, V2, V3},
+};
 use haptic_model::Finding;
 use serde_json::{Value, json};
 
-use super::{BUNDLED_LIBRARIES, BundledLibrary, Candidate, ConfigObjects, requirements::Dependencies};
+use super::{
+    BUNDLED_LIBRARIES, BundledLibrary, Candidate, ConfigObjects, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS,
+    requirements::Dependencies,
+};
 use crate::testing::raw;
+
+const ALL: &str = "ingress-nginx haproxytech haproxy-ingress gateway tcp metrics";
 
 fn manifest(kind: &str, name: &str, spec: Value) -> Value {
     json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
@@ -23,8 +31,9 @@ fn snippet(name: &str, text: &str) -> Value {
     json!({ "templateSnippets": { name: { "template": text } } })
 }
 
-fn is_frozen(candidate: &Candidate) -> bool {
-    candidate.templates.snippets.contains_key("routing-macros")
+fn edition(candidate: &Candidate) -> LibraryEdition {
+    let marks = [("routing-macros", V1), ("_ingress-routes", V2)];
+    marks.into_iter().find(|(name, _)| candidate.templates.snippets.contains_key(*name)).map_or(V3, |(_, it)| it)
 }
 
 #[test]
@@ -32,7 +41,9 @@ fn every_library_of_the_chart_is_bundled() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/libraries");
     assert_eq!(std::fs::read_dir(directory).unwrap().count(), BUNDLED_LIBRARIES.len());
     for library in &BUNDLED_LIBRARIES {
-        assert_eq!([&*library.object().name, &*library.frozen().object().name], [library.name; 2]);
+        assert_eq!(library.editions().map(|it| &*it.object().name), [library.name; 3]);
+        assert_eq!(library.object().value()["metadata"]["annotations"]["haptic.rs/library-edition"], V3.name());
+        assert!(!library.text.contains("find_templates"), "{} searches other templates", library.name);
     }
 }
 
@@ -79,7 +90,7 @@ fn an_unknown_requirement_is_an_error() {
 }
 
 #[test]
-fn every_use_of_a_retired_snippet_selects_the_frozen_libraries() {
+fn every_use_of_a_retired_snippet_selects_the_first_edition() {
     let table = json!({ "rank": 5, "prefixes": ["mine/"], "keys": {}, "finish": "mine" });
     let mut uses = vec![
         ("routing-macros", snippet("units/70-mine", "{% from 'routing-macros' import route_target %}")),
@@ -90,22 +101,88 @@ fn every_use_of_a_retired_snippet_selects_the_frozen_libraries() {
         ("annotation-form/mine", snippet("annotation-form/mine", "")),
         ("mine", json!({ "extraContext": { "annotation_vocabularies": { "mine": table } } })),
     ];
-    uses.extend(BUNDLED_LIBRARIES.iter().filter_map(|it| it.retired().last()).map(|name| (name, snippet(name, ""))));
+    for [_, second, first] in BUNDLED_LIBRARIES.iter().map(BundledLibrary::editions) {
+        let retired = first.spec().template_snippets.keys().rfind(|name| second.snippet(name).is_none());
+        uses.extend(retired.map(|name| (name.as_str(), snippet(name, ""))));
+    }
     for (name, spec) in uses {
         let candidate = load("ingress-nginx haproxytech haproxy-ingress gateway", &[], spec).unwrap();
-        assert!(is_frozen(&candidate), "{name}");
+        assert_eq!(edition(&candidate), V1, "{name}");
         assert!(candidate.warnings[0].message.contains(&format!("`{name}`")), "{:?}", candidate.warnings);
     }
 }
 
 #[test]
-fn other_overrides_keep_the_current_libraries() {
-    for (name, warnings) in [("ingress-names", 0), ("frontend/50-routing", 0), ("_ingress-filters", 1)] {
-        let candidate = load("annotations", &[], snippet(name, "")).unwrap();
-        assert_eq!((is_frozen(&candidate), candidate.warnings.len()), (false, warnings), "{name}");
+fn every_use_of_a_private_template_selects_the_second_edition_with_a_reason() {
+    let own = |text| snippet("units/70-mine", text);
+    for (cause, spec) in [
+        ("`ingress-names`", snippet("ingress-names", "")),
+        ("`frontend/50-routing`", snippet("frontend/50-routing", "{% include '_route-lookup' %}")),
+        ("`log-macros`", snippet("log-macros", "")),
+        ("`routing.lua`", json!({ "files": { "routing.lua": { "template": "" } } })),
+        ("main template", json!({ "haproxyConfig": { "template": "global" } })),
+        ("`ingress-names`", own("{% from 'ingress-names' import shortened %}")),
+        ("`ingress-tls`", own("{% for name in ['tls'] %}{% include 'ingress-' ~ name %}{% endfor %}")),
+        ("`ingress-tls`", own("{% set name = 'ingress-tls' %}{% include name %}")),
+        ("`ingress`", own("{% from 'ingress-classes' import each_ingress %}{{ each_ingress('ingress') }}")),
+        ("`encode_route`", own("{% from 'route-declarations' import encode_route %}")),
+        ("`default-path`", snippet("sections/mine", "global\n  default-path  config")),
+        ("`filter`", snippet("frontends/mine", "frontend a\n{{ hook('frontend') }}\ncompression algo gzip")),
+        (
+            "`_backend`",
+            json!({ "templateSnippets": { "_backend": { "template": "" }, "units/a": { "template": "{% include '_backend' %}" } } }),
+        ),
+        ("names it", json!({ "templating": { "libraryEdition": "v2" } })),
+    ] {
+        let candidate = load("base annotations", &[], spec).unwrap();
+        assert_eq!(edition(&candidate), V2, "{cause}");
+        let [warning] = &candidate.warnings[..] else { panic!("{cause}: {:?}", candidate.warnings) };
+        assert!(warning.message.contains("edition v2") && warning.message.contains(cause), "{warning:?}");
     }
+}
+
+#[test]
+fn hooks_and_public_snippets_keep_the_current_edition() {
+    let text = |name| BUNDLED_LIBRARIES.iter().find_map(|library| library.snippet(name)).unwrap();
+    let mut specs = vec![
+        snippet("filters/50-mine", "{# {% include 'ingress-path' %} #}{{ 'ingress' }}{{ collected('gateway-port') }}"),
+        snippet("frontends/mine", "frontend a\n{{ hook('frontend') }}"),
+        snippet("frontend/21-mine", "compression algo gzip"),
+        snippet("global/mine", "default-path config"),
+    ];
+    specs.extend(REPLACEABLE_SNIPPETS.map(|name| snippet(name, text(name))));
+    specs.extend(INCLUDABLE_SNIPPETS.map(|name| snippet("units/70-mine", &format!("{{% include '{name}' %}}"))));
+    for spec in specs {
+        let candidate = load(ALL, &[], spec.clone()).unwrap();
+        assert_eq!((edition(&candidate), candidate.warnings), (V3, vec![]), "{spec}");
+    }
+    let private = load("annotations", &[], snippet("_backend", "")).unwrap();
+    assert_eq!((edition(&private), private.warnings.len()), (V3, 1));
     // The library that had this snippet is not loaded, so the name is the user's own.
-    assert!(!is_frozen(&load("annotations", &[], snippet("gateway-filters", "")).unwrap()));
+    assert_eq!(edition(&load("annotations", &[], snippet("gateway-filters", "")).unwrap()), V3);
+}
+
+#[test]
+fn named_edition_applies_unless_a_template_needs_an_older_one() {
+    for (named, expected) in [("v1", Some(V1)), ("v2", Some(V2)), ("v3", None)] {
+        let mut spec = snippet("frontend/10-forwarded", "");
+        spec["templating"] = json!({ "libraryEdition": named });
+        assert_eq!(load("annotations", &[], spec).ok().as_ref().map(edition), expected);
+    }
+}
+
+#[test]
+fn edited_copy_keeps_its_edition_and_is_never_mixed_with_another() {
+    let mut copy = BundledLibrary::find("base").unwrap().object().value();
+    copy["spec"]["templateSnippets"]["frontend/10-forwarded"]["template"] = "# edited".into();
+    let copies = [copy];
+    let candidate = load("base annotations", &copies, json!({})).unwrap();
+    assert_eq!((edition(&candidate), candidate.warnings), (V3, vec![]));
+    assert!(load("base annotations", &copies, snippet("ingress-names", "")).is_err());
+    for name in ["base", "ingress", "route-access"] {
+        let candidate = load(&format!("{name} annotations"), &[exported("b5dcb922", name)], json!({})).unwrap();
+        assert_eq!((edition(&candidate), candidate.warnings.len()), (V2, 1), "{name}");
+    }
 }
 
 fn exported(release: &str, name: &str) -> Value {
@@ -114,7 +191,7 @@ fn exported(release: &str, name: &str) -> Value {
 }
 
 #[test]
-fn the_frozen_libraries_replace_the_copies_of_the_last_release() {
+fn the_first_edition_replaces_the_copies_of_the_last_release() {
     let names = BUNDLED_LIBRARIES.each_ref().map(|library| library.name);
     let texts = |copies: &[Value]| {
         let templates = load(&names.join(" "), copies, snippet("annotation-form/mine", "")).unwrap().templates;

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use haptic_api::{
-    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, OwnedResource,
-    TemplateText, UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
+    Bytes, FieldError, HAProxyTemplateConfig, HAProxyTemplateConfigSpec, HAProxyTemplateLibrary, LibraryEdition,
+    OwnedResource, TemplateText, UnitFailure, ValidationTest, WatchedResource, settings, yaml::Step,
 };
 use haptic_model::{Finding, FindingCode, Severity};
 use haptic_render::{FileTemplate, MapTemplate, RawText, Template, TemplateSet};
@@ -15,7 +15,9 @@ use crate::{
     check::CheckBudget,
     config::{
         AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
-        TemplateSources, frozen,
+        TemplateSources,
+        bundled::libraries_of,
+        edition,
         layers::{Layers, setting_path, value_at},
         native,
         own_keys::OwnKeys,
@@ -89,6 +91,7 @@ struct Layer<'a> {
 pub(super) fn candidate(
     raw: &Arc<RawObject>,
     config: HAProxyTemplateConfig,
+    edition: LibraryEdition,
     libraries: Vec<(Arc<RawObject>, HAProxyTemplateLibrary)>,
     plugins: Vec<NamedPlugin>,
 ) -> Result<Candidate, Vec<Finding>> {
@@ -132,8 +135,8 @@ pub(super) fn candidate(
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
-    native::remove_if_customized(&mut merged.snippets, &merged.files);
-    frozen::limit_tables(&merged.snippets, &mut merged.extra_context);
+    native::remove_if_customized(libraries_of(edition), &mut merged.snippets, &merged.files);
+    edition::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);
     for error in settings::check(&schemas, &merged.extra_context) {

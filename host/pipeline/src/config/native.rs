@@ -6,18 +6,21 @@ use std::collections::BTreeMap;
 
 use haptic_render::{FileTemplate, Template};
 
-use super::bundled::{BUNDLED_LIBRARIES, BundledLibrary};
+use super::bundled::BundledLibrary;
 
-const NATIVE_SNIPPETS: [&str; 4] =
-    ["filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
+const NATIVE_SNIPPETS: [&str; 5] =
+    ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
 /// The starts of the names of the snippets whose rules the native ones can skip.
 const SKIPPED_SNIPPETS: [&str; 3] = ["filters/", "routed/60-filters", "routed/00-select-target"];
 const LIBRARIES_WITH_SCRIPTS: [&str; 4] = ["routing", "route-policies", "route-access", "route-rules"];
 
-pub(super) fn remove_if_customized(snippets: &mut BTreeMap<String, Template>, files: &BTreeMap<String, FileTemplate>) {
+pub(super) fn remove_if_customized(
+    bundled: &[BundledLibrary],
+    snippets: &mut BTreeMap<String, Template>,
+    files: &BTreeMap<String, FileTemplate>,
+) {
     let is_bundled = |name: &str, template: &Template| {
-        let original = BUNDLED_LIBRARIES.iter().find_map(|library| library.spec().template_snippets.get(name));
-        original.is_some_and(|original| original.template == *template.source)
+        bundled.iter().any(|library| library.snippet(name) == Some(&*template.source))
     };
     let has_own_script = |library: &BundledLibrary| {
         let spec = library.spec();
@@ -31,7 +34,7 @@ pub(super) fn remove_if_customized(snippets: &mut BTreeMap<String, Template>, fi
     let is_skipped = |name: &str| SKIPPED_SNIPPETS.iter().any(|start| name.starts_with(start));
     if NATIVE_SNIPPETS.iter().any(|name| snippets.contains_key(*name))
         && (snippets.iter().any(|(name, template)| is_skipped(name) && !is_bundled(name, template))
-            || LIBRARIES_WITH_SCRIPTS.into_iter().filter_map(BundledLibrary::find).any(has_own_script))
+            || bundled.iter().filter(|it| LIBRARIES_WITH_SCRIPTS.contains(&it.name)).any(has_own_script))
     {
         snippets.retain(|name, template| !(NATIVE_SNIPPETS.contains(&name.as_str()) && is_bundled(name, template)));
     }

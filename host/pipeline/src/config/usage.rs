@@ -24,6 +24,10 @@ pub(super) struct Usage<'a> {
     pub(super) computes_hook: bool,
     /// The literal start of each name of a snippet or hook that the template computes. It may be empty.
     pub(super) computed_names: BTreeSet<&'a str>,
+    /// The snippets that the template includes, imports or renders by a literal name.
+    pub(super) snippets: BTreeSet<&'a str>,
+    /// Those of `computed_names` that are not for a hook.
+    pub(super) computed_snippets: BTreeSet<&'a str>,
     /// The name and end offset of each variable, except the parameters of macros and imported names.
     variables: Vec<(&'a str, usize)>,
 }
@@ -79,7 +83,7 @@ impl<'a> Usage<'a> {
     fn add_tag(&mut self, tag: &Tag<'a>, scopes: &Scopes<'a>) -> Vec<(&'a str, Binding)> {
         let mut bound = Vec::new();
         if matches!(tag.keyword, "include" | "import" | "from" | "extends") {
-            self.add_template_name(tag, 0);
+            self.add_snippet(tag, 0);
         }
         for (index, token) in tag.tokens.iter().enumerate() {
             let name = token.text;
@@ -117,22 +121,32 @@ impl<'a> Usage<'a> {
         match tag.code(index) {
             "hook" => {
                 let hook = self.add_template_name(tag, index + 2);
-                self.computes_hook |= hook.is_none();
+                self.computes_hook |= hook.is_err();
                 self.hooks.extend(hook);
             }
-            "render_each" => _ = self.add_template_name(tag, index + 2),
+            "render_each" => self.add_snippet(tag, index + 2),
+            "each_ingress" => self.snippets.extend(tag.string(index + 2)),
+            "on_failure" => self.snippets.extend(tag.string(index + 4)),
             _ => {}
         }
     }
 
-    /// Returns the name that starts at `index` if it is a literal, and records it otherwise.
-    fn add_template_name(&mut self, tag: &Tag<'a>, index: usize) -> Option<&'a str> {
+    fn add_snippet(&mut self, tag: &Tag<'a>, index: usize) {
+        match self.add_template_name(tag, index) {
+            Ok(name) => self.snippets.insert(name),
+            Err(start) => self.computed_snippets.insert(start),
+        };
+    }
+
+    /// Returns the name that starts at `index` if it is a literal. Otherwise records and returns its literal start.
+    fn add_template_name(&mut self, tag: &Tag<'a>, index: usize) -> Result<&'a str, &'a str> {
         let start = tag.string(index);
-        if start.is_some() && !matches!(tag.code(index + 1), "~" | "+" | "|" | "%" | "." | "if") {
-            return start;
+        if let Some(name) = start.filter(|_| !matches!(tag.code(index + 1), "~" | "+" | "|" | "%" | "." | "if")) {
+            return Ok(name);
         }
-        self.computed_names.insert(start.filter(|_| matches!(tag.code(index + 1), "~" | "+")).unwrap_or_default());
-        None
+        let start = start.filter(|_| matches!(tag.code(index + 1), "~" | "+")).unwrap_or_default();
+        self.computed_names.insert(start);
+        Err(start)
     }
 
     fn add_read(&mut self, tag: &Tag<'a>, index: usize) {

@@ -175,7 +175,7 @@ fn attributes_server_line_to_object_and_server_calls() {
     assert_eq!(found.author.object.as_deref(), Some("Ingress shop/web"));
     assert!(found.author.object_at.as_deref().unwrap().contains("objects.yaml:"), "{found:?}");
     let [template] = found.author.templates.as_slice() else { panic!("{found:?}") };
-    assert!(template.template.ends_with("snippet ingress-endpoints"), "{template:?}");
+    assert!(template.template.ends_with("snippet _backend"), "{template:?}");
     assert_in_manifest(template, "server(");
 }
 
@@ -301,7 +301,7 @@ fn formats_results_for_terminal() {
         "shop.example/cart/pay goes to backend shop_web_web_82",
         "entry     maps/path-exact.map:1  shop.example/cart/pay shop_web_web_82",
         "object    Ingress shop/web (",
-        "template  HAProxyTemplateLibrary default/ingress, snippet route-declarations, line ",
+        "template  HAProxyTemplateLibrary default/ingress, snippet ingress, line ",
         "by        the exact path",
     ] {
         assert!(route.contains(expected), "{expected}:\n{route}");

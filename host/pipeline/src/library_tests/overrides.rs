@@ -5,6 +5,7 @@ use super::{
     ingress::{SHOP, ingress, rule},
     text,
 };
+use crate::config::REPLACEABLE_SNIPPETS;
 
 /// Returns the configuration and the prefix routes for a plain Ingress and for one with an address list.
 fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
@@ -14,7 +15,8 @@ fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
     );
     let objects = format!("{SHOP}ingresses:\n{listed}{}", ingress("plain", &rule("plain.example", "/a", "Prefix")));
     let fixture = Fixture::of("annotations").snippet(snippet, template);
-    assert_eq!(fixture.candidate().warnings, [], "the current libraries are in use");
+    let editions: Vec<_> = fixture.candidate().warnings.iter().map(|it| it.message.contains("edition v2")).collect();
+    assert_eq!(editions, if REPLACEABLE_SNIPPETS.contains(&snippet) { &[][..] } else { &[true] });
     let rendered = fixture.render(&objects);
     assert_eq!(findings(&rendered), [] as [&str; 0]);
     let routes: Vec<_> = text(&rendered, "maps/path-prefix.map").lines().map(str::to_owned).collect();
@@ -24,6 +26,37 @@ fn render(snippet: &str, template: &str) -> (String, [String; 2]) {
         "{listed}\n{plain}"
     );
     (text(&rendered, "haproxy.cfg"), [listed, plain])
+}
+
+#[test]
+fn own_rules_reach_both_backends() {
+    let (config, _) =
+        render("ingress-backend-rules", "http-request set-header X-{{ item.metadata.name }} {{ backend.service }}");
+    assert!(["X-listed web\n", "X-plain web\n", "retries 1\n"].iter().all(|it| config.contains(it)), "{config}");
+}
+
+#[test]
+fn protected_ingress_is_closed_whichever_step_fails() {
+    let listed = ingress("listed", &rule("listed.example", "/a", "Prefix"))
+        .replace("namespace: shop}", "namespace: shop, annotations: {haptic.rs/allow-list: 192.0.2.1}}");
+    for step in ["_ingress-annotations", "ingress-backend-rules", "_backend"] {
+        let fixture = Fixture::of("annotations").snippet(step, "{{ fail('broken') }}");
+        let routes = text(&fixture.render(&format!("{SHOP}ingresses:\n{listed}")), "maps/path-prefix.map");
+        assert!(routes.starts_with("listed.example/a/ haptic-closed"), "{step}: {routes}");
+    }
+}
+
+#[test]
+fn only_later_rules_disable_a_shortcut() {
+    let allows = |snippet, template| {
+        let config = text(&Fixture::of("annotations").snippet(snippet, template).render(SHOP), "haproxy.cfg");
+        ["http-request allow if !haptic_filters", "http-response allow unless"].map(|rule| config.matches(rule).count())
+    };
+    assert_eq!(allows("frontend/40-own", "http-request deny"), [2, 2]);
+    assert_eq!(allows("frontend/60-own", "# http-request deny"), [2, 2]);
+    assert_eq!(allows("frontend/60-own", "http-request deny\n#end-of-shortcuts"), [0, 2]);
+    assert_eq!(allows("routed/70-own", "http-response deny"), [2, 0]);
+    assert_eq!(allows("frontend-https/own", "http-request deny"), [1, 2]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod case;
 mod client;
 mod dns;
+mod editions;
 mod expect;
 mod gateways;
 pub(crate) mod http2;

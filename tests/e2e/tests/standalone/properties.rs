@@ -67,7 +67,7 @@ impl Stage {
     ) -> Result<Self> {
         let shop = Shop::open().await?;
         if libraries == Libraries::Frozen {
-            // Only the frozen libraries have this snippet, and no generated object needs it.
+            // Only the libraries of edition v1 have this snippet, and no generated object needs it.
             let snippet = "\n  templateSnippets:\n    annotation-form/unused: {template: '{# none #}'}\n";
             shop.edit(CONFIG, "\n  templateSnippets:\n", snippet)?;
         }

@@ -44,6 +44,10 @@ pub(super) struct Case {
     pub(super) once: bool,
     pub(super) oauth2_proxy: bool,
     pub(super) reload: bool,
+    /// Whether the only check is that no backend gets a request that must be denied.
+    pub(super) only_denials: bool,
+    /// Why the first edition of the libraries serves such a request.
+    pub(super) first_edition_differs: Option<String>,
     pub(super) findings: Vec<String>,
     pub(super) forbidden_findings: Vec<String>,
     pub(super) access_log: Option<Value>,

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     case::{ComparedHeaders, text},
-    client::{Call, Exchange},
+    client::{Call, Exchange, Request},
     matrix::{Bodies, LARGE_BODY_BYTES},
     message::Message,
     mock::{Role, Seen},
@@ -76,6 +76,14 @@ struct Problems(BTreeSet<String>);
 
 /// Limits the length of a value in a failure message.
 const MAX_SHOWN_CHARACTERS: usize = 400;
+
+/// Returns whether haptic itself must respond to a request with 401 or 403.
+pub(super) fn is_denial(request: &Request) -> bool {
+    let denies =
+        |it: &Expectation| matches!(it.checks.status, Some(Statuses::All(401 | 403))) && it.checks.backend.is_none();
+    request.expect.as_ref().is_some_and(denies)
+        && !request.headers.keys().any(|it| it.eq_ignore_ascii_case("mock-status"))
+}
 
 // === impl Expectation ===
 

@@ -17,9 +17,10 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::{
     case::{Case, OneOrMore, Source, text},
     client::{Call, Client, Exchange, Proxy},
-    expect::{Expectation, differences, is_match, violations},
+    expect::{Expectation, differences, is_denial, is_match, violations},
     gateways, manifests,
     matrix::{self, Bodies, Variant, Version},
+    mock::Role,
     stage::Stage,
     statuses,
     vocabulary::{Key, field_name},
@@ -244,8 +245,11 @@ impl Run<'_> {
         let findings = &findings;
         let check = async |prepared: &Prepared<'_>| {
             let label = prepared.source.label.as_str();
-            let mut problems = check_findings(&prepared.case, findings.get(label).map_or(&[], Vec::as_slice));
-            problems.extend(self.check_statuses(prepared).await);
+            let mut problems = Vec::new();
+            if !prepared.case.only_denials {
+                problems = check_findings(&prepared.case, findings.get(label).map_or(&[], Vec::as_slice));
+                problems.extend(self.check_statuses(prepared).await);
+            }
             match self.check_requests(prepared).await {
                 Ok(more) => problems.extend(more),
                 Err(error) => problems.push(format!("{error:#}")),
@@ -284,7 +288,7 @@ impl Run<'_> {
                 problems = self.check_run(prepared, &variants, &mut sent).await?;
             }
         }
-        if let Some(matcher) = &prepared.case.access_log {
+        if let Some(matcher) = prepared.case.access_log.as_ref().filter(|_| !prepared.case.only_denials) {
             problems.extend(self.check_access_log(&prepared.source.host(), matcher).await?);
         }
         Ok(problems)
@@ -344,6 +348,10 @@ impl Run<'_> {
         let (start, mut ticks) = (Instant::now(), interval(POLL));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut exchanges = self.send(call, proxy, &mut session.client).await;
+        if case.only_denials {
+            let served = exchanges.iter().flat_map(|it| it.seen(stage, Role::Backend)).filter(|_| is_denial(request));
+            return Ok(served.map(|seen| format!("{} got the request", seen.server)).collect());
+        }
         let mut problems = loop {
             let Some(expectation) = expectation else { break Vec::new() };
             let problems = expectation.check(stage, call, &exchanges, &session.previous_backend);

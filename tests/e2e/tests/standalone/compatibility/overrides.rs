@@ -1,12 +1,13 @@
-//! Runs the current libraries with released text: each template as an override, and each library as an exported copy.
+//! Runs the bundled libraries with released text: each template as an override, and each library as an exported copy.
 //!
 //! The configuration must load and serve an open Ingress. A protected Ingress must be enforced, or closed with a
-//! finding. One haptic process runs all cases of a test, and text that has not changed since its release is skipped.
+//! finding. One haptic process runs all cases of a test. Text that its edition has unchanged is one case.
 
-use std::{collections::BTreeMap, fs, time::Duration};
+use std::{collections::BTreeMap, fs, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use haptic_e2e::{CONFIG, Curl, Haptic, HttpResponse, Shop, builds, eventually, get, ingress, within};
+use haptic_pipeline::config::REPLACEABLE_SNIPPETS;
 use serde_json::{Value, json};
 
 use super::{FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, fixture};
@@ -17,7 +18,7 @@ use crate::{
 
 /// The libraries that the chart does not install by default, by the start of their names.
 const OPTIONAL: [&str; 4] = ["tcp", "ingress-nginx", "haproxy", "gateway"];
-/// Text that marks the current interface of a snippet. An override without it selects the frozen libraries.
+/// Text that marks a snippet's interface in the second edition. An override without it selects the first.
 const INTERFACES: [&str; 2] = ["_ingress-routes", "run_stage"];
 const HOST: &str = "shop.localhost";
 /// The client address that the address list allows.
@@ -93,14 +94,11 @@ async fn third_release_works_with_all_libraries() -> Result<()> {
 async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
     let is_loaded =
         |library: &Value| set == LibrarySet::Full || !OPTIONAL.iter().any(|it| name(library).starts_with(it));
-    let mut current = libraries_in(&root().join("charts/libraries"))?;
-    let mut released = libraries_in(&fixture(release, "libraries"))?;
-    current.retain(is_loaded);
-    released.retain(is_loaded);
-    let mut frozen = libraries_in(&root().join("host/pipeline/editions/v1"))?;
-    frozen.retain(is_loaded);
-    let mut pending = batches(&released, &current, &frozen);
-    let mut bench = Bench::start(current).await?;
+    let load =
+        |directory: PathBuf| anyhow::Ok(libraries_in(&directory)?.into_iter().filter(is_loaded).collect::<Vec<_>>());
+    let (released, editions) = (load(fixture(release, "libraries"))?, root().join("host/pipeline/editions"));
+    let mut pending = batches(&released, &load(editions.join("v2"))?, &load(editions.join("v1"))?);
+    let mut bench = Bench::start(load(root().join("charts/libraries"))?).await?;
     bench.keeps_paths = release == THIRD_RELEASE && set == LibrarySet::Full;
     ensure!(bench.check(&[]).await? == Protection::Enforced, "the current libraries close a protected Ingress");
     let mut failures = Vec::new();
@@ -122,40 +120,37 @@ async fn check_release(release: &str, set: LibrarySet) -> Result<()> {
 }
 
 /// Groups what has changed since the release. A batch has one library, or one template from each of several libraries.
-fn batches(released: &[Value], current: &[Value], frozen: &[Value]) -> Vec<Vec<Released>> {
-    let effective: BTreeMap<_, _> = current.iter().flat_map(templates).collect();
-    let frozen: BTreeMap<_, _> = frozen.iter().flat_map(templates).collect();
-    let retired = frozen.keys().filter(|path| !effective.contains_key(*path));
-    let retired: Vec<_> = retired.map(|path| format!("\"{}\"", path[1])).collect();
-    // A template that selects the frozen libraries would hide how the others work with the current ones.
-    let mut editions: [Vec<Vec<Released>>; 2] = Default::default();
-    let mut unchanged = Vec::new();
+fn batches(released: &[Value], second: &[Value], first: &[Value]) -> Vec<Vec<Released>> {
+    let [second, first] = [second, first].map(|it| it.iter().flat_map(templates).collect::<BTreeMap<_, _>>());
+    let retired: Vec<_> =
+        first.keys().filter(|path| !second.contains_key(*path)).map(|path| format!("\"{}\"", path[1])).collect();
+    // A template that selects an older edition would hide how the others work with a newer one.
+    let mut changed: [Vec<Vec<Released>>; 3] = Default::default();
+    let mut unchanged: [Vec<Released>; 3] = Default::default();
     for library in released {
-        let mut counts = [0, 0];
+        let mut counts = [0; 3];
         for (path, value) in templates(library) {
-            let has_new_interface = effective.get(&path).is_some_and(|current| {
-                INTERFACES.iter().any(|marker| code(current).contains(marker) && !code(value).contains(marker))
-            });
-            let needs_frozen = has_new_interface
-                || !effective.contains_key(&path)
-                || retired.iter().any(|name| code(value).contains(name));
-            let replaced = if needs_frozen { &frozen } else { &effective }.get(&path);
+            let lacks_interface =
+                |newer: &&Value| INTERFACES.iter().any(|it| code(newer).contains(it) && !code(value).contains(it));
+            let needs_first =
+                second.get(&path).is_none_or(lacks_interface) || retired.iter().any(|name| code(value).contains(name));
+            let is_public = path.last().is_some_and(|name| REPLACEABLE_SNIPPETS.contains(&name.as_str()));
+            let (edition, replaced) =
+                if needs_first { (0, first.get(&path)) } else { (1 + usize::from(is_public), second.get(&path)) };
             let part = Released::Template(path, value.clone());
             if replaced.is_none_or(|replaced| code(replaced) != code(value)) {
-                let (batches, count) =
-                    (&mut editions[usize::from(needs_frozen)], &mut counts[usize::from(needs_frozen)]);
+                let (batches, count) = (&mut changed[edition], &mut counts[edition]);
                 batches.resize_with(batches.len().max(*count + 1), Vec::new);
                 batches[*count].push(part);
                 *count += 1;
-            } else if needs_frozen {
-                unchanged.push(part);
+            } else {
+                unchanged[edition].push(part);
             }
         }
     }
-    let mut batches = editions.concat();
-    batches.extend(Some(unchanged).filter(|parts| !parts.is_empty()));
-    let changed = released.iter().filter(|library| !current.contains(library));
-    batches.extend(changed.map(|library| vec![Released::Library(library.clone())]));
+    let mut batches = changed.concat();
+    batches.extend(unchanged.into_iter().filter(|parts| !parts.is_empty()));
+    batches.extend(released.iter().map(|library| vec![Released::Library(library.clone())]));
     batches
 }
 
@@ -264,7 +259,7 @@ impl Bench {
         Ok(protection)
     }
 
-    /// Only the frozen libraries and a copy of a whole library may lose the original path, with a warning.
+    /// Only the first edition and a copy of a whole library may lose the original path, with a warning.
     async fn check_original_path(&self, parts: &[Released]) -> Result<()> {
         let request = self.shop.curl(HOST, "/a//b").header("X-Reflect: 1");
         if eventually("a response", async || self.send(&request).await).await.body.starts_with("GET /a//b ") {
@@ -273,8 +268,8 @@ impl Bench {
         let is_copy = matches!(parts, [Released::Library(_)]);
         let is_reported = async || {
             let status = self.haptic.status_text("config");
-            let is_frozen = status.contains("frozen libraries are in use");
-            (is_frozen || is_copy && status.contains("get the normalised path")).then_some(())
+            let is_first = status.contains("edition v1 are in use");
+            (is_first || is_copy && status.contains("get the normalised path")).then_some(())
         };
         let reported = tokio::time::timeout(Duration::from_secs(10), eventually("a warning", is_reported));
         reported.await.context("the backend gets the normalised path")

@@ -12,9 +12,9 @@ use crate::{
     product::{libraries::libraries_in, root},
 };
 
-/// Overrides that select the frozen libraries. Their released text knows neither RoutePolicies nor the newer options.
+/// Overrides that select the libraries of edition v1. Their released text knows neither RoutePolicies nor the newer options.
 const OVERRIDES: [&str; 4] = ["ingress", "annotations-read", "gateway-route", "gateway-route-rules"];
-/// A valid value for each option with which the frozen libraries deny an anonymous client.
+/// A valid value for each option with which the libraries of edition v1 deny an anonymous client.
 const ENFORCED: [(&str, &str); 5] = [
     ("allow-list", "10.0.0.0/8"),
     ("deny-list", "127.0.0.0/8"),

@@ -88,7 +88,7 @@ impl Tally {
         let plain = &edge.routes[0].0;
         let denial = exchange(stage, edge, plain, PATH, Client::Anonymous).await?;
         let admission = exchange(stage, edge, plain, PATH, Client::Authorized).await?;
-        // The frozen libraries close what they cannot enforce.
+        // The libraries of edition v1 close what they cannot enforce.
         let is_served = admission.backend().as_deref() == Some("guarded");
         ensure!(is_served || libraries == Libraries::Frozen, "{plain} is not served: {:?}", admission.response);
         for (host, options) in &edge.routes {
@@ -97,7 +97,7 @@ impl Tally {
             // Options that contradict each other or the Gateway's close the route for every client.
             let has_status =
                 |code| [&denied, &admitted].iter().all(|it| status(&it.response) == code && it.outer.is_none());
-            // With the frozen libraries, the rival's ListenerSet takes a host, although its routes are closed too.
+            // With the libraries of edition v1, the rival's ListenerSet takes a host, although its routes are closed too.
             let is_closed = has_status(403) || (libraries == Libraries::Frozen && has_status(404));
             let mut faults = Vec::new();
             if !(is_closed || matches!(status(&denied.response), 302 | 401 | 403)) || !denied.inner.is_empty() {

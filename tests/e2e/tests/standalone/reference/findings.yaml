@@ -143,9 +143,9 @@
     Invalid:
       cause: >-
         A listener, a BackendTLSPolicy or a RoutePolicy has an invalid field, or the
-        [frozen libraries](../templates.md#frozen-libraries) are in use, which enforce no RoutePolicy. In `Programmed`, it means that no
+        libraries of [edition `v1`](../editions.md#what-v1-lacks) are in use, which enforce no RoutePolicy. In `Programmed`, it means that no
         listener is valid, or that HAProxy cannot open a port.
-      fix: Correct the field in the message. For the frozen libraries or a port, read the Events of the HAProxyTemplateConfig.
+      fix: Correct the field in the message. For the edition or a port, read the Events of the HAProxyTemplateConfig.
     InvalidCACertificateKind:
       cause: A CA in `spec.tls.frontend` of a Gateway is neither a ConfigMap nor a Secret.
       fix: Refer to one of these kinds.

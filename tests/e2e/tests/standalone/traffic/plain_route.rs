@@ -63,7 +63,6 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
     let haptic = Haptic::start(&shop, &haproxy, RunOptions::default())?;
     within(Duration::from_mins(1), "a deployment", async || haptic.deployed_plan()).await;
     let config = haptic.config()?;
-    assert!(!config.contains("always_true #if-headers"), "a library's rule makes every request search its headers");
     for (frontend, limit) in MAX_RULES {
         let rules = passed_rules(&config, frontend)?;
         assert!(rules.len() <= limit, "{} rules in {frontend}: {rules:#?}", rules.len());

@@ -133,13 +133,16 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         }
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
-    // A configuration that needs a retired snippet gets the frozen libraries, which `overrides` tests.
-    let frozen = checkout().join("host/pipeline/editions/v1");
-    for library in if frozen.exists() { libraries::libraries_in(&frozen)? } else { Vec::new() } {
+    // A configuration that needs a retired snippet gets an older edition, which `overrides` tests.
+    let editions = ["v1", "v2"].map(|edition| checkout().join("host/pipeline/editions").join(edition));
+    let older: Result<Vec<_>> =
+        editions.iter().filter(|it| it.exists()).map(|it| libraries::libraries_in(it)).collect();
+    for library in older?.concat() {
         let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(Map::keys);
         names.extend(snippets.map(|snippet| format!("{} snippet {snippet}", text(&library["metadata"]["name"]))));
     }
     // A hook counts only if a snippet that is added to it reaches haproxy.cfg.
+    hooks.retain(|hook| !hook.starts_with('_'));
     let marker = |hook: &str| format!("# added to {hook}\n");
     let snippets = hooks.iter().map(|hook| (format!("{hook}/99-test"), json!({ "template": marker(hook) })));
     let output = libraries::render(&checkout(), snippets.collect(), &[])?;

@@ -1,0 +1,125 @@
+//! Chooses the edition of the bundled libraries: the newest that has everything which the user's templates replace,
+//! include or import. Only this module and its children know how the editions differ.
+
+mod copies;
+mod own;
+mod released;
+mod v1;
+mod v2;
+
+use haptic_api::{FieldError, FileTemplate, HAProxyTemplateLibrarySpec, LibraryEdition};
+use haptic_model::Finding;
+use haptic_store::RawObject;
+
+use self::own::{Need, OwnLayer, path};
+pub(super) use self::v1::limit_tables;
+pub use self::v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
+use super::{
+    bundled::{BundledLibrary, Library, unchanged},
+    merge::located,
+    unused::warning,
+};
+
+/// The annotation with which a copy of a current library names its edition.
+const ANNOTATION: &str = "haptic.rs/library-edition";
+const FIELD: [&str; 2] = ["templating", "libraryEdition"];
+
+pub(super) struct Selection {
+    pub(super) edition: LibraryEdition,
+    pub(super) libraries: Vec<Library>,
+    /// Why an older edition is in use, and which private snippets are replaced.
+    pub(super) warnings: Vec<Finding>,
+}
+
+/// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
+pub(super) fn select(
+    config: &RawObject,
+    named: Option<LibraryEdition>,
+    libraries: &[Library],
+) -> Result<Selection, Vec<Finding>> {
+    let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
+    let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
+    let mut needs = v2::needs(libraries, &layers);
+    needs.extend(v1::needs(libraries, &layers, named));
+    let needed = needs.iter().map(|need| need.edition).min().unwrap_or(LibraryEdition::CURRENT);
+    needs.retain(|need| need.edition == needed);
+    let edition = named.unwrap_or(needed);
+    if edition > needed {
+        let summary =
+            format!("spec.templating.libraryEdition is {}, but edition {} is needed", edition.name(), needed.name());
+        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+    }
+    if edition < needed {
+        let (cause, remedy) = ("spec.templating.libraryEdition names it".to_owned(), "remove the field".to_owned());
+        needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
+    }
+    if edition == LibraryEdition::CURRENT {
+        let warnings = layers.iter().flat_map(|layer| private_overrides(layer, &current)).collect();
+        return Ok(Selection { edition, libraries: libraries.to_vec(), warnings });
+    }
+    if let Some((raw, _)) = current.iter().find(|library| is_edited(library)) {
+        let summary =
+            format!("{} is an edited copy of the current edition, but {} is needed", raw.reference(), edition.name());
+        return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
+    }
+    let summary =
+        format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
+    let warnings = needs.iter().map(|need| warning(need.layer, need.describe(&summary))).collect();
+    let replaced = libraries.iter().map(|library| match original_of(library) {
+        Some(original) if is_current(library) || edition == LibraryEdition::V1 => replace(library, original, edition),
+        _ => library.clone(),
+    });
+    Ok(Selection { edition, libraries: copies::completed(replaced.collect(), edition), warnings })
+}
+
+/// Returns whether a library is a current one, or a copy of it.
+fn is_current(library: &Library) -> bool {
+    let named = || library.0.value()["metadata"]["annotations"][ANNOTATION] == LibraryEdition::CURRENT.name();
+    !is_edited(library) || named()
+}
+
+/// Returns whether a library has other templates than every current one. Further files do not count.
+fn is_edited(library: &Library) -> bool {
+    let own = &library.1.spec;
+    unchanged(LibraryEdition::CURRENT, library).map(BundledLibrary::spec).is_none_or(|bundled| {
+        bundled.haproxy_config != own.haproxy_config
+            || bundled.files.iter().any(|(name, file)| !has_file(own, name, file))
+    })
+}
+
+fn has_file(spec: &HAProxyTemplateLibrarySpec, name: &str, file: &FileTemplate) -> bool {
+    spec.files.get(name).is_some_and(|own| own.template == file.template)
+}
+
+/// Returns the bundled library whose snippets this one has, unless they are from the first edition.
+fn original_of(library: &Library) -> Option<&'static BundledLibrary> {
+    let older = || unchanged(LibraryEdition::V2, library).or_else(|| released::original_of(library));
+    unchanged(LibraryEdition::CURRENT, library).or_else(older)
+}
+
+/// Replaces only the bundled templates, because an exported copy may have other settings, watches or files.
+fn replace((_, library): &Library, original: &BundledLibrary, edition: LibraryEdition) -> Library {
+    let (wanted, mut library) = (original.in_edition(edition), library.clone());
+    let (spec, known) = (&mut library.spec, || original.editions().into_iter().map(BundledLibrary::spec));
+    spec.template_snippets.clone_from(&wanted.spec().template_snippets);
+    let has_released_main = spec.haproxy_config.as_ref().is_some_and(|main| released::has_text(&main.template));
+    if has_released_main || known().any(|it| it.haproxy_config == spec.haproxy_config) {
+        spec.haproxy_config.clone_from(&wanted.spec().haproxy_config);
+    }
+    spec.files.retain(|name, file| !known().any(|it| has_file(it, name, file)) && !released::has_text(&file.template));
+    for (name, file) in &wanted.spec().files {
+        spec.files.entry(name.clone()).or_insert_with(|| file.clone());
+    }
+    (wanted.object().clone(), library)
+}
+
+fn private_overrides(layer: &OwnLayer<'_>, current: &[&Library]) -> Vec<Finding> {
+    let private = layer.snippets().filter(|(name, _)| !REPLACEABLE_SNIPPETS.contains(name));
+    let warnings = private.filter_map(|(name, _)| {
+        let (owner, _) = current.iter().find(|(_, library)| library.spec.template_snippets.contains_key(name))?;
+        let message = format!("`{name}` replaces a private snippet of the library {}", owner.name);
+        let hint = Some("it may change in any release; `haptic docs reference/snippets` lists the public ones".into());
+        Some(warning(layer.raw, FieldError { path: path(&["templateSnippets", name]), message, hint }))
+    });
+    warnings.collect()
+}

@@ -1,0 +1,99 @@
+//! Completes older copies of the libraries that others build on.
+//!
+//! A library of the first two editions includes snippets and reads settings of `base`, `ingress` and `routing` that a
+//! user's copy may lack.
+
+use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition};
+
+use crate::config::bundled::{BundledLibrary, Library, unchanged};
+
+/// A bundled library that others build on.
+struct Foundation {
+    name: &'static str,
+    /// A snippet that every release of the library has.
+    signature: &'static str,
+    /// The snippets of hooks that access control needs. A user may have removed any other one on purpose.
+    hooks: &'static [&'static str],
+    /// A snippet that marks a copy as complete for the second edition. Any other copy gets snippets of the first.
+    second: Option<&'static str>,
+}
+
+const FOUNDATIONS: [Foundation; 3] = [
+    Foundation {
+        name: "base",
+        signature: "frontend/10-forwarded",
+        hooks: &["frontend/00-client", "frontend/51-routed"],
+        second: None,
+    },
+    Foundation {
+        name: "ingress",
+        signature: "units/50-ingress",
+        hooks: &[
+            "backends/40-ingress-closed",
+            "routed/10-closed-paths",
+            "units/39-unenforced-policies",
+            "units/45-ingress-override",
+            "units/46-ingress-host-owners",
+            "units/47-unenforced-ingresses",
+            "units/60-unenforced-routes",
+        ],
+        second: Some("_ingress-routes"),
+    },
+    Foundation { name: "routing", signature: "routing-macros", hooks: &["global/89-route-checks"], second: None },
+];
+/// The snippet that adds the sections which the first release's main template lacks.
+const SECTIONS: &str = "sections/99-older-main-template";
+/// The only watch that a copy gets, because each further one needs a permission.
+const POLICIES: &str = "haptic_routepolicies";
+
+/// Puts the parts that the copies lack before `libraries`.
+pub(super) fn completed(libraries: Vec<Library>, edition: LibraryEdition) -> Vec<Library> {
+    let specs: Vec<_> = libraries.iter().map(|(_, library)| &library.spec).collect();
+    let missing = |edition| FOUNDATIONS.iter().filter_map(|it| it.missing_from(&specs, edition)).collect::<Vec<_>>();
+    let mut all = missing(edition);
+    let builds_on_others = |library| unchanged(edition, library).is_some_and(|bundled| bundled.name != "metrics");
+    if !all.is_empty() && !libraries.iter().any(builds_on_others) {
+        // The copies of one release work without further parts, but an older `ingress` would ignore newer protection.
+        let has_older_ingress = all.iter().any(|(raw, _)| *raw.name == *"ingress");
+        all = if has_older_ingress { missing(LibraryEdition::V1) } else { Vec::new() };
+    }
+    all.extend(libraries);
+    all
+}
+
+impl Foundation {
+    fn missing_from(&self, loaded: &[&HAProxyTemplateLibrarySpec], edition: LibraryEdition) -> Option<Library> {
+        let has_snippet = |name: &str| loaded.iter().any(|spec| spec.template_snippets.contains_key(name));
+        if !has_snippet(self.signature)
+            || (edition == LibraryEdition::V2 && self.second.is_some_and(has_snippet))
+            || self.hooks.iter().all(|hook| has_snippet(hook))
+        {
+            return None;
+        }
+        let edition = if self.second.is_some() { LibraryEdition::V1 } else { edition };
+        let (raw, mut library) = BundledLibrary::find(self.name)?.in_edition(edition).library();
+        let HAProxyTemplateLibrarySpec {
+            mut template_snippets, mut files, extra_context, extra_context_schema, ..
+        } = library.spec;
+        let is_needed = |name: &str| !name.contains('/') || name == SECTIONS || self.hooks.contains(&name);
+        template_snippets.retain(|name, _| is_needed(name) && !has_snippet(name));
+        files.retain(|name, _| !loaded.iter().any(|spec| spec.files.contains_key(name)));
+        // A value for a setting of the copy stays as valid as it was.
+        let is_new = |name: &String| !loaded.iter().any(|spec| spec.extra_context.contains_key(name));
+        // The snippets that close what a copy cannot enforce need the RoutePolicies and the current plugins.
+        let current = BundledLibrary::find(self.name)?.spec();
+        let mut watched_resources = current.watched_resources.clone();
+        let is_watched = |name: &str| loaded.iter().any(|spec| spec.watched_resources.contains_key(name));
+        watched_resources.retain(|name, _| name == POLICIES && !is_watched(name));
+        library.spec = HAProxyTemplateLibrarySpec {
+            requires: current.requires.clone(),
+            watched_resources,
+            template_snippets,
+            files,
+            extra_context: extra_context.into_iter().filter(|(name, _)| is_new(name)).collect(),
+            extra_context_schema: extra_context_schema.into_iter().filter(|(name, _)| is_new(name)).collect(),
+            ..HAProxyTemplateLibrarySpec::default()
+        };
+        Some((raw, library))
+    }
+}

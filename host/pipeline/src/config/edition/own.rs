@@ -1,0 +1,101 @@
+//! The user's templates, and their reasons for an older edition.
+
+use haptic_api::{FieldError, LibraryEdition, yaml::Step};
+use haptic_store::RawObject;
+use serde_json::Value;
+
+use crate::config::{
+    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library},
+    usage::Usage,
+};
+
+/// The configuration, or a library that is not a current one.
+pub(super) struct OwnLayer<'a> {
+    pub(super) raw: &'a RawObject,
+    pub(super) library: Option<&'a Library>,
+    pub(super) spec: Value,
+}
+
+/// A part of a layer that only an older edition supports.
+pub(super) struct Need<'a> {
+    pub(super) edition: LibraryEdition,
+    pub(super) layer: &'a RawObject,
+    pub(super) path: Vec<Step>,
+    pub(super) cause: String,
+    pub(super) remedy: String,
+}
+
+/// Returns an edition's version of the bundled libraries that are loaded, or of which a copy is.
+pub(super) fn loaded(libraries: &[Library], edition: LibraryEdition) -> Vec<&'static BundledLibrary> {
+    let originals: Vec<_> = libraries.iter().map(|library| (library, super::original_of(library))).collect();
+    let is_loaded = |bundled: &&BundledLibrary| {
+        originals.iter().any(|(library, original)| {
+            original.map_or_else(|| bundled.is_original_of(library), |it| it.name == bundled.name)
+        })
+    };
+    BUNDLED_LIBRARIES.iter().filter(is_loaded).map(|bundled| bundled.in_edition(edition)).collect()
+}
+
+pub(super) fn entries(map: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    map.as_object().into_iter().flatten()
+}
+
+pub(super) fn path(fields: &[&str]) -> Vec<Step> {
+    ["spec"].iter().chain(fields).map(|field| Step::Field((*field).to_owned())).collect()
+}
+
+// === impl OwnLayer ===
+
+impl<'a> OwnLayer<'a> {
+    pub(super) fn of_config(raw: &'a RawObject) -> Self {
+        Self { raw, library: None, spec: raw.value()["spec"].take() }
+    }
+
+    pub(super) fn of_library(library: &'a Library) -> Self {
+        Self { library: Some(library), ..Self::of_config(&library.0) }
+    }
+
+    /// Returns the bundled library of which this layer is a copy.
+    pub(super) fn original(&self) -> Option<&'static BundledLibrary> {
+        let library = self.library?;
+        let named = BundledLibrary::find(&self.raw.name).into_iter();
+        named.chain(&BUNDLED_LIBRARIES).find(|bundled| bundled.is_original_of(library))
+    }
+
+    /// Returns the name and the text of each snippet.
+    pub(super) fn snippets(&self) -> impl Iterator<Item = (&str, &str)> {
+        entries(&self.spec["templateSnippets"]).filter_map(|(name, it)| Some((name.as_str(), it["template"].as_str()?)))
+    }
+
+    /// Returns the place and the text of each template.
+    pub(super) fn templates(&self) -> impl Iterator<Item = (Vec<Step>, &str)> {
+        let fields = ["templateSnippets", "maps", "files", "sslCertificates", "crtLists"].into_iter();
+        let named =
+            fields.flat_map(|field| entries(&self.spec[field]).map(move |(name, it)| (path(&[field, name]), it)));
+        let all = named.chain([(path(&["haproxyConfig"]), &self.spec["haproxyConfig"])]);
+        all.filter_map(|(path, entry)| Some((path, entry["template"].as_str()?)))
+    }
+
+    /// Returns the names that the templates include, import or render, each with the template's place. If one of them
+    /// computes a name, any string may be one, and so may its literal start followed by any string.
+    pub(super) fn references(&self) -> Vec<(Vec<Step>, String)> {
+        let usages: Vec<_> = self.templates().map(|(path, text)| (path, Usage::of(text))).collect();
+        let starts: Vec<_> = usages.iter().flat_map(|(_, usage)| &usage.computed_snippets).collect();
+        let mut references = Vec::new();
+        for (path, usage) in &usages {
+            let computed = starts.iter().flat_map(|start| usage.strings.iter().map(move |end| format!("{start}{end}")));
+            let names = usage.snippets.iter().map(|name| (*name).to_owned()).chain(computed);
+            references.extend(names.map(|name| (path.clone(), name)));
+        }
+        references
+    }
+}
+
+// === impl Need ===
+
+impl Need<'_> {
+    pub(super) fn describe(&self, summary: &str) -> FieldError {
+        let hint = format!("{}; see `haptic docs editions`", self.remedy);
+        FieldError { path: self.path.clone(), message: format!("{summary}: {}", self.cause), hint: Some(hint) }
+    }
+}

@@ -1,0 +1,127 @@
+//! Finds the templates that need the second edition, in which nearly every snippet and script is public.
+
+use haptic_api::{LibraryEdition, yaml::Step};
+
+use super::own::{Need, OwnLayer, entries, loaded, path};
+use crate::config::{
+    bundled::{BundledLibrary, Library},
+    usage::Usage,
+};
+
+/// The snippets of the current edition that a configuration may replace or include.
+pub const REPLACEABLE_SNIPPETS: [&str; 8] = [
+    "defaults/20-error-pages",
+    "defaults/25-header-case",
+    "global/20-header-case",
+    "global/45-ciphers",
+    "global/50-ssl",
+    "ingress-backend-rules",
+    "ingress-classes",
+    "ingress-retries",
+];
+/// Those that it may only include or import.
+pub const INCLUDABLE_SNIPPETS: [&str; 5] =
+    ["frontend/00-accept-proxy", "log-macros", "route-declarations", "route-policies-backend", "routing-backend"];
+
+/// What the current edition offers in the place of a template, by the start of its name. The first match counts.
+const REPLACEMENTS: [(&[&str], &str); 9] = [
+    (
+        &["ingress-annotations", "ingress-backend", "ingress-policy", "ingress-protocol"],
+        "the snippet `ingress-backend-rules`, or the setting default_annotations",
+    ),
+    (&["ingress-unhandled"], "a snippet in the hook `handled-annotations`"),
+    (&["access-log", "frontend/00-access-log", "log-macros"], "the setting access_log"),
+    (&["gateway-http-frontend"], "a snippet in the hook `frontend-gateway`"),
+    (&["frontends/50-https", "tls-passthrough"], "a snippet in the hook `frontend-https`"),
+    (&["frontend-macros", "routing-listeners"], "the result of `hook(\"frontend\")` as it is"),
+    (&["route-declarations"], "its calls as they are, from a snippet in the hook `units`"),
+    (&["ingress", "annotat", "gateway", "tcp-"], "declare_route and declare_backend, in a snippet of the hook `units`"),
+    (&["rout"], "a snippet in the hook `routed` or `filters`, or a request plugin"),
+];
+
+/// Returns the text that an override of this snippet replaces, which is that of the edition that it selects.
+pub fn snippet_to_override(library: &BundledLibrary, name: &str) -> Option<&'static str> {
+    let [current, v2, v1] = library.editions();
+    let editions = if REPLACEABLE_SNIPPETS.contains(&name) { [current, v2, v1] } else { [v2, v1, current] };
+    editions.into_iter().find_map(|edition| edition.snippet(name))
+}
+
+pub(super) fn needs<'a>(libraries: &[Library], layers: &[OwnLayer<'a>]) -> Vec<Need<'a>> {
+    let (loaded, mut needs) = (loaded(libraries, LibraryEdition::V2), Vec::new());
+    let is_private =
+        |name: &str| !REPLACEABLE_SNIPPETS.contains(&name) && loaded.iter().any(|it| it.snippet(name).is_some());
+    // A snippet that the user both defines and uses is the user's own, even if a later edition has taken its name.
+    let is_taken = |name: &str| {
+        layers.iter().flat_map(OwnLayer::snippets).any(|(own, _)| own == name)
+            && loaded.iter().all(|it| it.snippet(name).is_none())
+            && loaded.iter().any(|it| it.in_edition(LibraryEdition::CURRENT).snippet(name).is_some())
+    };
+    for layer in layers.iter().filter(|_| !loaded.is_empty()) {
+        let mut add = |path, cause, remedy| {
+            needs.push(Need { edition: LibraryEdition::V2, layer: layer.raw, path, cause, remedy });
+        };
+        if let Some(original) = layer.original().filter(|_| layer.snippets().any(|(name, _)| is_private(name))) {
+            let cause = format!("this library has snippets of `{}` from an earlier release", original.name);
+            add(path(&[]), cause, "use the bundled library, or export it again".to_owned());
+            continue;
+        }
+        let snippets =
+            layer.snippets().filter(|(name, _)| is_private(name)).map(|(name, _)| ["templateSnippets", name]);
+        let files = entries(&layer.spec["files"]).filter(|(name, _)| loaded.iter().any(|it| it.has_file(name)));
+        let mut replaced = Vec::new();
+        for place @ [_, name] in snippets.chain(files.map(|(name, _)| ["files", name.as_str()])) {
+            replaced.push(path(&place));
+            add(path(&place), format!("`{name}` is replaced"), remedy_for(name));
+        }
+        if !layer.spec["haproxyConfig"].is_null() {
+            replaced.push(path(&["haproxyConfig"]));
+            let remedy = "use the library base, with snippets in hooks such as `global` and `frontends`";
+            add(path(&["haproxyConfig"]), "the main template is replaced".to_owned(), remedy.to_owned());
+        }
+        for (path, name) in layer.references() {
+            if !replaced.contains(&path) && !INCLUDABLE_SNIPPETS.contains(&name.as_str()) && is_private(&name) {
+                add(path, format!("`{name}` is used"), remedy_for(&name));
+            } else if is_taken(&name) {
+                add(path, format!("later editions have their own `{name}`"), "rename your snippet".to_owned());
+            }
+        }
+        let has_checks = loaded.iter().any(|library| library.name == "route-access");
+        for (path, text) in layer.templates().filter(|(path, _)| !replaced.contains(path)) {
+            let usage = Usage::of(text);
+            if usage.snippets.contains("route-declarations") && text.contains("encode_route") {
+                add(path, "the macro `encode_route` is used".to_owned(), "use declare_route".to_owned());
+            } else if let Some([cause, remedy]) = spoe_conflict(&path, text, &usage, layers).filter(|_| has_checks) {
+                add(path, cause.to_owned(), remedy.to_owned());
+            }
+        }
+    }
+    needs
+}
+
+/// Returns why HAProxy would reject a section of the user's beside the filter for checks, and the remedy. The current
+/// libraries adapt only their own sections.
+fn spoe_conflict(path: &[Step], text: &str, usage: &Usage<'_>, layers: &[OwnLayer<'_>]) -> Option<[&'static str; 2]> {
+    let has = |text: &str, words: &str| {
+        text.lines().any(|line| line.split_whitespace().collect::<Vec<_>>().join(" ").starts_with(words))
+    };
+    let anywhere = |words| layers.iter().flat_map(OwnLayer::templates).any(|(_, text)| has(text, words));
+    let is_implicit = |(rule, filter)| anywhere(rule) && !anywhere(filter);
+    let filters = [("compression algo", "filter comp"), ("http-request cache-use", "filter cache")];
+    let is_global = matches!(path.last(), Some(Step::Field(name)) if name.starts_with("global/"));
+    if !is_global && has(text, "default-path") && !has(text, "default-path current") {
+        Some(["a section sets `default-path`", "use `default-path current`"])
+    } else if usage.hooks.contains("frontend") && filters.into_iter().any(is_implicit) {
+        Some(["a frontend of your own may compress or cache without a `filter` line", "add that line"])
+    } else {
+        None
+    }
+}
+
+pub(super) fn remedy_for(name: &str) -> String {
+    let listed = REPLACEMENTS.iter().find(|(starts, _)| starts.iter().any(|start| name.starts_with(start)));
+    match (listed, name.split_once('/')) {
+        (Some((_, replacement)), _) => format!("use {replacement}"),
+        (None, Some((hook, _))) => format!("use a setting, or a snippet with a name of your own in the hook `{hook}`"),
+        (None, None) => "use a hook or a public snippet".to_owned(),
+    }
+}
