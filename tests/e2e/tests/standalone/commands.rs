@@ -295,6 +295,10 @@ async fn each_part_of_the_ingress_snippet_can_be_overridden_alone() -> Result<()
     let route = r#"{{ declare("all-" ~ item.metadata.name, path.backend.service) }}"#;
     for (snippets, expected) in [
         (documented, "timeout server 2m"),
+        (
+            part("annotations", r#"{% set balance, check, settings = "static-rr", none, [] | words %}"#),
+            "balance static-rr",
+        ),
         (part("names", &names), "backend own-web "),
         (
             part("endpoints", &define("endpoint_servers(ref, service, port, options)", fixed_server)),

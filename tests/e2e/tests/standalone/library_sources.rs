@@ -88,8 +88,16 @@ fn one_reference_loads_all_that_ingress_nginx_needs() -> Result<()> {
 fn overridden_algorithm_wins_over_the_annotations() -> Result<()> {
     let template = "{% set balance, check, settings = 'static-rr', none, [] | words %}";
     let annotations = [("haptic.rs/cors", "true"), ("haptic.rs/load-balance", "source")];
-    let output = libraries::render(&root(), json!({ "ingress-annotations": { "template": template } }), &annotations)?;
-    assert!(output.contains("balance static-rr"));
+    let spec = json!({
+        "libraryRefs": [{ "name": "annotations", "bundled": true }],
+        "templateSnippets": { "ingress-annotations": { "template": template } },
+    });
+    let workspace = Workspace::new()?;
+    workspace.write_manifest("config.json", &config(spec))?;
+    workspace.write_manifest("objects.yaml", libraries::OBJECTS)?;
+    workspace.write_manifest("ingress.json", &ingress("web", "shop.localhost", "/", &annotations, "web"))?;
+    let (_, output) = workspace.run(&["render"])?;
+    assert!(output.contains("balance static-rr"), "{output}");
     Ok(())
 }
 

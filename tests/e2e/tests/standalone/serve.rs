@@ -36,8 +36,9 @@ async fn shop_is_served(haproxy: HaproxyBuild) -> Result<()> {
     for level in ["WARN", "ERROR"] {
         assert_eq!(haptic.lines_with(0, &[level]), Vec::<String>::new(), "a clean first start logs no {level}");
     }
-    let compiled = std::fs::read_dir(shop.state().join("plugin-cache/compiled"))?.count();
-    assert_eq!(compiled, 0, "the built-in plugins are compiled ahead of time");
+    for entry in std::fs::read_dir(shop.state().join("plugin-cache/compiled"))? {
+        assert_eq!(entry?.file_name(), "key", "the built-in plugins are compiled ahead of time");
+    }
     assert!(haptic.stop().await.success(), "haptic must exit with code 0");
     Ok(())
 }

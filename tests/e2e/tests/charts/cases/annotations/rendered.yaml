@@ -382,6 +382,8 @@ spec:
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -396,6 +398,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -410,6 +414,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -424,6 +430,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -438,6 +446,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -452,6 +462,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic

@@ -565,6 +565,8 @@ spec:
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -579,6 +581,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -593,6 +597,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -607,6 +613,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -621,6 +629,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -635,6 +645,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -649,6 +661,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -663,6 +677,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -677,6 +693,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -691,6 +709,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic

@@ -641,6 +641,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -658,6 +659,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -675,6 +677,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -692,6 +695,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -709,6 +713,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -726,6 +731,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -743,6 +749,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -760,6 +767,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -777,6 +785,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -794,6 +803,7 @@ kind: HAProxyTemplateLibrary
 metadata:
   annotations:
     contact: edge@example.com
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic

@@ -549,6 +549,8 @@ spec:
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -563,6 +565,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -577,6 +581,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic

@@ -659,6 +659,8 @@ spec:
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -673,6 +675,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -687,6 +691,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -701,6 +707,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -715,6 +723,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -729,6 +739,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -743,6 +755,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -757,6 +771,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -771,6 +787,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
@@ -785,6 +803,8 @@ spec: see charts/libraries
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic

@@ -263,6 +263,8 @@ spec:
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:
+  annotations:
+    haptic.rs/library-edition: v3
   labels:
     app.kubernetes.io/component: controller
     app.kubernetes.io/instance: haptic
