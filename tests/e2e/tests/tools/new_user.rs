@@ -70,7 +70,9 @@ pub(crate) fn built_plugins() -> Result<Vec<(String, Vec<u8>)>> {
     let mut modules = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        modules.push((entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?));
+        if entry.file_type()?.is_file() {
+            modules.push((entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?));
+        }
     }
     ensure!(!modules.is_empty(), "no plugins are built: run `make plugins`");
     Ok(modules)
