@@ -4,7 +4,6 @@
 import argparse
 import json
 import os
-import re
 import resource
 import statistics
 import subprocess
@@ -113,17 +112,15 @@ def resident_mebibytes(binary: str, site: str, cache: str) -> float:
     """Returns the memory of standalone mode after its first deployment. HAProxy is another process."""
     with tempfile.TemporaryDirectory() as state:
         command = [binary, "run", site, "--state", state, "--debug-listen", "127.77.0.1:8081"]
-        with subprocess.Popen(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stderr=subprocess.PIPE) as process:
+        probe = [binary, "probe", "http://127.77.0.1:8080/", "--status", "404", "--within", "600"]
+        with subprocess.Popen(command, env=os.environ | {"XDG_CACHE_HOME": cache}, stdout=subprocess.DEVNULL) as process:
             try:
-                line = next((it for it in process.stderr or [] if re.search(rb"deployed|(?i:error)", it)), b"")
-                if b"deployed" not in line:
-                    sys.exit(f"error: {binary} has not deployed the routes: {line.decode()}")
+                subprocess.run(probe, stdout=subprocess.DEVNULL, check=True)
                 time.sleep(SETTLE_SECONDS)
                 pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
                 return pages * resource.getpagesize() / 2**20
             finally:
                 process.terminate()
-                process.communicate()
 
 
 if __name__ == "__main__":
