@@ -128,6 +128,11 @@ impl AgentTask {
         if !self.record.reload_pending {
             return Ok(());
         }
+        // A crashed worker's master exits a moment later. Loading instead of restarting would not count the crash, and
+        // would make the files last known good.
+        if self.running.is_some_and(|it| !it.worker.is_alive()) && self.launch.adopt().await.is_none() {
+            return self.on_master_exit().await;
+        }
         let target = self.record.applied;
         let pending_binds = self.pending_binds.take();
         let binds = pending_binds.as_deref().unwrap_or_default();

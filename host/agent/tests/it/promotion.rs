@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use haptic_agent_api::{AgentState, ApplyMode};
+use haptic_haproxy::process::ProcessIdentity;
 use haptic_model::{FileKind, Mode, Op};
 use rustix::process::Signal;
 
@@ -39,7 +40,10 @@ async fn apply_newest(pod: &mut Pod, last: &Set, text: &str) -> Set {
 
 /// Kills the worker, and returns the state with the next one.
 async fn kill_worker(pod: &Pod) -> AgentState {
-    let worker = pod.launch().adopt().await.unwrap().worker;
+    kill(pod, pod.launch().adopt().await.unwrap().worker).await
+}
+
+async fn kill(pod: &Pod, worker: ProcessIdentity) -> AgentState {
     worker.signal(Signal::KILL);
     let is_replaced = |state: &AgentState| state.haproxy.as_ref().is_some_and(|it| it.worker.pid != worker.pid);
     pod.until_state("a new worker", is_replaced).await;
@@ -92,6 +96,20 @@ async fn haproxy_that_keeps_crashing_falls_back() {
     }
     kill_worker(&pod).await;
     assert!(!pod.reload(&newest).await.ok, "the controller would deploy it again at once");
+    assert_fell_back(&pod, &sets[7], &newest).await;
+}
+
+/// The watchdog continues the stopped master, so the agent always notices the worker's exit before the master's.
+#[tokio::test(flavor = "multi_thread")]
+async fn crashes_count_if_the_watchdog_notices_them_first() {
+    let (mut pod, sets) = steady_change("3.4").await;
+    let newest = apply_newest(&mut pod, &sets[10], "").await;
+    for _ in 0..4 {
+        let running = pod.launch().adopt().await.unwrap();
+        running.master.signal(Signal::STOP);
+        assert_eq!(kill(&pod, running.worker).await.lkg_plan.map(|plan| plan == newest.plan()), Some(false));
+    }
+    assert!(!pod.reload(&newest).await.ok);
     assert_fell_back(&pod, &sets[7], &newest).await;
 }
 
