@@ -62,18 +62,24 @@ const MAX_PATH_BYTES: usize = 512;
 
 /// Reads all documents in `text`, skipping empty ones.
 pub fn read(text: &str) -> Result<Vec<Document>, InvalidYaml> {
+    let mut documents = Vec::new();
+    read_each(text, &mut |document| documents.push(document))?;
+    Ok(documents)
+}
+
+/// Like [`read`], but holds only one document at a time. An error can follow valid documents.
+pub fn read_each(text: &str, visit: &mut dyn FnMut(Document)) -> Result<(), InvalidYaml> {
     reject_nul(text)?;
     let mut reader = Reader { parser: Parser::new_from_str(text), anchors: HashMap::new(), aliased: Size::default() };
-    let mut documents = Vec::new();
     loop {
         let (event, span) = reader.next()?;
         match event {
-            Event::StreamEnd => return Ok(documents),
+            Event::StreamEnd => return Ok(()),
             Event::DocumentStart(_) | Event::DocumentEnd | Event::StreamStart | Event::Nothing => {}
             event => {
                 let root = reader.node(event, span, 0)?;
                 if !matches!(root.content, Content::Scalar(Value::Null)) {
-                    documents.push(Document { root });
+                    visit(Document { root });
                 }
                 reader.anchors.clear();
             }
@@ -167,6 +173,14 @@ struct Field {
     value: Node,
 }
 
+/// The fields of a map that is being read.
+#[derive(Default)]
+struct FieldList {
+    fields: Vec<Field>,
+    /// The positions by name. It is empty while a search of the list is cheaper.
+    index: HashMap<String, Position>,
+}
+
 struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
     anchors: HashMap<usize, Node>,
@@ -255,6 +269,20 @@ impl Node {
     }
 }
 
+// === impl FieldList ===
+
+impl FieldList {
+    const MAX_SEARCHED: usize = 16;
+
+    fn position_of(&mut self, name: &str) -> Option<Position> {
+        if self.fields.len() <= Self::MAX_SEARCHED {
+            return self.fields.iter().find(|field| field.name == name).map(|field| field.position);
+        }
+        self.index.extend(self.fields[self.index.len()..].iter().map(|field| (field.name.clone(), field.position)));
+        self.index.get(name).copied()
+    }
+}
+
 // === impl Reader ===
 
 impl<'a> Reader<'a> {
@@ -273,7 +301,7 @@ impl<'a> Reader<'a> {
         }
         let (anchor, content) = match event {
             Event::Scalar(text, style, anchor, tag) => {
-                (anchor, Content::Scalar(scalar(&text, style, tag.as_deref(), position)?))
+                (anchor, Content::Scalar(scalar(text, style, tag.as_deref(), position)?))
             }
             Event::SequenceStart(anchor, _) => (anchor, Content::List(self.list(depth)?.into())),
             Event::MappingStart(anchor, _) => (anchor, Content::Map(self.map(depth)?.into())),
@@ -313,8 +341,7 @@ impl<'a> Reader<'a> {
     }
 
     fn map(&mut self, depth: usize) -> Result<Vec<Field>, InvalidYaml> {
-        let mut fields: Vec<Field> = Vec::new();
-        let mut seen: HashMap<String, Position> = HashMap::new();
+        let mut list = FieldList::default();
         let mut merged: Vec<Field> = Vec::new();
         loop {
             let (event, span) = self.next()?;
@@ -340,7 +367,7 @@ impl<'a> Reader<'a> {
                 continue;
             }
             let name = Cow::into_owned(name);
-            if let Some(first) = seen.insert(name.clone(), position) {
+            if let Some(first) = list.position_of(&name) {
                 let message = format!("duplicate field `{name}`, first set on line {}", first.line);
                 let hint = match name.as_str() {
                     "apiVersion" | "kind" if depth == 0 => "separate the objects with a `---` line",
@@ -348,15 +375,14 @@ impl<'a> Reader<'a> {
                 };
                 return Err(InvalidYaml { duplicate: Some(name), ..InvalidYaml::new(position, message).hint(hint) });
             }
-            fields.push(Field { name, position, value });
+            list.fields.push(Field { name, position, value });
         }
         for field in merged {
-            if !seen.contains_key(&field.name) {
-                seen.insert(field.name.clone(), field.position);
-                fields.push(field);
+            if list.position_of(&field.name).is_none() {
+                list.fields.push(field);
             }
         }
-        Ok(fields)
+        Ok(list.fields)
     }
 }
 
@@ -380,29 +406,29 @@ fn merge(into: &mut Vec<Field>, value: &Node) -> Result<(), InvalidYaml> {
     Ok(())
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>, position: Position) -> Result<Value, InvalidYaml> {
+fn scalar(text: Cow<'_, str>, style: ScalarStyle, tag: Option<&Tag>, position: Position) -> Result<Value, InvalidYaml> {
     match tag {
-        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(Value::String(text.to_owned())),
+        Some(tag) if tag.is_yaml_core_schema() && tag.suffix == "str" => return Ok(text.into()),
         Some(tag) if tag.is_yaml_core_schema() => {}
-        Some(tag) if tag.handle == "!" && tag.suffix.is_empty() => return Ok(Value::String(text.to_owned())),
+        Some(tag) if tag.handle == "!" && tag.suffix.is_empty() => return Ok(text.into()),
         Some(tag) => {
             return Err(InvalidYaml::new(position, format!("the tag `{}{}` is not supported", tag.handle, tag.suffix)));
         }
         None => {}
     }
     let plain = style == ScalarStyle::Plain || tag.is_some();
-    Ok(if plain { resolve(text) } else { Value::String(text.to_owned()) })
+    Ok(if plain { resolve(text) } else { text.into() })
 }
 
 /// Resolves a plain scalar according to the YAML 1.2 core schema.
-fn resolve(text: &str) -> Value {
-    match text {
+fn resolve(text: Cow<'_, str>) -> Value {
+    match &*text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
         "true" | "True" | "TRUE" => return Value::Bool(true),
         "false" | "False" | "FALSE" => return Value::Bool(false),
         _ => {}
     }
-    number(text).map_or_else(|| Value::String(text.to_owned()), Value::Number)
+    number(&text).map_or_else(|| text.into(), Value::Number)
 }
 
 fn number(text: &str) -> Option<Number> {

@@ -40,7 +40,6 @@ mod sensitive;
 mod session;
 mod sink;
 mod snippet;
-mod strings;
 mod tls;
 mod trace;
 mod translate;
@@ -56,7 +55,7 @@ use std::{
 };
 
 use haptic_model::{Finding, MinorVersion, Rendered, ports::TemplateFilters};
-use haptic_store::Snapshot;
+use haptic_store::{Snapshot, strings};
 
 pub use compile::is_newer_builtin;
 pub use memo::Memo;

@@ -47,17 +47,19 @@ pub struct DirectorySource {
     /// All declarations of each object, with the winning one first.
     claims: HashMap<RawKey, Vec<(Location, Arc<RawObject>)>>,
     contested: BTreeSet<RawKey>,
-    objects: OrdMap<RawKey, Arc<RawObject>>,
+    objects: RawObjects,
     last_good: Option<LastGood>,
     /// Whether the records in `last_good` have been loaded.
     is_restored: bool,
 }
 
+/// Objects by their key. Clones share the content.
+pub type RawObjects = OrdMap<RawKey, Arc<RawObject>>;
+
 /// The state after a scan, and the changes since the previous one.
 #[derive(Clone, Debug, Default)]
 pub struct Scan {
-    /// All objects. Cheap to clone.
-    pub objects: OrdMap<RawKey, Arc<RawObject>>,
+    pub objects: RawObjects,
     /// The changes since the previous scan. The first scan reports every object.
     pub changes: Vec<RawChange>,
     /// All current findings, sorted.
@@ -358,7 +360,7 @@ impl DirectorySource {
         for (position, object) in objects.iter().enumerate() {
             let key = object.key();
             let location = Location { file: id.clone(), position };
-            let locations = self.claims.entry(key.clone()).or_default();
+            let locations = self.claims.entry(key.clone()).or_insert_with(|| Vec::with_capacity(1));
             locations.insert(locations.partition_point(|(other, _)| *other < location), (location, Arc::clone(object)));
             touched.insert(key);
         }

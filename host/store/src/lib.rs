@@ -21,12 +21,13 @@ mod resource;
 mod selector;
 mod snapshot;
 mod store;
+pub mod strings;
 mod yaml;
 
 pub use bodies::{BodyReader, UnreadableBody};
 pub use directory::{
-    DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, SKIP_MARKER, Scan, WatchDirectoryError, Watcher,
-    manifest_text, parse_manifest, template_file,
+    DirectorySource, LIBRARY_MANIFEST, Notified, OpenDirectoryError, RawObjects, SKIP_MARKER, Scan,
+    WatchDirectoryError, Watcher, manifest_text, parse_manifest, template_file,
 };
 pub(crate) use field_lines::FieldLines;
 pub use http::{HttpAccess, HttpContent, HttpContents, HttpEntry, HttpRequest, UrlPolicy};

@@ -14,7 +14,7 @@ use haptic_model::{Digest, ObjectRef, SourceLocation};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::FieldLines;
+use crate::{FieldLines, strings};
 
 /// The identity of an object in a source: API group, kind, namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -81,19 +81,21 @@ impl RawObject {
     /// Creates an object from a JSON value. Returns `None` if `apiVersion`, `kind` or `metadata.name` is missing or
     /// empty.
     pub fn new(value: &Value, namespace: &str, source: SourceLocation) -> Option<Self> {
-        let text = |pointer: &str| value.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
+        fn text(field: &Value) -> Option<&str> {
+            field.as_str().filter(|text| !text.is_empty())
+        }
         Some(Self {
-            api_version: text("/apiVersion")?.into(),
-            kind: text("/kind")?.into(),
-            namespace: namespace.into(),
-            name: text("/metadata/name")?.into(),
+            api_version: strings::shared(text(&value["apiVersion"])?),
+            kind: strings::shared(text(&value["kind"])?),
+            namespace: strings::shared(namespace),
+            name: text(&value["metadata"]["name"])?.into(),
             source,
             manifest: None,
             field_lines: None,
             serial: NEXT.fetch_add(1, Ordering::Relaxed),
             extent: Extent::Whole,
-            resource_version: text("/metadata/resourceVersion").unwrap_or_default().into(),
-            json: value.to_string().into(),
+            resource_version: text(&value["metadata"]["resourceVersion"]).unwrap_or_default().into(),
+            json: serde_json::to_string(value).ok()?.as_str().into(),
         })
     }
 
@@ -201,7 +203,7 @@ impl RawObject {
 
     pub fn key(&self) -> RawKey {
         RawKey {
-            group: self.group().into(),
+            group: strings::shared(self.group()),
             kind: Arc::clone(&self.kind),
             namespace: Arc::clone(&self.namespace),
             name: Arc::clone(&self.name),

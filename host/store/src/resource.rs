@@ -6,7 +6,7 @@ use haptic_api as api;
 use haptic_model::{Finding, FindingCode};
 use serde_json::Value;
 
-use crate::{FieldSelector, JsonPath, LabelSelector, RawKey, RawObject};
+use crate::{FieldSelector, JsonPath, LabelSelector, RawObject};
 
 /// A validated [`api::WatchedResource`] with its name.
 #[derive(Clone, Debug, PartialEq)]
@@ -136,9 +136,9 @@ impl WatchedResource {
         self.resources == resources && self.versions.iter().any(|version| group_of(version) == group)
     }
 
-    /// Returns true if this resource watches the key's group and kind, in any version.
-    pub(crate) fn serves_key(&self, key: &RawKey) -> bool {
-        self.is_kind(&key.kind) && self.versions.iter().any(|version| *group_of(version) == *key.group)
+    /// Returns true if this resource watches the group and kind, in any version.
+    pub(crate) fn serves_group(&self, group: &str, kind: &str) -> bool {
+        self.versions.iter().any(|version| group_of(version) == group) && self.is_kind(kind)
     }
 
     /// Returns true if the object matches the namespaces and selectors.
@@ -175,7 +175,12 @@ impl WatchedResource {
 
     /// Returns true if this resource has the kind, regardless of group and version.
     pub fn is_kind(&self, kind: &str) -> bool {
-        self.kind.as_ref().map_or_else(|| plural_of(kind) == self.resources, |expected| expected == kind)
+        // Every object is offered to every resource, and most kinds differ in their first letter.
+        let has_plural = || {
+            self.resources.starts_with(|first: char| kind.starts_with([first, first.to_ascii_uppercase()]))
+                && plural_of(kind) == self.resources
+        };
+        self.kind.as_ref().map_or_else(has_plural, |expected| expected == kind)
     }
 }
 

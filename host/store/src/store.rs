@@ -341,10 +341,12 @@ impl Resource {
                 self.upsert(object, interner, changed);
             }
             // The object is now in a version that this resource does not watch, so remove it.
-            RawChange::Upsert(object) if self.spec.serves_key(&object.key()) => {
+            RawChange::Upsert(object) if self.spec.serves_group(object.group(), &object.kind) => {
                 self.remove(&NamespacedName::of(object), changed);
             }
-            RawChange::Delete(key) if self.spec.serves_key(key) => self.remove(&NamespacedName::named(key), changed),
+            RawChange::Delete(key) if self.spec.serves_group(&key.group, &key.kind) => {
+                self.remove(&NamespacedName::named(key), changed);
+            }
             RawChange::Upsert(_) | RawChange::Delete(_) => {}
         }
     }
@@ -442,7 +444,9 @@ impl Resource {
             RawChange::Upsert(object) if self.spec.serves(&object.api_version, &object.kind) => {
                 (NamespacedName::of(object), self.shape(object, interner))
             }
-            RawChange::Delete(key) if self.spec.serves_key(key) => (NamespacedName::named(key), Shaping::NotSelected),
+            RawChange::Delete(key) if self.spec.serves_group(&key.group, &key.kind) => {
+                (NamespacedName::named(key), Shaping::NotSelected)
+            }
             RawChange::Upsert(_) | RawChange::Delete(_) => return None,
         };
         let existing = self.entries.get(&identity);

@@ -60,6 +60,17 @@ fn rejects_duplicate_field() {
 }
 
 #[test]
+fn rejects_duplicate_field_in_a_map_of_any_size() {
+    for count in [15, 16, 17, 18, 100] {
+        let text = (0..count).map(|number| format!("f{number}: 1\n")).collect::<Vec<_>>().concat();
+        assert!(read(&text).is_ok());
+        for repeated in [0, count - 1] {
+            assert_eq!(read(&format!("{text}f{repeated}: 2\n")).unwrap_err().position.line, count + 1);
+        }
+    }
+}
+
+#[test]
 fn reports_the_line_of_a_syntax_error() {
     assert_eq!(read("a: 1\nb: [1, 2\nc: 3\n").unwrap_err().position.line, 3);
     assert!(read("a: b: c\n").is_err());

@@ -23,20 +23,20 @@ use haptic_stages::{
     watcher::ResourceWatcher,
 };
 use haptic_status::manifests::{ManifestFindings, SourceFindings};
-use haptic_store::{Changed, RawChange};
+use haptic_store::{Changed, RawChange, RawObjects};
 use thiserror::Error;
 use tokio::{sync::watch, task::JoinError};
 use tokio_util::sync::CancellationToken;
 
 use crate::standalone::{
     feed::validation::{ConfigLoader, FetchRetry, LoadResult, ValidationTask, wait_for_result},
-    source::{Directories, ObjectCache, SourceError, SourceUpdate},
+    source::{Directories, SourceError, SourceUpdate},
 };
 
 pub(super) struct Feed {
     bus: Arc<EventBus>,
     source: Directories,
-    cache: ObjectCache,
+    cache: RawObjects,
     watcher: ResourceWatcher,
     compiled: ActiveConfig,
     quarantine: Arc<Quarantine>,
@@ -68,7 +68,7 @@ pub(super) struct FirstLoad {
 /// The state that the first load hands over to the feed.
 pub(super) struct FeedStart {
     source: Directories,
-    cache: ObjectCache,
+    cache: RawObjects,
     last_validated: ConfigObjects,
     awaits_modules: bool,
 }
@@ -85,18 +85,18 @@ impl FirstLoad {
         findings: &SourceFindings,
         rejected: impl Fn(&[Finding]) -> OnInvalidConfig,
     ) -> Result<Result<Self, Vec<Finding>>, FeedError> {
-        let mut cache = ObjectCache::default();
+        let mut cache = RawObjects::default();
         let mut modules = gate.loader.modules().changed();
         let mut retry = FetchRetry::default();
         let update = source.first().await?;
         apply_update(&mut cache, &update, findings);
         loop {
-            let last_validated = ConfigObjects::select(cache.objects().cloned());
+            let last_validated = ConfigObjects::select(cache.values().cloned());
             let validation =
                 ConfigLoader { objects: last_validated.clone(), bus: bus.clone(), gate: gate.clone(), active: None };
             // Changes that arrive meanwhile stay queued, because there is no active configuration to apply them to.
             let (module_wait, cancelled) = (CancellationToken::new(), Cancellation::new());
-            let result = validation.run(cache.as_changes(), module_wait, cancelled).await.map_err(FeedError::Gate)?;
+            let result = validation.run(upserts(&cache), module_wait, cancelled).await.map_err(FeedError::Gate)?;
             let errors = match result.outcome {
                 Ok(accepted) => {
                     let start = FeedStart { source, cache, last_validated, awaits_modules: result.awaits_modules };
@@ -203,7 +203,7 @@ impl Feed {
         }
         // Scanning all objects is too slow for the hot path, such as an endpoint change.
         if raw_changes.iter().any(|change| self.last_validated.is_affected_by(change)) {
-            let objects = ConfigObjects::select(self.cache.objects().cloned());
+            let objects = ConfigObjects::select(self.cache.values().cloned());
             if !objects.is_same(&self.last_validated) {
                 self.start_validation(objects);
             }
@@ -245,7 +245,7 @@ impl Feed {
             compiled: self.compiled.get(),
             haproxy: self.gate.haproxy,
         });
-        let changes = self.cache.as_changes();
+        let changes = upserts(&self.cache);
         let module_wait = CancellationToken::new();
         let loader = ConfigLoader { objects, bus: self.bus.clone(), gate: self.gate.clone(), active };
         let result = tokio::spawn(loader.run(changes, module_wait.clone(), cancellation.clone()));
@@ -268,7 +268,7 @@ impl Feed {
         let Some(validation) = self.validation.take() else { return };
         self.awaits_modules = result.awaits_modules;
         if validation.outdated {
-            let objects = ConfigObjects::select(self.cache.objects().cloned());
+            let objects = ConfigObjects::select(self.cache.values().cloned());
             return self.start_validation(objects);
         }
         let correlation = self.bus.correlate();
@@ -305,15 +305,19 @@ fn is_config(change: &RawChange) -> bool {
     }
 }
 
-fn apply_update(cache: &mut ObjectCache, update: &SourceUpdate, findings: &SourceFindings) {
-    cache.apply(&update.changes);
+fn upserts(objects: &RawObjects) -> Vec<RawChange> {
+    objects.values().cloned().map(RawChange::Upsert).collect()
+}
+
+fn apply_update(cache: &mut RawObjects, update: &SourceUpdate, findings: &SourceFindings) {
+    cache.clone_from(&update.objects);
     findings.send_if_modified(|known| {
         // Scanning for objects of haptic's API group is too slow for the hot path, such as an endpoint change.
         let own = update.changes.iter().any(|(change, _)| is_config(change));
         if !own && known.own.is_empty() && known.manifests == update.findings {
             return false;
         }
-        let own = if own { config::decode_errors(cache.objects()) } else { known.own.clone() };
+        let own = if own { config::decode_errors(cache.values()) } else { known.own.clone() };
         let next = ManifestFindings { manifests: update.findings.clone(), own };
         let changed = *known != next;
         for finding in next.all().filter(|finding| !known.all().any(|known| known == *finding)) {

@@ -1,20 +1,18 @@
 //! Reads and watches the manifest directories.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::path::PathBuf;
 
 use haptic_model::Finding;
 use haptic_stages::events::Change;
-use haptic_store::{DirectorySource, Notified, RawChange, RawKey, RawObject, Scan, WatchDirectoryError, Watcher};
+use haptic_store::{DirectorySource, Notified, RawChange, RawObjects, Scan, WatchDirectoryError, Watcher};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinHandle};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct SourceUpdate {
     pub changes: Vec<(RawChange, Change)>,
+    /// All objects after these changes.
+    pub objects: RawObjects,
     /// All current findings about the manifests.
     pub findings: Vec<Finding>,
 }
@@ -36,12 +34,8 @@ pub(super) struct Directories {
     watcher: Option<Watcher>,
     /// The running scan.
     scan: Option<JoinHandle<(DirectorySource, Scan)>>,
-    known: BTreeSet<RawKey>,
+    known: RawObjects,
 }
-
-/// All objects by key, from which a new store is populated.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ObjectCache(BTreeMap<RawKey, Arc<RawObject>>);
 
 // === impl Directories ===
 
@@ -49,7 +43,7 @@ impl Directories {
     /// Opens `dirs`. The last valid objects of each file are saved in `last_good` for the next start.
     pub(super) fn open(dirs: &[PathBuf], last_good: PathBuf) -> Result<Self, haptic_store::OpenDirectoryError> {
         let source = DirectorySource::open(dirs.iter().cloned())?.with_last_good(last_good);
-        Ok(Self { source: Some(source), watcher: None, scan: None, known: BTreeSet::new() })
+        Ok(Self { source: Some(source), watcher: None, scan: None, known: RawObjects::new() })
     }
 
     /// Returns all current objects. The changes that [`Self::next`] returns start from them.
@@ -89,43 +83,15 @@ impl Directories {
         self.scan = None;
         let (source, scan) = scanned.map_err(SourceError::Read)?;
         self.source = Some(source);
+        let before = std::mem::replace(&mut self.known, scan.objects.clone());
         let changes = scan.changes.into_iter().map(|change| {
             let kind = match &change {
-                RawChange::Delete(key) => {
-                    self.known.remove(key);
-                    Change::Removed
-                }
-                RawChange::Upsert(object) if self.known.insert(object.key()) => Change::Added,
-                RawChange::Upsert(_) => Change::Changed,
+                RawChange::Delete(_) => Change::Removed,
+                RawChange::Upsert(object) if before.contains_key(&object.key()) => Change::Changed,
+                RawChange::Upsert(_) => Change::Added,
             };
             (change, kind)
         });
-        Ok(SourceUpdate { changes: changes.collect(), findings: scan.findings })
-    }
-}
-
-// === impl ObjectCache ===
-
-impl ObjectCache {
-    pub(super) fn apply(&mut self, changes: &[(RawChange, Change)]) {
-        for (change, _) in changes {
-            match change {
-                RawChange::Upsert(object) => {
-                    self.0.insert(object.key(), object.clone());
-                }
-                RawChange::Delete(key) => {
-                    self.0.remove(key);
-                }
-            }
-        }
-    }
-
-    pub(super) fn objects(&self) -> impl Iterator<Item = &Arc<RawObject>> {
-        self.0.values()
-    }
-
-    /// Returns an upsert for every object.
-    pub(super) fn as_changes(&self) -> Vec<RawChange> {
-        self.0.values().cloned().map(RawChange::Upsert).collect()
+        Ok(SourceUpdate { changes: changes.collect(), objects: scan.objects, findings: scan.findings })
     }
 }

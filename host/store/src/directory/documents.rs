@@ -19,18 +19,15 @@ pub(super) struct Document {
     lines_before: u32,
 }
 
-pub(super) fn read(file: &Arc<str>, text: &str) -> Result<Vec<Document>, Box<Finding>> {
+/// Visits each document. An error can follow valid documents.
+pub(super) fn read(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Result<(), Box<Finding>> {
     if Path::new(&**file).extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
-        return read_json(file, text);
+        return read_json(file, text, visit);
     }
-    let trees = yaml::read(text).map_err(|error| yaml_finding(file, text, &error))?;
-    let document = |tree: yaml::Document| Document {
-        value: tree.to_value(),
-        start: tree.start(),
-        tree: Some(tree),
-        lines_before: 0,
+    let mut visit = |tree: yaml::Document| {
+        visit(Document { value: tree.to_value(), start: tree.start(), tree: Some(tree), lines_before: 0 });
     };
-    Ok(trees.into_iter().map(document).collect())
+    yaml::read_each(text, &mut visit).map_err(|error| yaml_finding(file, text, &error).into())
 }
 
 fn yaml_finding(file: &Arc<str>, text: &str, error: &InvalidYaml) -> Finding {
@@ -47,8 +44,7 @@ fn yaml_finding(file: &Arc<str>, text: &str, error: &InvalidYaml) -> Finding {
 }
 
 /// Reads a sequence of JSON values. The YAML reader adds what `serde_json` lacks: positions and duplicate fields.
-fn read_json(file: &Arc<str>, text: &str) -> Result<Vec<Document>, Box<Finding>> {
-    let mut documents = Vec::new();
+fn read_json(file: &Arc<str>, text: &str, mut visit: impl FnMut(Document)) -> Result<(), Box<Finding>> {
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     let (mut offset, mut lines_before) = (0, 0);
     while let Some(value) = stream.next() {
@@ -69,12 +65,12 @@ fn read_json(file: &Arc<str>, text: &str) -> Result<Vec<Document>, Box<Finding>>
         if !value.is_null() {
             let blank = &source.as_bytes()[..source.len() - source.trim_start().len()];
             let start = Position { line: lines_before + line_of(blank), column: 1 };
-            documents.push(Document { value, start, tree, lines_before });
+            visit(Document { value, start, tree, lines_before });
         }
         lines_before += line_of(source.as_bytes()) - 1;
         offset = stream.byte_offset();
     }
-    Ok(documents)
+    Ok(())
 }
 
 fn invalid(file: &Arc<str>, position: Position, message: String, hint: &str) -> Finding {

@@ -29,11 +29,10 @@ const MAX_VIOLATIONS: usize = 20;
 
 pub(super) fn parse(file: &Arc<str>, text: &str) -> Parsed {
     let mut reader = Reader { file, text, shared: None, parsed: Parsed::default() };
-    match documents::read(file, text) {
-        Ok(documents) => documents.into_iter().for_each(|document| reader.document(document)),
-        Err(finding) => return Parsed::unreadable(*finding),
+    match documents::read(file, text, |document| reader.document(document)) {
+        Ok(()) => reader.parsed,
+        Err(finding) => Parsed::unreadable(*finding),
     }
-    reader.parsed
 }
 
 struct Reader<'a> {
@@ -138,8 +137,11 @@ fn check_identity(value: &Value) -> Result<(), String> {
     if !value.is_object() {
         return Err("the document is not a mapping".to_owned());
     }
-    for (field, pointer) in [("apiVersion", "/apiVersion"), ("kind", "/kind"), ("metadata.name", "/metadata/name")] {
-        match value.pointer(pointer) {
+    let name = value["metadata"].get("name");
+    for (field, found) in
+        [("apiVersion", value.get("apiVersion")), ("kind", value.get("kind")), ("metadata.name", name)]
+    {
+        match found {
             None | Some(Value::Null) => return Err(format!("{field} is missing")),
             Some(Value::String(text)) if text.is_empty() => return Err(format!("{field} is empty")),
             // No resource could watch such a version or kind, so the object would be skipped silently.

@@ -16,7 +16,7 @@ struct Writer<'a> {
 
 /// Packs a value. `names` are its field names, sorted.
 pub(super) fn pack(value: &Json, names: Arc<[Arc<str>]>) -> Packed {
-    let mut writer = Writer { names: &names, bytes: Vec::new(), long: Vec::new() };
+    let mut writer = Writer { names: &names, bytes: Vec::with_capacity(512), long: Vec::new() };
     writer.node(value);
     let Writer { bytes, long, .. } = writer;
     Packed { names, bytes: bytes.as_slice().into(), long: long.into() }
@@ -45,29 +45,28 @@ impl Writer<'_> {
                 TEXT
             }
             Json::Array(items) => {
-                self.children(items.iter(), &[]);
+                self.children(items.iter(), std::iter::empty());
                 LIST
             }
             Json::Object(fields) => {
                 let index = |name: &str| self.names.partition_point(|known| **known < *name);
                 let mut fields: Vec<_> = fields.iter().map(|(name, value)| (index(name), value)).collect();
                 fields.sort_by_key(|(name, _)| *name);
-                let (names, values): (Vec<_>, Vec<_>) = fields.into_iter().unzip();
-                self.children(values.into_iter(), &names);
+                self.children(fields.iter().map(|(_, value)| *value), fields.iter().map(|(name, _)| *name));
                 MAP
             }
         };
         self.bytes.push(tag);
     }
 
-    fn children<'j>(&mut self, children: impl Iterator<Item = &'j Json>, names: &[usize]) {
-        let (start, mut table) = (self.bytes.len(), Vec::new());
+    fn children<'j>(&mut self, children: impl ExactSizeIterator<Item = &'j Json>, names: impl Iterator<Item = usize>) {
+        let (start, mut table) = (self.bytes.len(), Vec::with_capacity(2 * children.len() + 1));
         for child in children {
             self.node(child);
             table.push(self.bytes.len() - start);
         }
         let count = table.len();
-        table.extend(names.iter().chain([&count]));
+        table.extend(names.chain([count]));
         let width = width(table.iter().copied().max().unwrap_or(0) as u64);
         for number in table {
             self.number(number as u64, width);

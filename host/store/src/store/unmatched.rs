@@ -49,7 +49,9 @@ impl Unmatched {
                 RawChange::Delete(key) => touched.extend(self.unread.remove_entry(key).map(|(key, _)| key)),
                 RawChange::Upsert(object) => {
                     let key = object.key();
-                    if *key.group != *haptic_api::GROUP && !resources.iter().any(|it| it.spec.serves_key(&key)) {
+                    if *key.group != *haptic_api::GROUP
+                        && !resources.iter().any(|it| it.spec.serves_group(&key.group, &key.kind))
+                    {
                         self.unread.insert(key.clone(), object.source.clone());
                         touched.push(key);
                     }

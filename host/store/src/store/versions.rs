@@ -15,7 +15,7 @@ pub(super) fn mismatch(resource: &WatchedResource, object: &RawObject) -> Option
     let written = object.group();
     // Custom groups always contain a dot, and may reuse the name of a built-in kind: Knative has a `Service`.
     let is_built_in = !watched.contains('.') || watched.ends_with(".k8s.io");
-    let is_meant = resource.serves_key(&object.key())
+    let is_meant = resource.serves_group(object.group(), &object.kind)
         || (is_built_in && (!written.contains('.') || strsim::damerau_levenshtein(written, watched) <= 3));
     if !resource.is_kind(&object.kind) || !is_meant {
         return None;

@@ -1,4 +1,4 @@
-//! Shares equal strings, because thousands of units keep the same names.
+//! Shares equal strings, because thousands of objects and units keep the same names.
 
 use std::{
     hash::BuildHasher as _,
@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 512;
 static RECENT: Mutex<[Option<Arc<str>>; SLOTS]> = Mutex::new([const { None }; SLOTS]);
 
 /// Returns a recent string that equals `text`, or a new one.
-pub(crate) fn shared(text: &str) -> Arc<str> {
+pub fn shared(text: &str) -> Arc<str> {
     if text.len() > MAX_BYTES {
         return text.into();
     }
@@ -26,7 +26,7 @@ pub(crate) fn shared(text: &str) -> Arc<str> {
 }
 
 /// Makes [`shared`] return a string that is kept anyway.
-pub(crate) fn offer(text: &Arc<str>) {
+pub fn offer(text: &Arc<str>) {
     RECENT.lock()[slot(text)] = Some(Arc::clone(text));
 }
 
