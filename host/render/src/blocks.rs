@@ -55,7 +55,6 @@ pub(crate) fn backend(state: &mut State, name: &str, kwargs: Kwargs) -> Result<V
     let hoistable = lines.iter().all(|line| is_hoistable(line));
     let (profile_lines, own_lines): (&[&str], &[&str]) = if hoistable { (&lines, &[]) } else { (&[], &lines) };
     let profile = profile_section(&options, profile_lines)?;
-    let profile = with(|session| session.memo.profiles.intern(profile))?;
     let record = BackendRecord {
         name: strings::shared(name),
         profile: Arc::clone(&profile.record.name),
@@ -89,7 +88,7 @@ pub(crate) fn profile(state: &mut State, kwargs: Kwargs) -> Result<Value, Error>
         return Err(Cause::usage(format!("`{line}` is not allowed in a profile")).into());
     }
     let section = profile_section(&options, &lines)?;
-    with(|session| session.records().add_profile(&Arc::new(section)))?;
+    with(|session| session.records().add_profile(&section))?;
     Ok(safe(""))
 }
 
@@ -225,7 +224,7 @@ fn host_name(name: &str) -> Result<(), Cause> {
     Err(Cause::unsafe_value(format!("{} is neither an address nor a host name", sink::quoted(name))))
 }
 
-fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<ProfileSection, Error> {
+fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<Arc<ProfileSection>, Error> {
     let mut content = format!("  mode {}\n", options.mode);
     for (keyword, value) in [("balance", &options.balance), ("hash-type", &options.hash_type)] {
         if let Some(value) = value {
@@ -250,16 +249,14 @@ fn profile_section(options: &ProfileOptions, lines: &[&str]) -> Result<ProfileSe
         }
         None => String::new(),
     };
-    let key = Digest::of(format!("{from}\n{content}").as_bytes());
-    let name: Arc<str> = format!("profile-{}", &key.short()[..10]).into();
-    let text: Arc<str> = format!("defaults {name}{from}\n{content}").into();
-    let record = ProfileRecord {
-        name,
-        text: Digest::of(text.as_bytes()),
-        mode: options.mode,
-        server_lines: content.lines().filter_map(server_line).collect(),
+    let section = |key: &str| {
+        let name: Arc<str> = format!("profile-{}", &Digest::of(key.as_bytes()).short()[..10]).into();
+        let text: Arc<str> = format!("defaults {name}{key}").into();
+        let server_lines = content.lines().filter_map(server_line).collect();
+        let record = ProfileRecord { name, text: Digest::of(text.as_bytes()), mode: options.mode, server_lines };
+        ProfileSection { record, from: options.from.as_deref().map(Arc::from), text }
     };
-    Ok(ProfileSection { record, from: options.from.as_deref().map(Arc::from), text })
+    with(|session| session.memo.profiles.intern(format!("{from}\n{content}"), section))
 }
 
 fn backend_text(record: &BackendRecord) -> Result<String, Error> {

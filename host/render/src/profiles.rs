@@ -5,17 +5,17 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use haptic_model::Digest;
+use foldhash::quality::RandomState;
 
 use crate::records::ProfileSection;
 
-/// The profiles in use, by the digest of their text.
+/// The profiles in use, by their text after the name.
 #[derive(Clone, Default)]
-pub(crate) struct ProfileInterner(HashMap<Digest, Weak<ProfileSection>>);
+pub(crate) struct ProfileInterner(HashMap<String, Weak<ProfileSection>, RandomState>);
 
 impl ProfileInterner {
-    pub(crate) fn intern(&mut self, section: ProfileSection) -> Arc<ProfileSection> {
-        if let Some(known) = self.0.get(&section.record.text).and_then(Weak::upgrade) {
+    pub(crate) fn intern(&mut self, text: String, section: impl FnOnce(&str) -> ProfileSection) -> Arc<ProfileSection> {
+        if let Some(known) = self.0.get(&text).and_then(Weak::upgrade) {
             return known;
         }
         if self.0.len() == self.0.capacity() {
@@ -23,8 +23,8 @@ impl ProfileInterner {
             // Doubling the capacity amortizes the scan.
             self.0.reserve(self.0.len());
         }
-        let section = Arc::new(section);
-        self.0.insert(section.record.text, Arc::downgrade(&section));
+        let section = Arc::new(section(&text));
+        self.0.insert(text, Arc::downgrade(&section));
         section
     }
 }
