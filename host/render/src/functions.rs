@@ -51,6 +51,10 @@ pub(crate) const FUNCTIONS: &[(&str, &str)] = &[
         "certificate_fingerprint(path): returns the SHA-256 digest of a certificate that the unit has declared, as hex",
     ),
     ("certificate_names", "certificate_names(path): returns the DNS names of a certificate that the unit has declared"),
+    (
+        "contested",
+        "contested(collection): returns one value of each unit whose keys overlap with those of another namespace",
+    ),
     ("crl_file", "crl_file(name, pem): declares a certificate revocation list and returns its path"),
     ("crt_list_entry", "crt_list_entry(list, certificate, sni=[], options=\"\"): adds a line to a crt-list"),
     ("crt_list_file", "crt_list_file(name): declares a crt-list and returns its path"),
@@ -140,6 +144,7 @@ pub(crate) fn register(env: &mut Environment<'static>) {
     env.add_function("emitted_anywhere", values::emitted_anywhere);
     env.add_function("collected", values::collected);
     env.add_function("collected_keys", values::collected_keys);
+    env.add_function("contested", values::contested);
     env.add_function("bind", bind::bind);
     env.add_function("map_file", map_file);
     env.add_function("map_entry", map_entry);

@@ -21,7 +21,7 @@ use crate::{
 pub(crate) struct Precedence {
     without_time: bool,
     created: Arc<str>,
-    namespace: Arc<str>,
+    pub(crate) namespace: Arc<str>,
     name: Arc<str>,
 }
 

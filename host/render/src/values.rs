@@ -1,4 +1,4 @@
-//! Values between units: `emit`, `collected` and `collected_keys`.
+//! Values between units: `emit`, `collected`, `collected_keys` and `contested`.
 //!
 //! Collections live in the memo and are edited when a unit's emissions change. The first read of a collection in a render
 //! *settles* it, which removes the values of units that the render has not produced, and *seals* it, which makes any
@@ -7,6 +7,7 @@
 mod anywhere;
 mod collection;
 mod collections;
+mod contests;
 mod data;
 mod key;
 mod tracking;
@@ -23,7 +24,7 @@ pub(crate) use anywhere::emitted_anywhere;
 pub(crate) use collections::{AccessId, Collections, Emission};
 pub(crate) use key::{Key, Part, sort_key};
 pub(crate) use tracking::{SnippetValues, UnitValues, ValueRead, ValueUse};
-pub(crate) use views::CollectedKeys;
+pub(crate) use views::{Collected, CollectedKeys};
 
 use crate::{
     failure::Cause,
@@ -32,7 +33,6 @@ use crate::{
 use data::Data;
 use key::Prefix;
 use tracking::View;
-use views::Collected;
 
 /// Adds a value to a collection.
 pub(crate) fn emit(collection: Arc<str>, kwargs: Kwargs) -> Result<Value, Error> {
@@ -65,6 +65,11 @@ pub(crate) fn collected_keys(collection: Arc<str>, prefix: Rest<Value>) -> Resul
     read(&collection, View::Keys, &prefix)
 }
 
+/// Returns one value of each unit that has a key which overlaps with a key from another namespace.
+pub(crate) fn contested(collection: Arc<str>) -> Result<Value, Error> {
+    read(&collection, View::Contested, &[])
+}
+
 fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
     let prefix = Key(key::parts(prefix)?);
     try_with(|session| {
@@ -74,13 +79,18 @@ fn read(name: &Arc<str>, view: View, prefix: &[Value]) -> Result<Value, Error> {
                 .hint("read it in a later `render_each`, or after the `try_part`"));
         }
         session.open_for_reading(id)?;
-        let collection = session.memo.values.get(id);
+        let collection = session.memo.values.get_mut(id);
         let read = ValueRead { collection: id, view, prefix: Prefix::of(&prefix.0) };
-        let (version, length) = (collection.version(&read), collection.length(&read));
         let value = match view {
-            View::Values => Value::from_object(Collected::new(collection, prefix, length)),
-            View::Keys => Value::from_object(CollectedKeys::new(collection, prefix, length)),
+            View::Values => {
+                Value::from_object(Collected::new(collection.values.clone(), prefix, collection.length(&read)))
+            }
+            View::Keys => Value::from_object(CollectedKeys::new(collection, prefix, collection.length(&read))),
+            View::Contested => {
+                Value::from_object(Collected::new(collection.contested(), prefix, collection.length(&read)))
+            }
         };
+        let version = collection.version(&read);
         session.frame().values.read(read, version);
         Ok(value)
     })

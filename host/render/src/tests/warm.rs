@@ -1,6 +1,7 @@
 //! Tests that a render with a memo matches a cold render after any sequence of changes.
 
 mod certificates;
+mod contests;
 mod lists;
 mod values;
 

@@ -10,7 +10,7 @@ use crate::{
     resources::Selected,
     session::Session,
     unit::UnitInput,
-    values::{CollectedKeys, Key},
+    values::{Collected, CollectedKeys, Key},
 };
 
 /// The items of a list, if they are of a kind that can be diffed without visiting the unchanged ones.
@@ -18,6 +18,7 @@ use crate::{
 pub(super) enum Items {
     Objects(Objects),
     Keys(Arc<CollectedKeys>),
+    Values(Arc<Collected>),
     Other,
 }
 
@@ -41,6 +42,9 @@ impl Items {
         if let Some(selected) = items.downcast_object_ref::<Selected>() {
             return Ok((Self::Objects(selected.objects.clone()), items.clone()));
         }
+        if let Some(values) = items.downcast_object() {
+            return Ok((Self::Values(values), items.clone()));
+        }
         Ok(match items.downcast_object() {
             Some(keys) => (Self::Keys(keys), items.clone()),
             None => (Self::Other, items.try_iter()?.collect()),
@@ -62,6 +66,9 @@ impl UnitList {
             }
             (Items::Keys(before), Items::Keys(now)) if before.has_prefix_of(now) => {
                 self.locate(session, now.differences(before, limit)?, Value::from_dyn_object)?
+            }
+            (Items::Values(before), Items::Values(now)) if before.has_prefix_of(now) => {
+                self.locate(session, now.differences(before, limit)?, |value| value)?
             }
             _ => self.compare(session, items, limit)?,
         };

@@ -7,7 +7,7 @@ use std::{
 
 use imbl::OrdMap;
 
-use super::{Emission, Key, ValueRead, data::Data, key::Prefix, tracking::View};
+use super::{Emission, Key, ValueRead, contests::Contests, data::Data, key::Prefix, tracking::View};
 use crate::records::Precedence;
 
 /// The index of a collection in [`super::Collections`].
@@ -36,6 +36,8 @@ pub(super) struct Collection {
     /// The emissions from outside of units.
     top_level: Vec<Emission>,
     summaries: HashMap<Prefix, Summary, foldhash::fast::RandomState>,
+    /// The result of `contested` and its version, once a template has read it.
+    contests: Option<(Contests, u64)>,
     last_version: u64,
 }
 
@@ -54,10 +56,10 @@ pub(super) enum Phase {
 /// The position of a value in reading order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slot {
-    key: Arc<Key>,
+    pub(super) key: Arc<Key>,
     /// `None` for the templates outside of units, which come first.
-    emitter: Option<Arc<Emitter>>,
-    index: usize,
+    pub(super) emitter: Option<Arc<Emitter>>,
+    pub(super) index: usize,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +102,17 @@ impl Collection {
         match read.view {
             View::Values => summary.values,
             View::Keys => summary.keys,
+            View::Contested => {
+                let extent =
+                    |(contests, version): &(Contests, u64)| Extent { length: contests.firsts.len(), version: *version };
+                self.contests.as_ref().map(extent).unwrap_or_default()
+            }
         }
+    }
+
+    /// Returns the result of `contested`. From then on, each `commit` updates it.
+    pub(super) fn contested(&mut self) -> Values {
+        self.contests.get_or_insert_with(|| (Contests::of(&self.values), self.last_version)).0.firsts.clone()
     }
 
     pub(super) fn insert<'a>(&mut self, emitter: Option<&Arc<Emitter>>, emissions: impl Iterator<Item = &'a Emission>) {
@@ -151,6 +163,14 @@ impl Collection {
                 *count = now;
             } else {
                 self.keys.insert(key, now);
+            }
+        }
+        if let Some((contests, version)) = &mut self.contests {
+            let before = contests.firsts.clone();
+            contests.update(&self.values, &self.edited);
+            if before.diff(&contests.firsts).next().is_some() {
+                *version = self.last_version;
+                self.changed.push(ValueRead { collection: id, view: View::Contested, prefix: Prefix::default() });
             }
         }
         self.values = self.edited.clone();

@@ -14,7 +14,7 @@ use minijinja::{
 use crate::{failure::Cause, strings};
 
 /// The key of an emitted value. Templates see it as a list.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Key(pub(super) Box<[Part]>);
 
 /// One part of a key. Numbers sort before strings.

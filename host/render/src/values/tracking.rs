@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{failure::Cause, records::UnitOutput, session::Session, unit::Unit};
 
-/// A call of `collected` or `collected_keys`.
+/// A call of `collected`, `collected_keys` or `contested`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ValueRead {
     pub(super) collection: CollectionId,
@@ -27,6 +27,7 @@ pub(crate) struct ValueRead {
 pub(super) enum View {
     Values,
     Keys,
+    Contested,
 }
 
 /// The use of collections by a running unit or snippet.

@@ -11,13 +11,13 @@ use minijinja::{
 
 use super::{
     Key,
-    collection::{Collection, Values, starting_at},
+    collection::{Collection, Slot, Values, starting_at},
     data::Data,
 };
 
-/// The result of `collected`.
+/// The result of `collected` or `contested`. `render_each` recognizes it and takes a fast path.
 #[derive(Debug)]
-pub(super) struct Collected {
+pub(crate) struct Collected {
     values: Values,
     prefix: Arc<Key>,
     length: usize,
@@ -39,8 +39,31 @@ fn exactly(length: usize, mut values: impl Iterator<Item = Value>) -> impl Itera
 // === impl Collected ===
 
 impl Collected {
-    pub(super) fn new(collection: &Collection, prefix: Key, length: usize) -> Self {
-        Self { values: collection.values.clone(), prefix: Arc::new(prefix), length }
+    pub(super) fn new(values: Values, prefix: Key, length: usize) -> Self {
+        Self { values, prefix: Arc::new(prefix), length }
+    }
+
+    pub(crate) fn has_prefix_of(&self, other: &Self) -> bool {
+        self.prefix == other.prefix
+    }
+
+    /// Returns the differences from a result with the same prefix in order, or `None` if there are more than `limit`.
+    pub(crate) fn differences(&self, earlier: &Self, limit: usize) -> Option<Vec<Difference<Value>>> {
+        let is_listed = |slot: &Slot| slot.key.0.starts_with(&self.prefix.0);
+        let differences = earlier.values.diff(&self.values).filter_map(|difference| match difference {
+            DiffItem::Add(slot, data) if is_listed(slot) => {
+                let after = earlier.values.get_prev(slot).filter(|(slot, _)| is_listed(slot)).map(|(_, it)| it.value());
+                Some(Difference::Added { item: data.value(), after })
+            }
+            DiffItem::Update { old: (slot, before), new: (_, now) } if is_listed(slot) => {
+                Some(Difference::Replaced { before: before.value(), now: Some(now.value()) })
+            }
+            DiffItem::Remove(slot, data) if is_listed(slot) => {
+                Some(Difference::Replaced { before: data.value(), now: None })
+            }
+            _ => None,
+        });
+        Some(differences.take(limit + 1).collect::<Vec<_>>()).filter(|differences| differences.len() <= limit)
     }
 
     fn values(&self) -> impl Iterator<Item = &Data> {
