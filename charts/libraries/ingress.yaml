@@ -491,6 +491,10 @@ spec:
               "reports": reports}) or {"annotations": annotations, "closed": true, "named": []} %}
           {% set annotations = policies.annotations %}
         {% endif %}
+    _ingress-shared-paths:
+      template: |
+        {% do translate("haptic_ingress_shared_paths", {"metadata": select_keys(item.metadata, ["namespace", "name", "creationTimestamp"]),
+            "spec": item.spec, "extra_hosts": collected("_ingress-extra-hosts", item.metadata.namespace, item.metadata.name)}) %}
     _ingress-sharing:
       template: |
         {# Warns both sides where a newer Ingress takes requests from one of another namespace. #}
@@ -669,6 +673,7 @@ spec:
         {% endif %}
         {% set declared = translate("haptic_ingress", {"metadata": metadata, "spec": spec, "facts": facts, "annotations": context,
             "normalize_paths": normalize_paths is true, "untrusted_tenants": untrusted_tenants, "tls_passthrough": tls_passthrough is true}) %}
+        {% for key in declared.host_keys %}{{ emit("_ingress-host-users", key=key, value=item) }}{% endfor %}
         {% if declared.rules %}
           {# These apply to every path, so an error in them fails the whole Ingress. #}
           {% set printable %}{% with rules = declared.rules %}{% include "_backend-rules" %}{% endwith %}{% endset %}
@@ -763,12 +768,12 @@ spec:
       template: |
         {% from "ingress-classes" import each_ingress %}
         {{ each_ingress("ingress") }}
+    units/54-ingress-shared-paths:
+      template: |
+        {{ render_each("_ingress-shared-paths", contested("_ingress-host-users")) }}
     units/55-ingress-sharing:
       template: |
-        {% from "ingress-classes" import each_ingress %}
-        {% if not untrusted_tenants %}
-          {{ each_ingress("_ingress-sharing") }}
-        {% endif %}
+        {{ render_each("_ingress-sharing", contested("_ingress-host-users")) }}
     units/69-route-policy-statuses:
       template: |
         {% if resources.haptic_routepolicies is defined %}

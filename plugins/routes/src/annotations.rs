@@ -17,10 +17,9 @@ pub(crate) mod restricting;
 mod table;
 pub(crate) mod unhandled;
 
-use route_model::Block;
 use serde::Deserialize;
-use serde_json::{Value, json};
-use translation::{Finding, Reason, Translation, distinct, parse};
+use serde_json::Value;
+use translation::{Finding, Reason, Translation};
 
 pub(crate) use self::table::Table;
 use self::{
@@ -31,7 +30,9 @@ use self::{
 use crate::{
     checks::{self, Family},
     ingress::Spec,
-    options::{DEFAULT_CHECKS, OptionMap, Role, restricts, restricts_access},
+    options::{
+        CertificateMode, HttpsRedirect, OptionMap, Options, Role, Satisfy, extend_list, is_on, restricts_access,
+    },
 };
 
 /// The option to which every table adds. For all others, the table of the lowest rank wins.
@@ -45,7 +46,7 @@ pub(crate) struct Input {
     pub(crate) namespace: String,
     pub(crate) spec: Spec,
     /// The options of the setting `default_annotations`.
-    pub(crate) defaults: OptionMap,
+    pub(crate) defaults: Options,
     pub(crate) settings: Settings,
     /// The results of the [`Pending`] lookups, in the second pass.
     resolved: Resolved,
@@ -90,9 +91,9 @@ pub(crate) struct Reading {
 #[derive(Default)]
 pub(crate) struct Summary {
     /// The options with all defaults. `None` if the library `ingress` reads all the annotations itself.
-    pub(crate) options: Option<OptionMap>,
+    pub(crate) options: Option<Options>,
     /// The options without defaults.
-    pub(crate) own: OptionMap,
+    pub(crate) own: Options,
     /// Whether an option restricts access.
     pub(crate) protected: bool,
     /// Whether a restriction cannot be enforced.
@@ -100,7 +101,7 @@ pub(crate) struct Summary {
     /// The keys that the library `ingress` must not report as unknown.
     pub(crate) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
-    pub(crate) protection: OptionMap,
+    pub(crate) protection: Options,
 }
 
 /// What the tables have found so far.
@@ -139,7 +140,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
     for table in input.tables.iter().rev() {
         let own: Vec<&Annotation<'_>> = annotations.iter().filter(|it| table.reads(it.prefix, fallback)).collect();
         if let Some(options) = TableReader::new(input, table, &mut progress).read(&own)? {
-            progress.reading.combine(options, table, &input.origin)?;
+            progress.reading.combine(options, table, &input.origin);
             controller = if table.is_native() { controller } else { Some(table) };
         }
     }
@@ -157,27 +158,6 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
         reading.summary.apply_defaults(input, controller)?;
     }
     Ok((reading, pending))
-}
-
-/// Makes a list in `options` start with the items of the same list in `earlier`.
-fn extend_list(name: &str, earlier: &OptionMap, options: &mut OptionMap) -> Result<(), String> {
-    if let (Some(first), Some(second)) = (earlier.get(name), options.get_mut(name)) {
-        *second = distinct([parse::<Vec<String>>(first)?, parse(second)?].concat()).into();
-    }
-    Ok(())
-}
-
-/// Returns the snippets that both the Ingress and the defaults have. As in ingress-nginx, the Ingress's comes first.
-fn append_blocks(own: &OptionMap, defaults: &OptionMap) -> Result<OptionMap, String> {
-    let mut blocks = OptionMap::new();
-    for name in ["server-block", "location-block"] {
-        if let (Some(first), Some(second)) = (own.get(name), defaults.get(name)) {
-            let mut block: Block = parse(first)?;
-            block.append(parse(second)?);
-            blocks.insert(name.to_owned(), json!(block));
-        }
-    }
-    Ok(blocks)
 }
 
 // === impl Input ===
@@ -215,21 +195,18 @@ impl Reading {
         self.summary.closed = true;
     }
 
-    fn combine(&mut self, mut options: OptionMap, table: &Table, origin: &Origin) -> Result<(), String> {
+    fn combine(&mut self, mut options: Options, table: &Table, origin: &Origin) {
         let own = &mut self.summary.own;
-        extend_list(CUMULATIVE, own, &mut options)?;
-        for (name, value) in options {
-            let is_reported = *origin == Origin::Ingress && name != CUMULATIVE && restricts_access(&name);
-            if is_reported && own.get(&name).is_some_and(|earlier| *earlier != value) {
-                let message = format!(
-                    "annotations of two controllers set {name} differently, and only the one under {} applies",
-                    table.prefix()
-                );
-                self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them"));
-            }
-            own.insert(name, value);
+        extend_list(own.deny_list.as_ref(), &mut options.deny_list);
+        let is_reported = |name: &String| *origin == Origin::Ingress && name != CUMULATIVE && restricts_access(name);
+        for name in own.conflicts(&options).into_iter().filter(is_reported) {
+            let message = format!(
+                "annotations of two controllers set {name} differently, and only the one under {} applies",
+                table.prefix()
+            );
+            self.findings.push(Finding::warning(Reason::IgnoredAnnotation, message, "remove one of them"));
         }
-        Ok(())
+        own.overlay(options);
     }
 }
 
@@ -238,45 +215,52 @@ impl Reading {
 impl Summary {
     /// Lays over each other the controller's defaults, the operator's settings and annotations, and the own options.
     fn apply_defaults(&mut self, input: &Input, controller: Option<&Table>) -> Result<(), String> {
-        let mut options = controller.map(|table| table.defaults.clone()).unwrap_or_default();
+        let mut options = Options::default();
+        controller.map_or(Ok(()), |table| options.set_all(&table.defaults))?;
         if input.settings.https_redirect {
-            options.insert("https-redirect".to_owned(), true.into());
+            options.https_redirect = Some(HttpsRedirect::Always);
         }
         if !input.settings.hsts.is_empty() {
-            options.insert("hsts".to_owned(), input.settings.hsts.clone().into());
+            options.hsts = Some(input.settings.hsts.clone());
         }
         let mut defaults = input.defaults.clone();
-        if self.own.contains_key("auth-url") || self.own.get("default-auth") == Some(&json!(false)) {
-            defaults.retain(|name, _| !name.starts_with("auth-"));
+        if self.own.auth_url.is_some() || self.own.default_auth == Some(false) {
+            defaults.retain(|name| !name.starts_with("auth-"));
         }
         if !Family::all_of(&defaults).is_empty() {
-            defaults.retain(|name, _| Family::of(name).is_none());
-            defaults.insert(DEFAULT_CHECKS.to_owned(), true.into());
+            defaults.retain(|name| Family::of(name).is_none());
+            defaults.default_checks = Some(true);
         }
         // The default authentication still sets its headers, so a client's own must still be removed.
-        extend_list("auth-response-headers", &defaults, &mut self.own)?;
-        let has_hsts = !input.settings.hsts.is_empty() || self.own.contains_key("hsts");
-        let blocks = append_blocks(&self.own, &defaults)?;
-        options.extend(defaults.into_iter().chain(self.own.clone()).chain(blocks));
-        if has_hsts && options.contains_key("like-nginx") {
-            options.insert("hsts-behind-proxy".to_owned(), true.into());
+        extend_list(defaults.auth_response_headers.as_ref(), &mut self.own.auth_response_headers);
+        let mut own = self.own.clone();
+        // As in ingress-nginx, the snippets of the Ingress come before those of the defaults.
+        let server = own.server_block.as_mut().zip(defaults.server_block.clone());
+        for (first, second) in
+            server.into_iter().chain(own.location_block.as_mut().zip(defaults.location_block.clone()))
+        {
+            first.append(second);
         }
-        self.protected = options.iter().any(|(name, value)| restricts(name, value));
-        if options.get("canary") == Some(&json!(true)) {
+        options.overlay(defaults);
+        options.overlay(own);
+        if (!input.settings.hsts.is_empty() || self.own.hsts.is_some()) && options.like_nginx.is_some() {
+            options.hsts_behind_proxy = Some(true);
+        }
+        self.protected = options.restricts_access();
+        if is_on(options.canary) {
             self.find_protection(&options);
         }
         self.options = Some(options);
         Ok(())
     }
 
-    fn find_protection(&mut self, options: &OptionMap) {
-        self.protection = self.own.clone();
-        self.protection.retain(|name, _| matches!(Role::of(name), Some(Role::Restriction | Role::Switch)));
+    fn find_protection(&mut self, options: &Options) {
+        self.protection = self.own.only(|name| matches!(Role::of(name), Some(Role::Restriction | Role::Switch)));
         if !self.protection.is_empty() {
-            self.protection.insert("satisfy".to_owned(), options.get("satisfy").cloned().unwrap_or(json!("all")));
+            self.protection.satisfy = options.satisfy.or(Some(Satisfy::All));
         }
-        if self.protection.contains_key("client-ca-secret") {
-            self.protection.entry("client-certificate").or_insert(json!("required"));
+        if self.protection.client_ca_secret.is_some() {
+            self.protection.client_certificate.get_or_insert(CertificateMode::Required);
         }
     }
 }

@@ -20,7 +20,7 @@ use crate::{
         resilience::{self, Checked, Resilience},
     },
     is_default,
-    options::{BackendProtocol, OptionMap},
+    options::{BackendProtocol, OptionMap, Options},
 };
 
 /// Kubernetes allows longer names than HAProxy's runtime API does.
@@ -47,7 +47,7 @@ pub(crate) struct Backend {
     pub(crate) keywords: OptionMap,
     /// The options that become [`Rules`].
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) rules: OptionMap,
+    pub(crate) rules: Option<Box<Options>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) directives: Option<String>,
     /// Whether the only server is the Service's own address.
@@ -169,7 +169,7 @@ pub(crate) fn resolve(translation: &mut Translation, mut input: Input) -> Result
     let is_ipv6_first = input.service.as_ref().is_some_and(|service| service.ip_families[0] == "IPv6");
     endpoints::sort(&mut input.slices, if is_ipv6_first { "IPv6" } else { "IPv4" });
     let backend = &input.backend;
-    let rules = Rules::of(backend, input.haproxy)?;
+    let rules = Rules::of(backend, input.haproxy);
     rules.report(translation, input.haproxy);
     let has_default_retries =
         !matches!(backend.kind, BackendKind::Tcp | BackendKind::Misdirected) && !rules.has_retries();

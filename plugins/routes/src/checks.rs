@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use translation::{Finding, Query, Reason, Result, Translation};
 
-pub(crate) use self::settings::{PluginUse, is_known_option, problem_of};
-use crate::{ingress::references::References, options::OptionMap};
+pub(crate) use self::settings::{PluginUse, problem_of};
+use crate::{ingress::references::References, options::Options};
 
 /// The collection with the checks of the setting `default_annotations`. It is empty if they cannot be enforced.
 const DEFAULTS: &str = "_default-checks";
@@ -74,14 +74,14 @@ pub(crate) struct DefaultsInput {
 pub(crate) fn declare(
     translation: &mut Translation,
     owner: Owner<'_>,
-    options: &OptionMap,
+    options: &Options,
 ) -> Result<Option<Vec<Declared>>> {
     let (tenant, name) = match owner {
         Owner::Object(namespace, kind, name) => (namespace, format!("{kind}/{name}")),
         Owner::Defaults(namespace) => (namespace, "Setting/default_annotations".to_owned()),
     };
     let mut results = Vec::new();
-    for mut wanted in settings::list(options)? {
+    for mut wanted in settings::list(options) {
         if let Some((option, secret)) = &mut wanted.secret {
             let references = References { namespace: tenant };
             if matches!(owner, Owner::Object(..)) && !references.may_read(translation, option, &secret.name)? {
@@ -104,7 +104,7 @@ pub(crate) fn declare(
         let (stage, limit, callback) = (wanted.stage, wanted.limit, wanted.callback);
         results.push(result.ok().map(|check| Declared { check, stage, limit, callback }));
     }
-    if let Some(application) = options.get("firewall") {
+    if let Some(application) = &options.firewall {
         results.push(firewall::resolve(translation, application)?);
     }
     Ok(results.into_iter().collect())
@@ -113,7 +113,7 @@ pub(crate) fn declare(
 /// Declares and emits the checks of the setting `default_annotations`.
 pub(crate) fn declare_defaults(translation: &mut Translation, input: DefaultsInput) -> Result<()> {
     let DefaultsInput { namespace } = input;
-    let options: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let options: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
     if let Some(checks) = declare(translation, Owner::Defaults(&namespace), &options)? {
         translation.emit(DEFAULTS, json!([]), json!(checks));
     }
@@ -145,8 +145,8 @@ impl Family {
         }
     }
 
-    pub(crate) fn all_of(options: &OptionMap) -> Vec<Self> {
-        options.keys().filter_map(|option| Self::of(option)).collect()
+    pub(crate) fn all_of(options: &Options) -> Vec<Self> {
+        options.names().iter().filter_map(|option| Self::of(option)).collect()
     }
 
     /// Returns whether an option belongs to one of these families.

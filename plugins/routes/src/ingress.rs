@@ -17,7 +17,7 @@ pub(crate) mod plan;
 mod redirects;
 pub(crate) mod references;
 mod rewrites;
-mod sharing;
+pub(crate) mod sharing;
 pub(crate) mod summary;
 pub(crate) mod target;
 mod url;

@@ -1,43 +1,58 @@
 //! The options that annotations set. Each feature exists once, and the tables map the keys of every controller onto it.
 
 mod choices;
+mod fields;
 
 use route_model::{Block, Header, PathType, Replacement};
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
-use translation::text_of;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use serde_json::{Map, Value};
+use translation::{distinct, text_of};
 
-pub(crate) use self::choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat};
-use crate::checks::Family;
+use self::fields::is_named;
+pub(crate) use self::{
+    choices::{BackendProtocol, CertificateMode, IgnoreCase, ProxyProtocol, Satisfy, UserFormat},
+    fields::{Field, Fields, fields},
+};
+use crate::checks::{Family, PluginUse};
 
-/// The option that an Ingress has if the setting `default_annotations` has checks. No annotation can unset it.
-pub(crate) const DEFAULT_CHECKS: &str = "default-checks";
-
-/// Options by name, as the tables and templates see them.
+/// Values by name, as annotations, tables and templates have them.
 pub(crate) type OptionMap = Map<String, Value>;
 
-/// Defines a typed view of the options whose names are a prefix and a field's name, with `-` for `_`.
-/// A [`Role`] after the type marks an option as part of access control.
+/// The name of a claim, and the value that it must have.
+type RequiredClaim = (String, Option<String>);
+
+/// Defines [`Options`], and the operations that visit every field. A [`Role`] after the type marks an option as part of
+/// access control.
 macro_rules! options {
-    ($name:ident($prefix:literal) { $($field:ident: $type:ty $(=> $role:ident)?,)* }) => {
-        #[derive(Default)]
-        pub(crate) struct $name {
-            $(pub(crate) $field: Option<$type>,)*
+    ($($field:ident: $type:ty $(=> $role:ident)?,)*) => {
+        fields!(Options("", others) { $($field: $type,)* });
+
+        const ROLES: &[(&str, Role)] = &[$($((stringify!($field), Role::$role),)?)*];
+
+        impl Clone for Options {
+            fn clone(&self) -> Self {
+                Self { $($field: self.$field.clone(),)* others: self.others.clone() }
+            }
         }
 
-        impl $crate::options::View for $name {
-            const PREFIX: &str = $prefix;
-            const ROLES: &[(&str, $crate::options::Role)] = &[$($((stringify!($field), $crate::options::Role::$role),)?)*];
+        impl Options {
+            /// Replaces each option that `winner` sets.
+            pub(crate) fn overlay(&mut self, mut winner: Self) {
+                $(take_if_set(&mut self.$field, &mut winner.$field);)*
+                self.others.append(&mut winner.others);
+            }
 
-            fn fields(&mut self) -> Vec<(&'static str, &mut dyn $crate::options::Field)> {
-                vec![$((stringify!($field), &mut self.$field)),*]
+            /// Returns the name and the value of each field that is set, and that `other` lacks or sets differently.
+            fn fields_unlike(&self, other: Option<&Self>) -> Vec<(String, &dyn Field)> {
+                let mut found = Vec::new();
+                $(add_if_unlike(&mut found, stringify!($field), &self.$field, other.map(|it| &it.$field));)*
+                found
             }
         }
     };
 }
-pub(crate) use options;
 
-options!(Options("") {
+options! {
     // The defaults of a controller
     like_nginx: bool,
     default_backend_for_all: bool,
@@ -133,8 +148,34 @@ options!(Options("") {
     client_subject_pattern: String => Restriction,
     client_error_page: String => Parameter,
     client_pass_certificate: bool => Parameter,
+    // Checks
+    default_checks: bool,
+    jwt_issuer: String,
+    jwt_audiences: Vec<String>,
+    jwt_jwks_url: String,
+    jwt_jwks_secret: String,
+    jwt_algorithms: Vec<String>,
+    jwt_required_claims: Vec<RequiredClaim>,
+    jwt_claim_headers: Vec<Header>,
+    oidc_issuer: String,
+    oidc_client_id: String,
+    oidc_secret: String,
+    oidc_scopes: Vec<String>,
+    oidc_redirect_path: String,
+    oidc_logout_path: String,
+    oidc_required_claims: Vec<RequiredClaim>,
+    oidc_claim_headers: Vec<Header>,
+    oidc_forward_token: bool,
+    oidc_session_lifetime: u64,
+    shared_rate_limit: Vec<Rate>,
+    shared_rate_limit_key: String,
+    plugins: Vec<PluginUse>,
+    firewall: String,
     // Backends
     load_balance: String,
+    timeout_server: String,
+    timeout_connect: String,
+    request_header: String,
     hash_by: String,
     backend_protocol: BackendProtocol,
     backend_ca_secret: String,
@@ -187,7 +228,7 @@ options!(Options("") {
     canary_weight: u64,
     canary_weight_total: u64,
     canary_affinity: bool,
-});
+}
 
 /// The part that an option has in access control. Each object enforces such options on its own.
 #[derive(Clone, Copy, PartialEq)]
@@ -203,7 +244,7 @@ pub(crate) enum Role {
 }
 
 /// A number of requests, their period in milliseconds, and how many more than one may come at once.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Rate(pub(crate) u64, pub(crate) u64, pub(crate) u64);
 
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -213,44 +254,6 @@ pub(crate) enum HttpsRedirect {
     Always,
     /// Only for hosts that have a certificate.
     WithTls,
-}
-
-pub(crate) trait View: Default {
-    const PREFIX: &str;
-    /// The fields that are part of access control.
-    const ROLES: &[(&str, Role)];
-
-    fn fields(&mut self) -> Vec<(&'static str, &mut dyn Field)>;
-
-    fn has(option: &str) -> bool {
-        let name = option.strip_prefix(Self::PREFIX);
-        Self::default().fields().iter().any(|(field, _)| name.is_some_and(|name| is_named(field, name)))
-    }
-
-    /// Reads the view's options. The others belong to another view, or only templates read them.
-    fn read(options: &OptionMap) -> Result<Self, String> {
-        let mut view = Self::default();
-        let mut fields = view.fields();
-        for (option, value) in options {
-            let Some(name) = option.strip_prefix(Self::PREFIX) else { continue };
-            if let Some((_, field)) = fields.iter_mut().find(|(field, _)| is_named(field, name)) {
-                field.set(value).map_err(|error| format!("option {option}: {error}"))?;
-            }
-        }
-        Ok(view)
-    }
-
-    /// Lays the options that are set over `options`.
-    fn write(mut self, options: &mut OptionMap) {
-        for (name, field) in self.fields() {
-            options.extend(field.get().map(|value| (Self::PREFIX.to_owned() + &name.replace('_', "-"), value)));
-        }
-    }
-}
-
-pub(crate) trait Field {
-    fn get(&self) -> Option<Value>;
-    fn set(&mut self, value: &Value) -> Result<(), String>;
 }
 
 /// Returns whether an option can deny a client merely by being set.
@@ -269,7 +272,7 @@ pub(crate) fn restricts(option: &str, value: &Value) -> bool {
 
 /// Returns the options that can deny a client, apart from those of the checks.
 pub(crate) fn restricting_options() -> impl Iterator<Item = String> {
-    let fields = Options::ROLES.iter().filter(|(_, role)| matches!(role, Role::Restriction | Role::Switch));
+    let fields = ROLES.iter().filter(|(_, role)| matches!(role, Role::Restriction | Role::Switch));
     fields.map(|(field, _)| field.replace('_', "-"))
 }
 
@@ -282,26 +285,30 @@ pub(crate) fn positive(number: Option<u64>) -> Option<u64> {
     number.filter(|number| *number > 0)
 }
 
-fn is_named(field: &str, option: &str) -> bool {
-    field.len() == option.len() && field.bytes().map(|it| if it == b'_' { b'-' } else { it }).eq(option.bytes())
+/// Makes `list` start with the items of `earlier`, if both are set.
+pub(crate) fn extend_list(earlier: Option<&Vec<String>>, list: &mut Option<Vec<String>>) {
+    if let (Some(earlier), Some(list)) = (earlier, list) {
+        *list = distinct([&earlier[..], list].concat());
+    }
 }
 
-impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
-    fn get(&self) -> Option<Value> {
-        self.as_ref().map(|value| json!(value))
+// The macro calls these for each field, so inlining them would enlarge the plugin.
+#[inline(never)]
+fn take_if_set<T>(field: &mut Option<T>, winner: &mut Option<T>) {
+    if winner.is_some() {
+        *field = winner.take();
     }
+}
 
-    fn set(&mut self, value: &Value) -> Result<(), String> {
-        // An operator's table may give a number or a Boolean as text, or the reverse.
-        let other_spelling = || match value {
-            Value::String(text) => {
-                text.parse::<u64>().map(Value::from).ok().or(text.parse::<bool>().map(Value::from).ok())
-            }
-            Value::Bool(_) | Value::Number(_) => Some(value.to_string().into()),
-            _ => None,
-        };
-        *self = translation::parse(value).or_else(|error| translation::parse(&other_spelling().ok_or(error)?))?;
-        Ok(())
+#[inline(never)]
+fn add_if_unlike<'a, F: Field + Default + PartialEq>(
+    found: &mut Vec<(String, &'a dyn Field)>,
+    name: &str,
+    field: &'a F,
+    other: Option<&F>,
+) {
+    if *field != F::default() && Some(field) != other {
+        found.push((name.replace('_', "-"), field));
     }
 }
 
@@ -310,10 +317,10 @@ impl<T: Serialize + for<'de> Deserialize<'de>> Field for Option<T> {
 impl Role {
     /// Returns the mark of an option. Every option of a check is a restriction.
     pub(crate) fn of(option: &str) -> Option<Self> {
-        if option == DEFAULT_CHECKS || Family::of(option).is_some() {
+        if option == "default-checks" || Family::of(option).is_some() {
             return Some(Self::Restriction);
         }
-        Options::ROLES.iter().find(|(field, _)| is_named(field, option)).map(|(_, role)| *role)
+        ROLES.iter().find(|(field, _)| is_named(field, option)).map(|(_, role)| *role)
     }
 }
 
@@ -323,6 +330,98 @@ impl Options {
     /// Returns the Secret that verifies clients, unless their certificates are off.
     pub(crate) fn client_ca(&self) -> Option<&str> {
         self.client_ca_secret.as_deref().filter(|_| self.client_certificate != Some(CertificateMode::Off))
+    }
+
+    /// Returns whether any option can deny a client.
+    pub(crate) fn restricts_access(&self) -> bool {
+        let is_restricting = |(name, field): &(String, &dyn Field)| match Role::of(name) {
+            Some(Role::Switch) => restricts(name, &field.get()),
+            role => role == Some(Role::Restriction),
+        };
+        self.fields_unlike(None).iter().any(is_restricting) || self.others.keys().any(|name| restricts_access(name))
+    }
+
+    /// Returns the names of the options that are set, in order.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.names_unlike(None)
+    }
+
+    /// Returns the names of the options that `other` lacks or sets differently, in order.
+    pub(crate) fn differences(&self, other: &Self) -> Vec<String> {
+        self.names_unlike(Some(other))
+    }
+
+    /// Returns the names of the options that both set, but differently.
+    pub(crate) fn conflicts(&self, other: &Self) -> Vec<String> {
+        let (mut names, theirs) = (self.differences(other), other.names());
+        names.retain(|name| theirs.contains(name));
+        names
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.names().is_empty()
+    }
+
+    /// Sets an option to the value of a table's row. Null unsets it.
+    pub(crate) fn set(&mut self, option: &str, value: &Value) -> Result<(), String> {
+        match Self::position(option) {
+            Some(position) => return self.field(position).set(option, value),
+            None if value.is_null() => self.others.remove(option),
+            None => self.others.insert(option.to_owned(), value.clone()),
+        };
+        Ok(())
+    }
+
+    pub(crate) fn set_all(&mut self, values: &OptionMap) -> Result<(), String> {
+        values.iter().try_for_each(|(option, value)| self.set(option, value))
+    }
+
+    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&str) -> bool) {
+        for name in self.names().iter().filter(|name| !keep(name)) {
+            self.set(name, &Value::Null).expect("every option can be unset");
+        }
+    }
+
+    /// Returns a copy with only some options.
+    pub(crate) fn only(&self, keep: impl FnMut(&str) -> bool) -> Self {
+        let mut selected = self.clone();
+        selected.retain(keep);
+        selected
+    }
+
+    /// Returns the options as templates see them.
+    pub(crate) fn to_map(&self) -> OptionMap {
+        let fields = self.fields_unlike(None).into_iter().map(|(name, field)| (name, field.get()));
+        fields.chain(self.others.clone()).collect()
+    }
+
+    fn names_unlike(&self, other: Option<&Self>) -> Vec<String> {
+        let others =
+            self.others.iter().filter(|(name, value)| other.and_then(|it| it.others.get(*name)) != Some(value));
+        let fields = self.fields_unlike(other).into_iter().map(|(name, _)| name);
+        let mut names: Vec<_> = fields.chain(others.map(|(name, _)| name.clone())).collect();
+        names.sort_unstable();
+        names
+    }
+}
+
+impl PartialEq for Options {
+    fn eq(&self, other: &Self) -> bool {
+        self.differences(other).is_empty() && other.differences(self).is_empty()
+    }
+}
+
+impl Serialize for Options {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_map().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Options {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut options = Self::default();
+        options.set_all(&OptionMap::deserialize(deserializer)?).map_err(D::Error::custom)?;
+        Ok(options)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
     annotations::{self, Origin, Settings, fields},
     checks::{self, Family, Owner},
     ingress::references::{References, Resolved},
-    options::{OptionMap, Options, View, restricts},
+    options::{OptionMap, Options},
 };
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
@@ -51,7 +51,7 @@ pub(crate) struct Input {
 struct Reading {
     /// The valid fields, as annotations and as options.
     annotations: OptionMap,
-    options: OptionMap,
+    options: Options,
     resolved: Resolved,
     /// Why fields are skipped.
     invalid: Vec<String>,
@@ -127,25 +127,22 @@ impl Reading {
 
     /// Resolves the references that do not depend on a route.
     fn resolve(&mut self, translation: &mut Translation, namespace: &str, policy: &str) -> Result<Resolved> {
-        for option in ["backend-ca-secret", "backend-client-secret"] {
-            if let Some(Value::String(name)) = self.options.get_mut(option) {
-                let found =
-                    translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
-                *name = format!("{namespace}/{name}");
-                if found.is_null() {
-                    let (message, hint) =
-                        (format!("Secret {name} does not exist"), "create it; until then clients get 503");
-                    translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
-                }
+        for name in [&mut self.options.backend_ca_secret, &mut self.options.backend_client_secret].into_iter().flatten()
+        {
+            let found = translation.value(Query::object("secrets", &[namespace, name]).field(&["metadata", "name"]));
+            *name = format!("{namespace}/{name}");
+            if found.is_null() {
+                let (message, hint) =
+                    (format!("Secret {name} does not exist"), "create it; until then clients get 503");
+                translation.warn(&Finding::warning(Reason::UnresolvedReference, message, hint));
             }
         }
-        let mut given = self.options.clone();
-        given.retain(|name, _| !name.starts_with("client-") && name != "default-auth" && name != "error-statuses");
-        let mut options = Options::read(&given)?;
+        let mut options = self.options.only(|name| !name.starts_with("client-"));
+        (options.default_auth, options.error_statuses) = (None, None);
         options.backend_directives = options.backend_snippet.take();
         let references = References { namespace };
         let mut resolved = references.resolve(translation, &options, &["route".to_owned()])?;
-        if let Some(secret) = Options::read(&self.options)?.client_ca() {
+        if let Some(secret) = self.options.client_ca() {
             resolved.is_closed |= !references.has_client_ca(translation, secret)?;
         }
         if !self.is_closed {
@@ -158,7 +155,7 @@ impl Reading {
     }
 
     fn restricts(&self) -> bool {
-        self.options.iter().any(|(option, value)| restricts(option, value))
+        self.options.restricts_access()
     }
 }
 

@@ -86,16 +86,25 @@ impl Basic {
         }
         for (kind, name) in [("server", "timeout-server"), ("connect", "timeout-connect")] {
             let Some(text) = given(name).filter(|text| !text.is_empty()) else { continue };
-            let mut text = checked(name, text, TIME)?;
-            if let Ok(number) = text.parse::<u64>() {
-                // HAProxy counts milliseconds and nginx seconds. A response timeout below 1000 is meant as seconds.
-                text.push_str(if kind == "server" && number < 1000 { "s" } else { "ms" });
+            let written = checked(name, text, TIME)?;
+            let text = with_unit(name, &written);
+            if text != written {
                 let message = format!("annotation {PREFIX}{name} has no unit and is read as {text}");
                 self.warnings.push(Finding::warning(Reason::InvalidValue, message, "add a unit: ms, s, m or h"));
             }
             self.timeouts.push((kind, text));
         }
         Ok(())
+    }
+}
+
+/// Adds the unit to a timeout without one. HAProxy counts milliseconds and nginx seconds, so a response timeout below
+/// 1000 is meant as seconds.
+pub(crate) fn with_unit(name: &str, time: &str) -> String {
+    match time.parse::<u64>() {
+        Ok(number) if name == "timeout-server" && number < 1000 => format!("{time}s"),
+        Ok(_) => format!("{time}ms"),
+        Err(_) => time.to_owned(),
     }
 }
 

@@ -9,7 +9,7 @@ use super::{Input, Origin, Settings, Table};
 use crate::{
     checks::Family,
     ingress::{access, references::References},
-    options::{OptionMap, Options, Role, View},
+    options::{OptionMap, Options, Role},
 };
 
 #[derive(Deserialize)]
@@ -45,7 +45,7 @@ pub(crate) fn read(translation: &mut Translation, defaults: Defaults) -> Result<
         let hint = "fix or remove it; `haptic docs annotations#nginx-snippets` lists what is translated";
         return Err(Stop::invalid(problem, hint));
     }
-    translation.emit("annotation-defaults", json!([]), reading.summary.own.into());
+    translation.emit_typed("annotation-defaults", json!([]), reading.summary.own);
     Ok(())
 }
 
@@ -54,14 +54,14 @@ pub(crate) fn access(
     translation: &mut Translation,
     AccessInput { namespace, default_auth }: AccessInput,
 ) -> Result<()> {
-    let mut given: OptionMap = translation.get(Query::first("annotation-defaults", json!([])))?;
-    let has_client_ca = Options::read(&given)?.client_ca().is_some();
+    let mut given: Options = translation.get(Query::first("annotation-defaults", json!([])))?;
+    let has_client_ca = given.client_ca().is_some();
     let has_checks = !Family::all_of(&given).is_empty();
-    given.retain(|name, _| {
+    given.retain(|name| {
         matches!(Role::of(name), Some(Role::Restriction | Role::Parameter))
             && (default_auth || !name.starts_with("auth-"))
     });
-    let options = Options { client_ca_secret: None, client_subject_pattern: None, ..Options::read(&given)? };
+    let options = Options { client_ca_secret: None, client_subject_pattern: None, ..given };
     let resolved = References { namespace: &namespace }.resolve_access(translation, &options, &["route".to_owned()])?;
     let policy = if options.auth_url.is_some() && resolved.auth.is_none() {
         Policy { addresses: vec![(Access::Deny, "all".to_owned())], ..Policy::default() }

@@ -6,10 +6,10 @@ use translation::{Finding, Reason, non_empty, pair};
 use super::{haproxy_forms::AllowList, reader::TableReader};
 use crate::{
     ingress::Spec,
-    options::{BackendProtocol, HttpsRedirect, OptionMap, Options, Rate, View as _, is_on, options, positive},
+    options::{BackendProtocol, HttpsRedirect, OptionMap, Options, Rate, fields, is_on, positive},
 };
 
-options!(Parameters("ingress-") {
+fields!(Parameters("ingress-") {
     rewrite: String,
     ssl_redirect: bool,
     headers: Vec<Header>,
@@ -54,15 +54,15 @@ struct Keys {
 }
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
-    let (given, own) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
+    let (given, own) = (reader.options.clone(), reader.parameters()?);
     let mut keys = Keys { given, own, effective: reader.with_defaults()?, derived: Options::default() };
     keys.paths();
     keys.headers();
-    keys.addresses(reader.with_defaults::<Options>()?.deny_list.unwrap_or_default());
+    keys.addresses(reader.options.deny_list.clone().or(reader.input.defaults.deny_list.clone()).unwrap_or_default());
     keys.authentication(reader);
     keys.backends(&reader.input.spec);
-    keys.derived.write(&mut reader.options);
-    reader.options.extend(keys.own.auth.into_iter().chain(keys.own.balance).flatten());
+    reader.options.overlay(keys.derived);
+    keys.own.auth.iter().chain(&keys.own.balance).try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
     Ok(())
 }

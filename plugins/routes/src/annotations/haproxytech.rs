@@ -3,9 +3,9 @@
 use translation::{Finding, Reason};
 
 use super::{Origin, reader::TableReader};
-use crate::options::{BackendProtocol, OptionMap, Options, Rate, View as _, is_on, options, positive};
+use crate::options::{BackendProtocol, OptionMap, Options, Rate, fields, is_on, positive};
 
-options!(Parameters("haproxytech-") {
+fields!(Parameters("haproxytech-") {
     redirect: String,
     forwarded_for: bool,
     origin: OptionMap,
@@ -22,8 +22,8 @@ options!(Parameters("haproxytech-") {
 });
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
-    let (given, own) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
-    check(reader, &given)?;
+    let (given, own) = (reader.options.clone(), reader.parameters::<Parameters>()?);
+    check(reader, &given);
     let period = reader.with_defaults::<Parameters>()?.period.unwrap_or(1000);
     let has_tls = is_on(own.ssl) || given.backend_ca_secret.is_some() || given.backend_client_secret.is_some();
     let protocol = match (has_tls, own.h2) {
@@ -44,17 +44,18 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         affinity_cookie: given.affinity_cookie.or(own.cookie),
         ..Options::default()
     };
-    options.write(&mut reader.options);
-    reader.options.extend(own.balance.into_iter().chain(own.origin).flatten());
+    reader.options.overlay(options);
+    own.balance.iter().chain(&own.origin).try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
     Ok(())
 }
 
-fn check(reader: &mut TableReader<'_>, given: &Options) -> Result<(), String> {
+fn check(reader: &mut TableReader<'_>, given: &Options) {
     let origin = &reader.input.origin;
     if *origin != Origin::Defaults
         && given.basic_auth_format.is_some()
-        && reader.with_defaults::<Options>()?.basic_auth_secret.is_none()
+        && given.basic_auth_secret.is_none()
+        && reader.input.defaults.basic_auth_secret.is_none()
     {
         let message = "annotation haproxy.org/auth-type has no auth-secret".to_owned();
         reader.close(Finding::invalid(message, "add haproxy.org/auth-secret"));
@@ -66,5 +67,4 @@ fn check(reader: &mut TableReader<'_>, given: &Options) -> Result<(), String> {
         let message = format!("annotation haproxy.org/ssl-passthrough of Service {name} is not supported");
         reader.close(Finding::warning(Reason::UnsupportedAnnotation, message, "move it to the Ingress"));
     }
-    Ok(())
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use route_model::{Replacement, pattern, regex};
-use translation::{FIX_ANNOTATION, Finding, Reason, non_empty, pair, text_of};
+use translation::{FIX_ANNOTATION, Finding, Reason, pair, text_of};
 
 use super::{Origin, forms, nginx_snippets, reader::TableReader};
 use crate::{
     ingress::Path,
-    options::{BackendProtocol, HttpsRedirect, Options, Rate, View, is_on, options, positive},
+    options::{BackendProtocol, Fields as _, HttpsRedirect, Options, Rate, fields, is_on, positive},
 };
 
 /// The parameters of the defaults that combine with the keys of an Ingress.
@@ -24,7 +24,7 @@ const AUTH_KEYS: [(&str, &str); 6] = [
     ("auth-request-redirect", "nginx-request-redirect"),
 ];
 
-options!(Parameters("nginx-") {
+fields!(Parameters("nginx-") {
     rewrite: String,
     forwarded_prefix: String,
     ssl_redirect: bool,
@@ -66,7 +66,7 @@ options!(Parameters("nginx-") {
 
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     skip_stray_auth_keys(reader)?;
-    let (given, nginx) = (Options::read(&reader.options)?, Parameters::read(&reader.options)?);
+    let (given, nginx) = (reader.options.clone(), reader.parameters::<Parameters>()?);
     let effective: Parameters = reader.with_defaults()?;
     check(reader, &given, &nginx);
     let mut derived = nginx_snippets::read(reader, &given, &nginx);
@@ -114,10 +114,10 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         error_statuses: is_on(nginx.keep_errors).then(Vec::new),
         ..derived
     };
-    options.write(&mut reader.options);
-    Parameters { has_auth: given.auth_url.map(|_| true), ..Parameters::default() }.write(&mut reader.options);
+    reader.options.overlay(options);
+    reader.options.others.extend(given.auth_url.map(|_| ("nginx-has-auth".to_owned(), true.into())));
     let is_inherited = |name: &str| reader.input.origin == Origin::Defaults && forms::is_in(INHERITED, name);
-    reader.options.retain(|name, _| !name.starts_with(Parameters::PREFIX) || is_inherited(name));
+    reader.options.others.retain(|name, _| !name.starts_with(Parameters::PREFIX) || is_inherited(name));
     Ok(())
 }
 
@@ -125,7 +125,7 @@ fn https_redirect(reader: &TableReader<'_>, effective: &Parameters) -> Option<Ht
     if is_on(effective.force_ssl_redirect) {
         return Some(HttpsRedirect::Always);
     }
-    let lifts_default = reader.input.defaults.contains_key("nginx-force-ssl-redirect");
+    let lifts_default = reader.input.defaults.others.contains_key("nginx-force-ssl-redirect");
     effective.ssl_redirect.or(lifts_default.then_some(true)).map(HttpsRedirect::with_tls_if)
 }
 
@@ -156,20 +156,23 @@ fn origins(reader: &mut TableReader<'_>, text: &str) -> Vec<String> {
 /// Removes the keys that would change the default authentication.
 fn skip_stray_auth_keys(reader: &mut TableReader<'_>) -> Result<(), String> {
     let has_own_url = reader.input.annotations.keys().any(|key| key.ends_with("/auth-url"));
-    if has_own_url || !is_on(Parameters::read(&reader.input.defaults)?.has_auth) {
+    if has_own_url || !is_on(Parameters::read([&reader.input.defaults.others])?.has_auth) {
         return Ok(());
     }
     // The backend trusts these headers, so a client's own must not pass.
-    let defaults = Options::read(&reader.input.defaults)?;
-    let copied = defaults.auth_response_headers.unwrap_or_default();
-    let mut removed = Options::read(&reader.options)?.auth_response_headers.unwrap_or_default();
-    let is_exempt = reader.options.get("default-auth").is_some_and(|value| value == false);
+    let defaults = &reader.input.defaults;
+    let copied = defaults.auth_response_headers.as_deref().unwrap_or_default();
+    let mut removed = reader.options.auth_response_headers.clone().unwrap_or_default();
+    let is_exempt = reader.options.default_auth == Some(false);
     removed.retain(|name| is_exempt || !copied.iter().any(|it| it.eq_ignore_ascii_case(name)));
-    let of_defaults = defaults.remove_request_headers.unwrap_or_default();
-    let remove_request_headers = non_empty(removed).map(|removed| [of_defaults, removed].concat());
-    Options { remove_request_headers, ..Options::default() }.write(&mut reader.options);
+    if !removed.is_empty() {
+        let of_defaults = defaults.remove_request_headers.clone().unwrap_or_default();
+        reader.options.remove_request_headers = Some([of_defaults, removed].concat());
+    }
+    let names = reader.options.names();
     for (key, option) in AUTH_KEYS {
-        if reader.options.remove(option).is_some() {
+        if names.iter().any(|name| name == option) {
+            reader.options.retain(|name| name != option);
             let message = format!("annotation {}{key} has no effect without auth-url", reader.table.prefix());
             let hint = "add auth-url to replace the default authentication, or remove the annotation";
             reader.report(Finding::warning(Reason::IgnoredAnnotation, message, hint));

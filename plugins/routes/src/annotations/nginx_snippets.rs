@@ -71,7 +71,8 @@ fn report(reader: &mut TableReader<'_>, label: &str, translation: &Snippet, igno
         reader.report(Finding::warning(Reason::UntranslatedSnippet, message, hint).error_if(closes));
     }
     for [variable, _] in &translation.block.auth_set {
-        let mentions = reader.options.values().filter_map(Value::as_str).flat_map(|text| text.split('$').skip(1));
+        let texts = reader.options.to_map();
+        let mentions = texts.values().filter_map(Value::as_str).flat_map(|text| text.split('$').skip(1));
         if mentions.filter(|it| word_prefix(it.trim_start_matches('{'), "_").eq_ignore_ascii_case(variable)).count() < 2
         {
             let message = format!("{label} sets ${variable}, which no snippet of the Ingress reads");

@@ -10,10 +10,7 @@ use super::{
     Input, Origin, Progress, check_forms, fields, forms, haproxy_ingress, haproxytech, ingress_nginx,
     table::{Annotation, Class, Finish, Key, Table},
 };
-use crate::{
-    checks,
-    options::{OptionMap, Options, View, positive},
-};
+use crate::options::{Fields, Options, positive};
 
 const MAX_CHARACTERS: usize = 32_768;
 
@@ -21,17 +18,17 @@ pub(super) struct TableReader<'a> {
     pub(super) input: &'a Input,
     pub(super) table: &'a Table,
     pub(super) progress: &'a mut Progress,
-    pub(super) options: OptionMap,
+    pub(super) options: Options,
     pub(super) is_closed: bool,
 }
 
 impl<'a> TableReader<'a> {
     pub(super) fn new(input: &'a Input, table: &'a Table, progress: &'a mut Progress) -> Self {
-        Self { input, table, progress, options: OptionMap::new(), is_closed: false }
+        Self { input, table, progress, options: Options::default(), is_closed: false }
     }
 
     /// Returns the options, or `None` if the table has none of the keys.
-    pub(super) fn read(mut self, annotations: &[&Annotation<'_>]) -> Result<Option<OptionMap>, String> {
+    pub(super) fn read(mut self, annotations: &[&Annotation<'_>]) -> Result<Option<Options>, String> {
         let mut is_used = false;
         for annotation in annotations {
             if let Some(key) = self.table.keys.get(annotation.name) {
@@ -72,16 +69,19 @@ impl<'a> TableReader<'a> {
         self.input.settings.unenforced_access_control == "close"
     }
 
-    /// Returns the options laid over the operator's defaults.
-    pub(super) fn with_defaults<T: View>(&self) -> Result<T, String> {
-        let mut options = self.input.defaults.clone();
-        options.extend(self.options.clone());
-        T::read(&options)
+    /// Returns a controller's own parameters.
+    pub(super) fn parameters<T: Fields>(&self) -> Result<T, String> {
+        T::read([&self.options.others])
+    }
+
+    /// Returns those parameters, laid over the operator's defaults.
+    pub(super) fn with_defaults<T: Fields>(&self) -> Result<T, String> {
+        T::read([&self.input.defaults.others, &self.options.others])
     }
 
     /// Removes a controller's parameters. Those of the defaults stay, to be combined with the keys of each Ingress.
-    pub(super) fn remove_parameters<T: View>(&mut self) {
-        self.options.retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
+    pub(super) fn remove_parameters<T: Fields>(&mut self) {
+        self.options.others.retain(|name, _| self.input.origin == Origin::Defaults || !name.starts_with(T::PREFIX));
     }
 
     fn read_key(&mut self, annotation: &Annotation<'_>, key: &Key) -> Result<(), String> {
@@ -147,16 +147,16 @@ impl<'a> TableReader<'a> {
             return Ok(Some(self.expected(key)));
         }
         let is_parameter = self.table.finish.is_some_and(|finish| match finish {
-            Finish::IngressNginx => ingress_nginx::Parameters::has(option),
-            Finish::Haproxytech => haproxytech::Parameters::has(option),
-            Finish::HaproxyIngress => haproxy_ingress::Parameters::has(option),
+            Finish::IngressNginx => ingress_nginx::Parameters::is_known(option),
+            Finish::Haproxytech => haproxytech::Parameters::is_known(option),
+            Finish::HaproxyIngress => haproxy_ingress::Parameters::is_known(option),
         });
-        if key.access && !is_parameter && !Options::has(option) && !checks::is_known_option(option) {
+        if key.access && !is_parameter && !Options::is_known(option) {
             let message = format!("annotation {} restricts access with the unknown option {option}", annotation.key);
             self.close(Finding::invalid(message, "fix its entry in the setting annotation_vocabularies"));
         }
         self.progress.is_extended |= !key.basic || (option.starts_with("backend-") && option != "backend-snippet");
-        self.options.insert(option.to_owned(), value);
+        self.options.set(option, &value)?;
         Ok(None)
     }
 

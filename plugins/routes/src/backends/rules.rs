@@ -2,13 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use translation::{Finding, Reason, Translation, non_empty, pair, text_of};
+use translation::{Finding, Reason, Translation, non_empty, pair};
 
 use super::{Backend, BackendKind};
-use crate::{
-    is_default,
-    options::{Options, View},
-};
+use crate::{is_default, options::Options};
 
 const DEFAULT_RETRIES: u64 = 3;
 /// With outlier detection, a check would otherwise last as long as its interval.
@@ -65,26 +62,24 @@ struct RetryOn {
 }
 
 impl Rules {
-    pub(crate) fn of(backend: &Backend, haproxy: Version) -> Result<Self, String> {
-        let text = |name: &str| backend.rules.get(name).map(text_of).filter(|text| !text.is_empty());
+    pub(crate) fn of(backend: &Backend, haproxy: Version) -> Self {
         let mut rules = Self {
             is_misdirected: backend.kind == BackendKind::Misdirected,
             route_retry: backend.gateway.iter().flat_map(|it| it.retry.split_whitespace()).map(str::to_owned).collect(),
             has_route_timeouts: backend.kind == BackendKind::Timed,
             detects_outliers: backend.keywords.get("observe").is_some_and(Value::is_string),
-            note: text("request-header"),
-            directives: text("backend-snippet").into_iter().chain(backend.directives.clone()).collect(),
             ..Self::default()
         };
-        if rules.detects_outliers || !backend.rules.is_empty() {
-            rules.add_options(Options::read(&backend.rules)?, haproxy);
-            let fixed = [("server", text("timeout-server")), ("connect", text("timeout-connect"))];
-            rules.timeouts.extend(fixed.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
+        if rules.detects_outliers || backend.rules.is_some() {
+            rules.add_options(backend.rules.as_deref().cloned().unwrap_or_default(), haproxy);
         }
-        Ok(rules)
+        rules.directives.extend(backend.directives.clone());
+        rules
     }
 
     fn add_options(&mut self, options: Options, haproxy: Version) {
+        self.note = options.request_header;
+        self.directives.extend(options.backend_snippet);
         self.has_affinity = options.affinity_cookie.is_some();
         // The retries of a route's rule win over those of its policy.
         if self.route_retry.is_empty() {
@@ -104,6 +99,8 @@ impl Rules {
             ("check", of_outliers.or(options.check_timeout)),
         ];
         self.timeouts = timeouts.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?.to_string()))).collect();
+        let written = [("server", options.timeout_server), ("connect", options.timeout_connect)];
+        self.timeouts.extend(written.into_iter().filter_map(|(kind, time)| Some(pair(kind, &time?))));
         let lists = [("allow-list", options.allow_list), ("deny-list", options.deny_list)];
         self.networks = lists.into_iter().filter_map(|(name, list)| Some((name, non_empty(list?)?))).collect();
     }

@@ -1,16 +1,15 @@
 //! The option `firewall`. An external agent decides, so it needs no declaration for the request host.
 
 use route_model::Check;
-use serde_json::Value;
 use translation::{Finding, Query, Reason, Result, Translation, text_of};
 
 use super::{Declared, Stage};
 use crate::options::OptionMap;
 
 /// Returns the check for an application, or `None` after a finding.
-pub(super) fn resolve(translation: &mut Translation, application: &Value) -> Result<Option<Declared>> {
+pub(super) fn resolve(translation: &mut Translation, application: &str) -> Result<Option<Declared>> {
     let (application, agents) =
-        (text_of(application), translation.get::<OptionMap>(Query::setting("firewall_agents"))?);
+        (application.to_owned(), translation.get::<OptionMap>(Query::setting("firewall_agents"))?);
     let lists = agents.values().filter_map(|agent| agent["applications"].as_array());
     let known: Vec<_> = lists.flatten().map(text_of).collect();
     let hint = if translation.is_overridden("filters/69-firewall", r"param\(firewall\)")? {

@@ -6,7 +6,7 @@ use translation::{Finding, Metadata, Reason, Result, Translation, distinct, poli
 use super::{Declared, Family, Owner};
 use crate::{
     ingress::target::Settings,
-    options::{DEFAULT_CHECKS, OptionMap},
+    options::Options,
     policies::{self, filters::ReservedHeaders, outer},
 };
 
@@ -24,11 +24,11 @@ impl IngressChecks {
         translation: &mut Translation,
         Metadata { namespace, name, .. }: &Metadata,
         named_policies: &[String],
-        options: &OptionMap,
+        options: &Options,
     ) -> Result<Option<Self>> {
         let (mut defaults, mut of_policies) = (Ok(Vec::new()), Ok(Vec::new()));
         let mut default_filters = Filters::default();
-        if options.contains_key(DEFAULT_CHECKS) {
+        if options.default_checks.is_some() {
             let applies = |name: &str| name.ends_with("response-headers");
             let settings = Settings { https_redirect: false, public_https_port: 443, hsts: String::new() };
             default_filters = outer::filters(&outer::default_options(translation)?, applies, &settings)?;
@@ -47,8 +47,7 @@ impl IngressChecks {
         };
         // The options also have the fields of the policies, which have declared their checks themselves.
         let declared: Vec<_> = own.iter().map(|check| check.stage.family()).collect();
-        let mut options = options.clone();
-        options.retain(|option, _| !Family::includes(&declared, option));
+        let options = options.only(|option| !Family::includes(&declared, option));
         let Some(annotated) = super::declare(translation, Owner::Object(namespace, "Ingress", name), &options)? else {
             return Ok(None);
         };
@@ -63,16 +62,14 @@ impl IngressChecks {
         Ok(Some(Self { defaults, own, default_filters }))
     }
 
-    /// Removes the edits of the headers that the checks of the defaults set, and returns whether there were any.
-    pub(crate) fn protect_headers(&self, translation: &mut Translation, options: &mut OptionMap) -> bool {
+    /// Removes the edits of the headers that the checks of the defaults set.
+    pub(crate) fn protect_headers(&self, translation: &mut Translation, options: &mut Options) {
         let mut reserved = ReservedHeaders::default();
         reserved.add_checks(&self.defaults);
-        let names = distinct(reserved.remove_from_options(options));
-        for name in &names {
+        for name in distinct(reserved.remove_from_options(options)) {
             let message = format!("the edit of the header {name} is skipped, because default_annotations sets it");
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove the edit"));
         }
-        !names.is_empty()
     }
 
     /// Adds the checks of the defaults to a target that has the Ingress's own.

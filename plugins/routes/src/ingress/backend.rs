@@ -31,7 +31,7 @@ pub(crate) struct Variant {
     pub(crate) policy: Value,
     /// The keywords of each server.
     pub(crate) keywords: Value,
-    pub(crate) rules: OptionMap,
+    pub(crate) rules: Options,
     pub(crate) directives: Option<String>,
     /// Whether the only server is the Service's own address.
     pub(crate) is_upstream: bool,
@@ -78,12 +78,7 @@ pub(crate) struct SecretFile {
 }
 
 /// Returns the variant for some options, or `None` if a plain backend will do.
-pub(crate) fn variant(
-    options: &Options,
-    given: &OptionMap,
-    directives: Option<&str>,
-    balance: Balance<'_>,
-) -> Option<Variant> {
+pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Balance<'_>) -> Option<Variant> {
     let checks =
         [options.check_interval, options.check_timeout, options.check_port, options.check_rise, options.check_fall];
     let has_check = checks != [None; 5] || options.check_path.is_some() || options.check_request.is_some();
@@ -125,12 +120,8 @@ pub(crate) fn variant(
     if HASHED.iter().any(|start| balance.starts_with(start)) {
         keywords["hash_key"] = "addr-port".into();
     }
-    let mut rules: OptionMap = given
-        .iter()
-        .filter(|(name, _)| RULE_OPTIONS.contains(&name.as_str()))
-        .map(|(name, it)| (name.clone(), it.clone()))
-        .collect();
-    rules.extend(keywords.get("error_limit").map(|errors| ("outlier-errors".to_owned(), errors.clone())));
+    let mut rules = options.only(|name| RULE_OPTIONS.contains(&name));
+    rules.outlier_errors = keywords["error_limit"].as_u64();
     let (directives, is_upstream) = (directives.map(str::to_owned), is_on(options.service_upstream));
     Some(Variant { balance, policy, keywords, rules, directives, is_upstream })
 }

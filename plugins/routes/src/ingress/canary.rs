@@ -11,7 +11,7 @@ use super::{
     facts::{Fact, Hosts},
     summary::Summary,
 };
-use crate::options::OptionMap;
+use crate::options::{CertificateMode, Options, Satisfy};
 
 /// The options that a canary's backend does not take from the main Ingress.
 pub(super) const BALANCE_OPTIONS: [&str; 2] = ["load-balance", "hash-by"];
@@ -30,8 +30,8 @@ pub(super) struct Offer {
     name: String,
     pub(super) path: String,
     pub(super) service: ServiceRef,
-    pub(super) options: OptionMap,
-    protection: OptionMap,
+    pub(super) options: Options,
+    protection: Options,
 }
 
 /// Offers the paths of a canary to the main Ingresses of its namespace.
@@ -100,22 +100,21 @@ pub(super) fn report(
 }
 
 /// Returns the options of a canary that none of the main Ingresses has. [`Offer::is_admitted`] reports access control.
-fn ignored_options(canary: &Summary, main: &[OptionMap]) -> Vec<String> {
-    let is_used = |name: &str| {
-        name.starts_with("canary") || BALANCE_OPTIONS.contains(&name) || canary.protection.contains_key(name)
-    };
-    let is_shared = |name: &str, value: &Value| main.iter().any(|options| options.get(name) == Some(value));
-    let own = canary.own.iter().filter(|(name, value)| !is_used(name) && !is_shared(name, value));
-    let services = canary.services.keys().map(|name| format!("the annotations of Service {name}"));
-    own.map(|(name, _)| name.clone()).chain(services).collect()
+fn ignored_options(canary: &Summary, main: &[Options]) -> Vec<String> {
+    let protection = canary.protection.names();
+    let mut names = canary.own.names();
+    names.retain(|name| {
+        !(name.starts_with("canary") || BALANCE_OPTIONS.contains(&&**name) || protection.contains(name))
+    });
+    for differences in main.iter().map(|options| canary.own.differences(options)) {
+        names.retain(|name| differences.contains(name));
+    }
+    names.extend(canary.services.keys().map(|name| format!("the annotations of Service {name}")));
+    names
 }
 
 /// Returns the options of the main Ingresses for each host and path of `canary` that has one.
-fn main_paths(
-    translation: &mut Translation,
-    namespace: &str,
-    canary: &Spec,
-) -> Result<BTreeMap<String, Vec<OptionMap>>> {
+fn main_paths(translation: &mut Translation, namespace: &str, canary: &Spec) -> Result<BTreeMap<String, Vec<Options>>> {
     let all = Query::objects("ingresses", &[namespace]);
     let names: Vec<String> = translation.get(all.clone().field(&["metadata", "name"]))?;
     let specs: Vec<Value> = translation.get(all.field(&["spec"]))?;
@@ -135,9 +134,11 @@ fn main_paths(
 
 impl Offer {
     /// Returns whether the main Ingress has all the access control of the canary, and reports it otherwise.
-    pub(super) fn is_admitted(&self, translation: &mut Translation, namespace: &str, main: &OptionMap) -> bool {
-        let defaults = json!({ "satisfy": "all", "client-certificate": "required" });
-        if self.protection.iter().all(|(name, value)| main.get(name).or(defaults.get(name)) == Some(value)) {
+    pub(super) fn is_admitted(&self, translation: &mut Translation, namespace: &str, main: &Options) -> bool {
+        let (satisfy, client_certificate) = (Some(Satisfy::All), Some(CertificateMode::Required));
+        let mut effective = Options { satisfy, client_certificate, ..Options::default() };
+        effective.overlay(main.clone());
+        if self.protection.differences(&effective).is_empty() {
             return true;
         }
         let name = &self.name;

@@ -18,7 +18,7 @@ use super::{
     Spec,
     facts::{HostFacts, Hosts},
     guards::{Closer, Condition},
-    plan,
+    plan, sharing,
 };
 use crate::{backends::rules::Rules, entries::Encoder, is_default, options::OptionMap};
 
@@ -48,6 +48,8 @@ pub(crate) struct Declarations {
     /// The aliases and redirecting names, each with the host whose certificate it needs.
     #[serde(skip_serializing_if = "is_default")]
     extra_hosts: BTreeMap<String, String>,
+    /// The keys by which Ingresses of several namespaces are found to share a host.
+    host_keys: Vec<Vec<String>>,
 }
 
 pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<Declarations> {
@@ -73,6 +75,11 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
     }
     let certificates = tls::certificates(&closer, &admitted, plan.annotated.as_ref());
     let extra_hosts = plan.annotated.as_mut().map(|it| std::mem::take(&mut it.extra_hosts)).unwrap_or_default();
+    let is_compared = !untrusted_tenants && !admitted.is_canary;
+    let host_keys = if is_compared { sharing::host_keys(spec, extra_hosts.keys()) } else { Vec::new() };
+    for host in extra_hosts.keys().filter(|_| is_compared) {
+        translation.emit_typed("_ingress-extra-hosts", [&metadata.namespace, &metadata.name], host);
+    }
     let mut router = Router::new(metadata, &admitted, Encoder::for_ingress(normalize_paths));
     router.add_plan(translation, plan)?;
     if let Some(backend) = &admitted.passthrough {
@@ -81,6 +88,6 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<D
     } else if tls_passthrough && !admitted.is_canary {
         tls::claim_connections(translation, spec);
     }
-    let (rules, Router { backends, parts, .. }) = (Rules::of(&admitted.backend, admitted.haproxy)?, router);
-    Ok(Declarations { rules, backends, parts, certificates, extra_hosts })
+    let (rules, Router { backends, parts, .. }) = (Rules::of(&admitted.backend, admitted.haproxy), router);
+    Ok(Declarations { rules, backends, parts, certificates, extra_hosts, host_keys })
 }

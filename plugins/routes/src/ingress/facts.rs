@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use translation::{Metadata, Query, Result, Translation};
 
 use super::{Spec, canary::Offer, references::References, wildcard_of};
-use crate::options::{OptionMap, Options, View};
+use crate::options::Options;
 
 /// A value of the collection `ingress-hosts`.
 #[derive(Clone, Serialize, Deserialize)]
@@ -37,9 +37,9 @@ pub(super) fn publish(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    options: &OptionMap,
+    options: &Options,
 ) -> Result<()> {
-    let (namespace, options, mut hosts) = (&*metadata.namespace, Options::read(options)?, spec.served_hosts());
+    let (namespace, mut hosts) = (&*metadata.namespace, spec.served_hosts());
     hosts.retain(|host| !host.is_empty());
     let aliases = options.host_aliases.as_deref().unwrap_or_default();
     let with_tls = spec.certificates().flat_map(|(_, hosts)| hosts).map(|host| (host, "tls"));

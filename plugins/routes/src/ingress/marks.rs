@@ -9,7 +9,7 @@ use serde_json::json;
 use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 
 use super::{Spec, wildcard_of};
-use crate::options::{OptionMap, Options, View, is_on};
+use crate::options::{OptionMap, Options, is_on};
 
 const COLLECTION: &str = "ingress-host-marks";
 const SERVER_OPTIONS: [&str; 4] =
@@ -33,24 +33,21 @@ pub(super) fn publish(
     translation: &mut Translation,
     metadata: &Metadata,
     spec: &Spec,
-    options: &OptionMap,
-    own: &OptionMap,
+    options: &Options,
+    own: &Options,
     annotations: &OptionMap,
 ) {
-    let is_set = |name: &str| options.get(name).is_some_and(|value| value == true);
-    let select = |names: &[&str]| -> OptionMap {
-        names.iter().filter_map(|name| Some(((*name).to_owned(), options.get(*name)?.clone()))).collect()
-    };
     let is_native_regex = annotations.contains_key("haptic.rs/use-regex");
     let marks = [
         (Mark::Tls, spec.has_tls(), &[][..]),
-        (Mark::Regex, is_set("like-nginx") && is_set("use-regex") && !is_native_regex, &[]),
-        (Mark::Server, own.contains_key("server-block"), &SERVER_OPTIONS),
-        (Mark::AppRoot, is_set("like-nginx") && own.contains_key("app-root"), &["app-root"]),
+        (Mark::Regex, is_on(options.like_nginx) && is_on(options.use_regex) && !is_native_regex, &[]),
+        (Mark::Server, own.server_block.is_some(), &SERVER_OPTIONS),
+        (Mark::AppRoot, is_on(options.like_nginx) && own.app_root.is_some(), &["app-root"]),
     ];
     for (mark, _, names) in marks.into_iter().filter(|(_, applies, _)| *applies) {
+        let shared = options.only(|name| names.contains(&name));
         for host in spec.served_hosts() {
-            translation.emit(COLLECTION, json!([metadata.namespace, host, mark]), select(names).into());
+            translation.emit_typed(COLLECTION, (&metadata.namespace, host, mark), &shared);
         }
     }
 }
@@ -70,21 +67,18 @@ impl Marks {
     }
 
     /// Returns the options with the host's server snippet and `app-root`, or `None` if the host has neither.
-    pub(super) fn apply(
-        &self,
-        translation: &mut Translation,
-        host: &str,
-        given: &OptionMap,
-    ) -> Result<Option<Options>> {
-        let mut shared = OptionMap::new();
+    pub(super) fn apply(&self, translation: &mut Translation, host: &str, own: &Options) -> Result<Option<Options>> {
+        let mut shared = Vec::new();
         for key in [Mark::Server, Mark::AppRoot].into_iter().filter_map(|mark| self.find(host, mark)) {
-            shared.extend(translation.get::<OptionMap>(Query::first(COLLECTION, json!(key)))?);
+            shared.push(translation.get::<Options>(Query::first(COLLECTION, json!(key)))?);
         }
-        if shared.is_empty() {
+        if shared.iter().all(Options::is_empty) {
             return Ok(None);
         }
-        let own = Options::read(given)?;
-        let mut options = Options::read(&given.clone().into_iter().chain(shared).collect())?;
+        let mut options = own.clone();
+        for of_mark in shared {
+            options.overlay(of_mark);
+        }
         if own.app_root.is_some() && own.app_root != options.app_root {
             let message = format!("app-root has no effect on host {host}, because another Ingress sets it");
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "set it on one Ingress"));
@@ -95,7 +89,7 @@ impl Marks {
             translation.warn(&Finding::warning(Reason::UntranslatedSnippet, message, hint));
         }
         if let Some(block) = options.server_block.take() {
-            options.server_block = combine(translation, host, block, own.server_block.unwrap_or_default());
+            options.server_block = combine(translation, host, block, own.server_block.clone().unwrap_or_default());
             options.server_block_closes =
                 options.server_block_closes.or(options.server_block.is_none().then_some(true));
         }

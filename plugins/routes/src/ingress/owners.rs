@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, non_empty};
 
 use super::{Spec, Tls, redirects::counterpart, wildcard_of};
-use crate::options::{OptionMap, Options, View, is_on};
+use crate::options::{OptionMap, Options, is_on};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClaimInput {
     metadata: Metadata,
     spec: Option<Spec>,
-    options: Option<OptionMap>,
+    options: Option<Options>,
 }
 
 #[derive(Deserialize)]
@@ -33,8 +33,9 @@ struct Claim {
     has_default: bool,
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
 pub(crate) fn claim(translation: &mut Translation, ClaimInput { metadata, spec, options }: ClaimInput) -> Result<()> {
-    let (spec, options) = (spec.unwrap_or_default(), Options::read(&options.unwrap_or_default())?);
+    let (spec, options) = (spec.unwrap_or_default(), options.unwrap_or_default());
     let (hosts, mut redirected) = (spec.served_hosts(), options.redirect_from.unwrap_or_default());
     redirected.extend(
         hosts.iter().filter(|host| is_on(options.www_redirect) && !host.is_empty()).map(|host| counterpart(host)),

@@ -118,7 +118,12 @@ pub(crate) fn translate(translation: &mut Translation, input: Input) -> Result<P
     let Input { metadata, spec, facts, shares_hosts, context } = input;
     let spec = spec.unwrap_or_default();
     let hosts = Hosts::new(&metadata.namespace, &spec, facts.unwrap_or_default());
-    of(translation, &metadata, &spec, &hosts, context, shares_hosts)
+    let is_canary = context.as_ref().is_some_and(|context| context.is_canary(&hosts));
+    let plan = of(translation, &metadata, &spec, &hosts, context, shares_hosts)?;
+    if shares_hosts && !is_canary {
+        sharing::publish(translation, &metadata, &spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
+    }
+    Ok(plan)
 }
 
 pub(super) fn of(
@@ -129,10 +134,10 @@ pub(super) fn of(
     context: Option<Context>,
     shares_hosts: bool,
 ) -> Result<Plan> {
-    let plan = match context.filter(|context| context.has_options(hosts)) {
+    Ok(match context.filter(|context| context.has_options(hosts)) {
         Some(Context { summary: Some(summary), .. }) if summary.is_canary() => {
             canary::report(translation, metadata, spec, hosts, &summary)?;
-            return Ok(Plan { paths: Vec::new(), annotated: Some(Annotated::default()) });
+            Plan { paths: Vec::new(), annotated: Some(Annotated::default()) }
         }
         Some(context) => annotated::translate(translation, metadata, spec, hosts, context, shares_hosts)?,
         None => {
@@ -140,14 +145,14 @@ pub(super) fn of(
             let paths = paths.into_iter().map(|path| PlannedPath::new(translation, path));
             Plan { paths: paths.collect(), annotated: None }
         }
-    };
-    if shares_hosts {
-        sharing::publish(translation, metadata, spec, plan.annotated.iter().flat_map(|it| it.extra_hosts.keys()));
-    }
-    Ok(plan)
+    })
 }
 
 impl Context {
+    fn is_canary(&self, hosts: &Hosts<'_>) -> bool {
+        self.has_options(hosts) && self.summary.as_ref().is_some_and(Summary::is_canary)
+    }
+
     fn has_options(&self, hosts: &Hosts<'_>) -> bool {
         let needs_options = |summary: &Summary| summary.options.is_some() || summary.closed;
         !self.policy.contains_key("passthrough")

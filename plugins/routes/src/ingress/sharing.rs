@@ -1,12 +1,22 @@
 //! The paths that the snippet `_ingress-sharing` compares between namespaces.
 
+use std::collections::BTreeSet;
+
 use route_model::text;
-use serde::Serialize;
-use translation::{Metadata, Translation};
+use serde::{Deserialize, Serialize};
+use translation::{Metadata, Result, Translation};
 
 use super::Spec;
 
 const MAX_SEGMENTS: usize = 8;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Input {
+    metadata: Metadata,
+    spec: Option<Spec>,
+    extra_hosts: Vec<String>,
+}
 
 /// A value of the collection `ingress-paths`.
 #[derive(Serialize)]
@@ -17,6 +27,22 @@ struct SharedPath<'a> {
     namespace: &'a str,
     name: &'a str,
     age: &'a str,
+}
+
+/// Returns a key for each host. That of a wildcard is the start of the keys of the hosts that it covers.
+pub(super) fn host_keys<'a>(spec: &'a Spec, extra_hosts: impl Iterator<Item = &'a String>) -> Vec<Vec<String>> {
+    let hosts: BTreeSet<_> = spec.hosts().chain(extra_hosts.map(String::as_str)).filter(|it| !it.is_empty()).collect();
+    let key = |host: &str| match host.split_once('.').unwrap_or((host, "")) {
+        ("*", domain) => vec![domain.to_owned()],
+        (label, domain) => vec![domain.to_owned(), label.to_owned()],
+    };
+    hosts.into_iter().map(key).collect()
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "every translation returns a result")]
+pub(crate) fn offer(translation: &mut Translation, Input { metadata, spec, extra_hosts }: Input) -> Result<()> {
+    publish(translation, &metadata, &spec.unwrap_or_default(), extra_hosts.iter());
+    Ok(())
 }
 
 /// Emits each path under the key `DOMAIN, LABEL, SEGMENT…, /`, and the keys above and below the Ingress's paths. An

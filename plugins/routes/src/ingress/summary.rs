@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 
 use route_model::regex;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use translation::{Finding, Metadata, Query, Reason, Result, Translation, distinct, text_of};
 
 use super::{Spec, facts, guards, marks};
 use crate::{
     annotations::{self, Origin, Settings, Table, basic},
-    options::{OptionMap, restricts_access},
+    options::{OptionMap, Options, ProxyProtocol, is_on, restricts_access},
 };
 
 /// The options that take part in access control without restricting it themselves, and need to read the request.
@@ -27,7 +26,7 @@ pub(crate) struct Input {
     claimed: Vec<String>,
     tables: Vec<Table>,
     /// The options of the setting `default_annotations`, and the setting itself.
-    defaults: OptionMap,
+    defaults: Options,
     default_annotations: OptionMap,
     settings: Settings,
     /// Whether other units can still read what this one emits.
@@ -39,10 +38,10 @@ pub(crate) struct Input {
 #[serde(default)]
 pub(crate) struct Summary {
     /// The options with all defaults. `None` for a plain Ingress.
-    pub(super) options: Option<OptionMap>,
+    pub(super) options: Option<Options>,
     /// The options of a plain Ingress, which it needs if its host has a canary or a client CA, and those of a canary.
-    #[serde(skip_serializing_if = "OptionMap::is_empty")]
-    pub(super) own: OptionMap,
+    #[serde(skip_serializing_if = "Options::is_empty")]
+    pub(super) own: Options,
     /// Whether anything restricts access.
     pub(super) protected: bool,
     /// Whether a restriction cannot be enforced.
@@ -55,15 +54,15 @@ pub(crate) struct Summary {
     /// The keys that the library `ingress` must not report as unknown.
     pub(super) handled: Vec<String>,
     /// The options that a canary's main Ingress must have too.
-    #[serde(skip_serializing_if = "OptionMap::is_empty")]
-    pub(super) protection: OptionMap,
+    #[serde(skip_serializing_if = "Options::is_empty")]
+    pub(super) protection: Options,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) services: BTreeMap<String, ServiceSummary>,
     /// The keywords of the servers, if an option selects TLS passthrough.
     pub(super) passthrough: Option<OptionMap>,
     /// The address lists that the connections of TLS passthrough must pass.
-    #[serde(skip_serializing_if = "OptionMap::is_empty")]
-    pub(super) passthrough_lists: OptionMap,
+    #[serde(skip_serializing_if = "Options::is_empty")]
+    pub(super) passthrough_lists: Options,
     /// What the library `ingress` reads itself, unless an override replaces its snippets. `None` without such keys.
     pub(super) basic: Option<BasicSummary>,
 }
@@ -72,7 +71,7 @@ pub(crate) struct Summary {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ServiceSummary {
-    pub(super) options: OptionMap,
+    pub(super) options: Options,
     pub(super) closed: bool,
     /// Whether one of the Service's own keys restricts access.
     pub(super) restricts: bool,
@@ -112,7 +111,7 @@ pub(crate) fn read(translation: &mut Translation, input: Input) -> Result<Summar
         summary.basic = Some(BasicSummary { balance: basic.balance, policy });
     }
     if summary.options.is_some() && !summary.is_canary() {
-        summary.own.clear();
+        summary.own = Options::default();
     }
     Ok(summary)
 }
@@ -134,11 +133,11 @@ fn service_annotations(translation: &mut Translation, reader: &annotations::Inpu
 
 impl Summary {
     pub(super) fn is_canary(&self) -> bool {
-        self.is_on("canary")
+        self.has(|it| it.canary)
     }
 
-    pub(super) fn is_on(&self, option: &str) -> bool {
-        self.options.as_ref().is_some_and(|options| options.get(option) == Some(&json!(true)))
+    pub(super) fn has(&self, flag: fn(&Options) -> Option<bool>) -> bool {
+        is_on(self.options.as_ref().and_then(flag))
     }
 
     fn read_services(
@@ -164,7 +163,7 @@ impl Summary {
             let restricts = own.keys().any(|key| rows(key) == Some(true));
             let mut service = ServiceSummary { restricts, ..ServiceSummary::default() };
             self.protected |= restricts;
-            if !self.is_canary() && !self.is_on("tls-passthrough") {
+            if !self.is_canary() && !self.has(|it| it.tls_passthrough) {
                 reader.origin = Origin::Service { name: name.clone(), keys: own.keys().cloned().collect() };
                 reader.annotations = of_ingress.clone().into_iter().chain(own).collect();
                 let summary = annotations::read(translation, reader)?.summary;
@@ -176,15 +175,15 @@ impl Summary {
     }
 
     fn read_passthrough(&mut self, translation: &mut Translation, settings: &Settings) {
-        if self.closed || !self.is_on("tls-passthrough") {
+        if self.closed || !self.has(|it| it.tls_passthrough) {
             return;
         }
         let mut restrictions = self.options.clone().unwrap_or_default();
-        restrictions.retain(|name, _| restricts_access(name) || HTTP_CONTROLS.contains(&name.as_str()));
-        let has_only_lists = self.is_on("passthrough-address-lists")
+        restrictions.retain(|name| restricts_access(name) || HTTP_CONTROLS.contains(&name));
+        let has_only_lists = self.has(|it| it.passthrough_address_lists)
             && settings.passthrough_lists
             && self.services.values().all(|service| !service.restricts)
-            && restrictions.keys().all(|name| name.ends_with("-list"));
+            && restrictions.names().iter().all(|name| name.ends_with("-list"));
         let is_unenforced = self.protected && !has_only_lists;
         if is_unenforced || !settings.tls_passthrough {
             self.closed = true;
@@ -197,18 +196,17 @@ impl Summary {
                 )
             });
         }
-        let keyword = match self.options.take().unwrap_or_default().get("proxy-protocol").and_then(Value::as_str) {
-            None | Some("off") => None,
-            Some("v1") => Some("send_proxy"),
+        let keyword = match self.options.take().and_then(|options| options.proxy_protocol) {
+            None | Some(ProxyProtocol::Off) => None,
+            Some(ProxyProtocol::V1) => Some("send_proxy"),
             Some(_) => Some("send_proxy_v2"),
         };
         self.passthrough = Some(keyword.into_iter().map(|keyword| (keyword.to_owned(), true.into())).collect());
-        self.passthrough_lists = if has_only_lists { restrictions } else { OptionMap::new() };
-        let is_ignored = |name: &&str| {
-            !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(name)
-                && !self.passthrough_lists.contains_key(*name)
-        };
-        let ignored: Vec<_> = self.own.keys().map(String::as_str).filter(is_ignored).collect();
+        self.passthrough_lists = if has_only_lists { restrictions } else { Options::default() };
+        let (mut ignored, lists) = (self.own.names(), self.passthrough_lists.names());
+        ignored.retain(|name| {
+            !["tls-passthrough", "proxy-protocol", "https-redirect"].contains(&name.as_str()) && !lists.contains(name)
+        });
         if !ignored.is_empty() {
             let message = format!("these options have no effect with TLS passthrough: {}", ignored.join(", "));
             translation.warn(&Finding::warning(Reason::IgnoredAnnotation, message, "remove their annotations"));

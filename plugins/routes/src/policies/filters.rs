@@ -1,14 +1,10 @@
 //! Combines the filters of a rule with those of its policies.
 
-use route_model::{Filters, HeaderNames, Headers, Policy};
+use route_model::{Filters, Header, HeaderNames, Headers, Policy};
 use serde_json::{Value, json};
 use translation::{distinct, non_empty, parse};
 
-use crate::{checks::Declared, options::OptionMap};
-
-/// The options that edit the headers of the request and of the response.
-const HEADER_OPTIONS: [[&str; 2]; 2] =
-    [["request-headers", "remove-request-headers"], ["response-headers", "remove-response-headers"]];
+use crate::{checks::Declared, options::Options};
 
 /// The headers that `client-address-header` sets.
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
@@ -18,16 +14,14 @@ const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
 pub(crate) struct ReservedHeaders([Vec<String>; 2]);
 
 /// Removes the options for which the rule has a filter of its own.
-pub(super) fn remove_overridden(options: &mut OptionMap, rule: &Filters) {
-    let rewrites = rule.path.is_some() || rule.prefix.is_some() || rule.redirect.is_some();
-    options.retain(|name, _| match name.as_str() {
-        "rewrite-target" | "replace-prefix" | "replace-path" | "redirect" => !rewrites,
-        "upstream-host" => rule.host.is_none() && rule.redirect.is_none(),
-        "cors" => rule.cors.is_none(),
-        _ => true,
-    });
-    if let Some(headers) = options.get_mut("request-headers").and_then(Value::as_array_mut) {
-        headers.retain(|header| rule.redirect.is_none() || normalized(name_of(header)) != "host");
+pub(super) fn remove_overridden(options: &mut Options, rule: &Filters) {
+    if rule.path.is_some() || rule.prefix.is_some() || rule.redirect.is_some() {
+        (options.rewrite_target, options.replace_prefix, options.replace_path, options.redirect) = Default::default();
+    }
+    options.upstream_host.take_if(|_| rule.host.is_some() || rule.redirect.is_some());
+    options.cors.take_if(|_| rule.cors.is_some());
+    if let Some(headers) = options.request_headers.as_mut().filter(|_| rule.redirect.is_some()) {
+        headers.retain(|[name, _]| normalized(name) != "host");
     }
 }
 
@@ -49,15 +43,6 @@ pub(super) fn combine(rule: &Filters, policies: &Filters) -> Result<Filters, Str
     Ok(all)
 }
 
-/// Returns the name of a header, or of a pair of a name and a value.
-fn name_of(item: &Value) -> &str {
-    item.get(0).unwrap_or(item).as_str().unwrap_or_default()
-}
-
-fn consumer_header(options: &OptionMap) -> Option<&str> {
-    options.get("api-key-consumer-header")?.as_str()
-}
-
 /// CGI-style servers treat `_` as `-`.
 pub(crate) fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace('_', "-")
@@ -65,23 +50,27 @@ pub(crate) fn normalized(name: &str) -> String {
 
 impl ReservedHeaders {
     /// Adds the headers that the options edit, or that carry the identity which they verify.
-    pub(super) fn add(&mut self, options: &OptionMap) {
-        let listed = |option: &str| options.get(option).and_then(Value::as_array).into_iter().flatten().map(name_of);
-        for (names, of_side) in self.0.iter_mut().zip(HEADER_OPTIONS) {
-            names.extend(of_side.into_iter().flat_map(listed).map(normalized));
+    pub(super) fn add(&mut self, options: &Options) {
+        let sides = [
+            (&options.request_headers, &options.remove_request_headers),
+            (&options.response_headers, &options.remove_response_headers),
+        ];
+        for (names, (set, removed)) in self.0.iter_mut().zip(sides) {
+            let edited = set.iter().flatten().map(|[name, _]| name).chain(removed.iter().flatten());
+            names.extend(edited.map(|name| normalized(name)));
         }
-        self.0[0].extend(listed("auth-response-headers").filter(|name| *name != "*").map(normalized));
-        let has_hsts = options.get("hsts").is_some_and(|value| value != "false");
+        let copied = options.auth_response_headers.iter().flatten().filter(|name| *name != "*");
+        self.0[0].extend(copied.chain(&options.api_key_consumer_header).map(|name| normalized(name)));
+        self.0[0].extend(options.client_ca_secret.is_some().then(|| "ssl-client-*".to_owned()));
+        let has_hsts = options.hsts.as_ref().is_some_and(|value| value != "false");
         self.0[1].extend(has_hsts.then(|| "strict-transport-security".to_owned()));
-        self.0[0].extend(options.contains_key("client-ca-secret").then(|| "ssl-client-*".to_owned()));
-        self.0[0].extend(consumer_header(options).map(normalized));
     }
 
     /// Adds the headers that inner objects must leave alone, but that the object's own rules may edit.
-    pub(super) fn add_for_inner(&mut self, options: &OptionMap) {
-        let has_address = options.contains_key("client-address-header");
+    pub(super) fn add_for_inner(&mut self, options: &Options) {
+        let has_address = options.client_address_header.is_some();
         self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| has_address).map(str::to_owned));
-        self.0[0].extend(options.contains_key("upstream-host").then(|| "host".to_owned()));
+        self.0[0].extend(options.upstream_host.is_some().then(|| "host".to_owned()));
     }
 
     /// Adds the headers that the access control of the setting `default_annotations` sets.
@@ -98,25 +87,21 @@ impl ReservedHeaders {
     }
 
     /// Returns the problem if an inner object's checks or API keys would replace one of these headers.
-    pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &OptionMap) -> Option<String> {
+    pub(crate) fn find_overwritten(&self, checks: &[Declared], options: &Options) -> Option<String> {
         let names = checks.iter().flat_map(|it| &it.check.headers).map(String::as_str);
-        let name = names.chain(consumer_header(options)).find(|name| self.has(0, name))?;
+        let name = names.chain(options.api_key_consumer_header.as_deref()).find(|name| self.has(0, name))?;
         Some(format!("a login would replace the header {name}, which an outer policy decides on; use another header"))
     }
 
     /// Removes the edits of these headers from some options, and returns their names.
-    pub(crate) fn remove_from_options(&self, options: &mut OptionMap) -> Vec<String> {
-        let mut removed = Vec::new();
-        let edits = HEADER_OPTIONS.iter().enumerate().flat_map(|(side, it)| it.map(|it| (side, it)));
-        for (side, option) in edits.chain([(0, "auth-response-headers")]) {
-            let Some(items) = options.get_mut(option).and_then(Value::as_array_mut) else { continue };
-            let edits = items.extract_if(.., |item| self.has(side, name_of(item)));
-            removed.extend(edits.map(|item| name_of(&item).to_owned()));
-        }
-        if self.has(0, "host") {
-            removed.extend(options.remove("upstream-host").map(|_| "Host".to_owned()));
-        }
-        removed
+    pub(crate) fn remove_from_options(&self, options: &mut Options) -> Vec<String> {
+        let removed = [
+            self.remove_edits(0, options.request_headers.as_mut(), options.remove_request_headers.as_mut()),
+            self.remove_edits(1, options.response_headers.as_mut(), options.remove_response_headers.as_mut()),
+            self.remove_edits(0, None, options.auth_response_headers.as_mut()),
+        ];
+        let host = options.upstream_host.take_if(|_| self.has(0, "host")).map(|_| "Host".to_owned());
+        removed.into_iter().flatten().chain(host).collect()
     }
 
     /// Removes a rule's rewrite of `Host` if that is one of these headers. The host of a redirect is no header.
@@ -128,16 +113,22 @@ impl ReservedHeaders {
     /// Does the same as [`Self::remove_from_options`] for a rule's filters.
     pub(super) fn remove_from_filters(&self, filters: &mut Filters) -> Vec<String> {
         let Filters { request_add, request_remove, response_add, response_remove, .. } = filters;
-        let mut removed = Vec::new();
-        for (side, added, deleted) in [(0, request_add, request_remove), (1, response_add, response_remove)] {
-            if let Some(Headers(added)) = added {
-                removed.extend(added.extract_if(.., |[name, _]| self.has(side, name)).map(|[name, _]| name));
-            }
-            if let Some(HeaderNames(deleted)) = deleted {
-                removed.extend(deleted.extract_if(.., |name| self.has(side, name)));
-            }
-        }
-        removed
+        let sides = [(0, request_add, request_remove), (1, response_add, response_remove)];
+        let removed = sides.map(|(side, added, deleted)| {
+            self.remove_edits(side, added.as_mut().map(|it| &mut it.0), deleted.as_mut().map(|it| &mut it.0))
+        });
+        removed.concat()
+    }
+
+    fn remove_edits(
+        &self,
+        side: usize,
+        headers: Option<&mut Vec<Header>>,
+        names: Option<&mut Vec<String>>,
+    ) -> Vec<String> {
+        let headers = headers.into_iter().flat_map(|it| it.extract_if(.., |[name, _]| self.has(side, name)));
+        let names = names.into_iter().flat_map(|it| it.extract_if(.., |name| self.has(side, name)));
+        headers.map(|[name, _]| name).chain(names).collect()
     }
 
     fn has(&self, side: usize, name: &str) -> bool {

@@ -13,7 +13,7 @@ use super::merge::{CUMULATIVE, Merged, lost_fields};
 use crate::{
     annotations::fields::{PREFIX, path_of},
     checks::{Declared, Family},
-    options::OptionMap,
+    options::{OptionMap, Options},
 };
 
 #[derive(Deserialize)]
@@ -55,7 +55,7 @@ pub(crate) fn apply(translation: &mut Translation, input: Input) -> Result<Appli
     let level = level_of(translation, namespace, &name, &named)?;
     let Merged { reading, invalid, .. } = Merged::of(translation, &level)?;
     let mut invalid = problem.or(invalid);
-    let replaced = Family::all_of(&reading.annotations);
+    let replaced: Vec<_> = reading.annotations.keys().filter_map(|key| Family::of(key)).collect();
     annotations.retain(|key, _| {
         let is_lost =
             key.starts_with(PREFIX) && Family::includes(&replaced, key) && !reading.annotations.contains_key(key);
@@ -99,16 +99,17 @@ fn parse_names(list: &str) -> Option<Vec<String>> {
 
 /// Returns a warning for each named policy that loses fields to an earlier one.
 fn conflicts(translation: &mut Translation, namespace: &str, named: &[String]) -> Result<Vec<Finding>> {
-    let (mut earlier, mut findings) = (OptionMap::new(), Vec::new());
+    let (mut earlier, mut findings) = (Options::default(), Vec::new());
     for name in named.iter().filter(|_| named.len() > 1) {
         let query = Query::first("_route-policies", json!([namespace, name])).field(&["options"]);
-        let options: OptionMap = translation.get(query)?;
+        let mut options: Options = translation.get(query)?;
         let lost = lost_fields(&options, &earlier).join(", ");
         if !lost.is_empty() {
             let message = format!("{lost} of RoutePolicy {name} has no effect, because a policy named before it wins");
             findings.push(Finding::warning(Reason::Conflicted, message, "set each field in one policy"));
         }
-        earlier = options.into_iter().chain(earlier).collect();
+        options.overlay(earlier);
+        earlier = options;
     }
     Ok(findings)
 }

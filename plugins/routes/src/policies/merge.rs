@@ -1,8 +1,7 @@
 //! The precedence among policies. docs/route-policies.md states it.
 
-use serde_json::Value;
 use translation::{
-    Result, Translation, distinct, parse,
+    Result, Translation,
     policies::{Attached, Level, MAX_POLICIES},
 };
 
@@ -10,7 +9,7 @@ use super::Reading;
 use crate::{
     annotations::fields::{PREFIX, path_of},
     checks::Family,
-    options::{OptionMap, Role},
+    options::{HttpsRedirect, Options, Role, extend_list, is_on, positive},
 };
 
 /// The option that every policy of an object adds to.
@@ -56,106 +55,105 @@ impl Merged {
             merged.invalid = reading.is_closed.then(|| problem("is invalid")).or(merged.invalid);
             merged.unresolved =
                 reading.resolved.is_closed.then(|| problem("has an unusable reference")).or(merged.unresolved);
-            merged.lay_over(reading)?;
+            merged.lay_over(reading);
         }
         Ok(merged)
     }
 
     /// Adds a policy that wins over the earlier ones.
-    fn lay_over(&mut self, mut later: Reading) -> Result<()> {
+    fn lay_over(&mut self, mut later: Reading) {
         let own = &mut self.reading;
-        if let (Some(first), Some(second)) = (own.options.get(CUMULATIVE), later.options.get_mut(CUMULATIVE)) {
-            let networks = distinct([parse::<Vec<String>>(first)?, parse(second)?].concat());
+        extend_list(own.options.deny_list.as_ref(), &mut later.options.deny_list);
+        if let Some(networks) = own.options.deny_list.as_ref().and(later.options.deny_list.as_ref()) {
             later.annotations.insert(format!("{PREFIX}{CUMULATIVE}"), networks.join(",").into());
-            *second = networks.into();
         }
         // A Secret's users are declared in the format of the policy that names it.
         let format = format!("{PREFIX}basic-auth-format");
-        if later.options.contains_key("basic-auth-secret") {
-            own.options.remove("basic-auth-format");
+        if later.options.basic_auth_secret.is_some() {
+            own.options.basic_auth_format = None;
             own.annotations.remove(&format);
-        } else if own.options.contains_key("basic-auth-secret") {
-            later.options.remove("basic-auth-format");
+        } else if own.options.basic_auth_secret.is_some() {
+            later.options.basic_auth_format = None;
             later.annotations.remove(&format);
         }
         let replaced = Family::all_of(&later.options);
-        for given in [&mut own.options, &mut own.annotations] {
-            given.retain(|name, _| !Family::includes(&replaced, name));
-        }
+        own.options.retain(|name| !Family::includes(&replaced, name));
+        own.annotations.retain(|name, _| !Family::includes(&replaced, name));
         own.resolved.checks.retain(|check| !replaced.contains(&check.stage.family()));
         own.resolved.checks.append(&mut later.resolved.checks);
         own.resolved.checks.sort_by_key(|check| check.stage);
         take_references(own, &mut later);
         own.annotations.extend(later.annotations);
-        own.options.extend(later.options);
-        Ok(())
+        own.options.overlay(later.options);
     }
 }
 
 /// Returns the fields of a policy that have no effect beside a policy that wins over it.
-pub(super) fn lost_fields(options: &OptionMap, winner: &OptionMap) -> Vec<String> {
-    let families = Family::all_of(winner);
-    let lost = options.iter().filter(|(option, value)| match winner.get(*option) {
-        Some(other) => *option != CUMULATIVE && other != *value,
-        None => Family::includes(&families, option),
-    });
-    lost.map(|(option, _)| path_of(option)).collect()
+pub(super) fn lost_fields(options: &Options, winner: &Options) -> Vec<String> {
+    let (families, conflicts) = (Family::all_of(winner), options.conflicts(winner));
+    let is_lost =
+        |option: &&String| (conflicts.contains(option) && *option != CUMULATIVE) || Family::includes(&families, option);
+    options.differences(winner).iter().filter(is_lost).map(|option| path_of(option)).collect()
 }
 
 /// Applies the options of a parent's policies, apart from its guard. Returns the options that `inner` has lost.
 pub(super) fn inherit(inner: &mut Reading, outer: &Reading) -> Vec<String> {
-    let (mut defaults, mut lost) = (outer.clone(), Vec::new());
-    defaults.options.retain(|name, _| Role::of(name).is_none());
+    let mut defaults = outer.clone();
+    defaults.options.retain(|name| Role::of(name).is_none());
     let directives = [&outer.resolved.directives, &inner.resolved.directives].map(Option::as_deref);
     let directives = directives.into_iter().flatten().collect::<Vec<_>>().join("\n");
-    let redirects = outer.options.get("https-redirect") == Some(&Value::Bool(true));
-    for (name, value) in &defaults.options {
-        let Some(own) = inner.options.get_mut(name).filter(|own| *own != value) else { continue };
-        let wins = match name.as_str() {
-            "max-body-size" | "bandwidth-limit" => limit_of(value) < limit_of(own),
-            "https-redirect" | "access-log" => value == true,
-            "hsts" => value != "false",
-            "https-redirect-code" | "https-redirect-port" => redirects,
-            _ => false,
-        };
-        if wins {
-            own.clone_from(value);
-            lost.push(name.clone());
-        } else if let (Some(own), Some(added), true) = (own.as_array_mut(), value.as_array(), is_header_edit(name)) {
-            own.extend(added.iter().cloned());
+    let (own, parent) = (&mut inner.options, &defaults.options);
+    let mut lost = own.conflicts(parent);
+    lost.retain(|name| match name.as_str() {
+        "max-body-size" => limit_of(parent.max_body_size) < limit_of(own.max_body_size),
+        "bandwidth-limit" => limit_of(parent.bandwidth_limit) < limit_of(own.bandwidth_limit),
+        "access-log" => is_on(parent.access_log),
+        "hsts" => parent.hsts.as_deref() != Some("false"),
+        "https-redirect" | "https-redirect-code" | "https-redirect-port" => {
+            parent.https_redirect == Some(HttpsRedirect::Always)
         }
-    }
+        _ => false,
+    });
+    own.retain(|name| !lost.iter().any(|it| it == name));
+    add_edits(own.request_headers.as_mut(), parent.request_headers.as_ref());
+    add_edits(own.response_headers.as_mut(), parent.response_headers.as_ref());
+    add_edits(own.remove_request_headers.as_mut(), parent.remove_request_headers.as_ref());
+    add_edits(own.remove_response_headers.as_mut(), parent.remove_response_headers.as_ref());
     defaults.resolved.auth = None;
     defaults.resolved.checks = std::mem::take(&mut inner.resolved.checks);
     take_references(&mut defaults, inner);
     defaults.resolved.directives = Some(directives).filter(|text| !text.is_empty());
     inner.resolved = defaults.resolved;
-    inner.options = defaults.options.into_iter().chain(std::mem::take(&mut inner.options)).collect();
+    let own = std::mem::replace(&mut inner.options, defaults.options);
+    inner.options.overlay(own);
     lost
 }
 
-fn is_header_edit(option: &str) -> bool {
-    ["request-headers", "response-headers"].contains(&option.trim_start_matches("remove-"))
+/// Appends a parent's header edits, so that they win.
+fn add_edits<T: Clone + PartialEq>(own: Option<&mut Vec<T>>, parent: Option<&Vec<T>>) {
+    if let Some((own, parent)) = own.zip(parent).filter(|(own, parent)| **own != **parent) {
+        own.extend_from_slice(parent);
+    }
 }
 
 /// Returns a size, of which 0 is unlimited.
-fn limit_of(size: &Value) -> u64 {
-    size.as_u64().filter(|bytes| *bytes > 0).unwrap_or(u64::MAX)
+fn limit_of(size: Option<u64>) -> u64 {
+    positive(size).unwrap_or(u64::MAX)
 }
 
 /// Moves the results of the references that `later` sets.
 fn take_references(earlier: &mut Reading, later: &mut Reading) {
-    let (to, from, has) = (&mut earlier.resolved, &mut later.resolved, |option| later.options.contains_key(option));
-    if has("auth-url") {
+    let (to, from, options) = (&mut earlier.resolved, &mut later.resolved, &later.options);
+    if options.auth_url.is_some() {
         to.auth = from.auth.take();
     }
-    if has("mirror-url") {
+    if options.mirror_url.is_some() {
         to.mirror = from.mirror.take();
     }
-    if has("fallback-service") {
+    if options.fallback_service.is_some() {
         to.fallback = from.fallback.take();
     }
-    if has("backend-snippet") {
+    if options.backend_snippet.is_some() {
         to.directives = from.directives.take();
     }
 }

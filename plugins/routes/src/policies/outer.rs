@@ -10,10 +10,10 @@ use crate::{
         references::Resolved,
         target::{self, Host, Settings},
     },
-    options::{OptionMap, Options, View},
+    options::Options,
 };
 
-pub(crate) fn default_options(translation: &mut Translation) -> Result<OptionMap> {
+pub(crate) fn default_options(translation: &mut Translation) -> Result<Options> {
     translation.get(Query::first("annotation-defaults", json!([])))
 }
 
@@ -23,10 +23,9 @@ pub(super) fn is_early(option: &str) -> bool {
 }
 
 /// Returns the filters for the options that apply.
-pub(crate) fn filters(given: &OptionMap, applies: impl Fn(&str) -> bool, settings: &Settings) -> Result<Filters> {
-    let selected = given.iter().filter(|(name, _)| applies(name)).map(|(name, value)| (name.clone(), value.clone()));
+pub(crate) fn filters(given: &Options, applies: impl Fn(&str) -> bool, settings: &Settings) -> Result<Filters> {
     let (target, _) = target::of_path(&target::Input {
-        options: &Options::read(&selected.collect::<OptionMap>())?,
+        options: &given.only(applies),
         references: &Resolved::default(),
         path: target::Path { text: "/", matching: &Match::default(), is_prefix: true },
         service: None,

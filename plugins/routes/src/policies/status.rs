@@ -8,7 +8,7 @@ use translation::{
 };
 
 use super::{GATEWAY_GROUP, MAX_TARGETS, Reading, TARGET_KINDS, TargetRef, merge::lost_fields, ownership};
-use crate::options::{OptionMap, Options, View};
+use crate::options::Options;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -127,7 +127,7 @@ impl Reporter<'_> {
                 format!("{kind} {name} is closed, because it has more than {MAX_POLICIES} policies; combine them");
             return Ok(Some((Reason::Conflicted, message)));
         }
-        if kind != "Ingress" && Options::read(&self.reading.options)?.client_ca().is_some() {
+        if kind != "Ingress" && self.reading.options.client_ca().is_some() {
             let message = "spec.clientCaSecret works only for Ingresses, and closes other routes; use spec.tls.frontend of the Gateway";
             return Ok(Some((Reason::Invalid, message.to_owned())));
         }
@@ -136,7 +136,7 @@ impl Reporter<'_> {
         let mut conflicts = Vec::new();
         for older in rivals.transpose()?.iter().flatten().take_while(|policy| policy.name != self.name) {
             let query = Query::first("_route-policies", json!([self.namespace, older.name])).field(&["options"]);
-            let options: OptionMap = translation.get(query)?;
+            let options: Options = translation.get(query)?;
             let lost = lost_fields(&self.reading.options, &options).into_iter();
             conflicts.extend(lost.map(|field| format!("{field} of the older policy {}", older.name)));
         }

@@ -1,7 +1,7 @@
 //! Applies policies to one backend of a rule of Gateway API.
 
 use route_model::{Block, Guard, Match, Operator, OuterPolicy, PathType, Policy, Subject, Target, Test, regex};
-use serde_json::{Value, json};
+use serde_json::json;
 use translation::{
     Query, Result, Translation, distinct, pair,
     policies::{Effect, Request},
@@ -14,10 +14,7 @@ use super::{
     outer,
 };
 use crate::{
-    annotations::{
-        basic,
-        fields::{PREFIX, path_of},
-    },
+    annotations::{basic, fields::path_of},
     checks::{self, Declared},
     ingress::{
         ServiceRef, access,
@@ -25,7 +22,7 @@ use crate::{
         references::has_endpoints,
         target::{self, Host, Settings},
     },
-    options::{OptionMap, Options, View, is_on},
+    options::{CertificateMode, Options, is_on},
 };
 
 /// The starts of the options for which Gateway API has fields of its own, each with that field.
@@ -52,7 +49,7 @@ struct Layers {
 
 /// The setting `default_annotations`.
 struct Defaults<'a> {
-    options: &'a OptionMap,
+    options: &'a Options,
     checks: &'a [Declared],
 }
 
@@ -60,7 +57,7 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
     let hsts = translation.get(Query::setting("hsts"))?;
     let settings = Settings { https_redirect: false, public_https_port: 443, hsts };
     let has_defaults = request.has_default_checks || !request.defaults[0].is_empty();
-    let default_options = if has_defaults { outer::default_options(translation)? } else { OptionMap::new() };
+    let default_options = if has_defaults { outer::default_options(translation)? } else { Options::default() };
     let levels = request.outer.iter().chain([&request.own]).map(|level| Merged::of(translation, level));
     let levels: Vec<Merged> = levels.collect::<Result<_>>()?;
     let default_checks = if request.has_default_checks { checks::of_defaults(translation)? } else { Ok(Vec::new()) };
@@ -72,10 +69,10 @@ pub(crate) fn apply(translation: &mut Translation, mut request: Request) -> Resu
     }
     if !request.is_http {
         // The other options of a parent are defaults for its HTTP routes.
-        let is_limit = |name: &&String| name.ends_with("-limit") || *name == "backend-snippet";
-        let all = levels.iter().rev().map(|level| level.reading.options.keys()).enumerate();
-        let skipped = all.flat_map(|(depth, names)| names.filter(move |name| depth == 0 || is_limit(name)));
-        let limited = skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", path_of(name))).collect();
+        let is_limit = |name: &str| name.ends_with("-limit") || name == "backend-snippet";
+        let all = levels.iter().rev().map(|level| level.reading.options.names()).enumerate();
+        let skipped = all.flat_map(|(depth, names)| names.into_iter().filter(move |name| depth == 0 || is_limit(name)));
+        let limited = skipped.map(|name| format!("{} of a RoutePolicy, which needs HTTP", path_of(&name))).collect();
         return Ok(Effect { limited, ..Effect::default() });
     }
     let readings = levels.into_iter().map(|level| level.reading).collect();
@@ -97,14 +94,11 @@ fn problem_of(Merged { reading, invalid, unresolved }: &Merged, request: &Reques
         "a RoutePolicy restricts access, which needs HTTP; attach it only to HTTP listeners and routes"
     } else if !request.is_http {
         ""
-    } else if options.contains_key("client-ca-secret") && options.get("client-certificate") != Some(&json!("off")) {
+    } else if options.client_ca().is_some() {
         "spec.clientCaSecret of a RoutePolicy works only for Ingresses; use spec.tls.frontend of the Gateway"
     } else if has_variable_host && request.has_unsafe_hosts {
         "a URL of a RoutePolicy has $host, so the route needs host names outside the cluster; set spec.hostnames"
-    } else if options.get("default-auth") == Some(&json!(true))
-        && !options.contains_key("auth-url")
-        && request.defaults[0].auth.is_none()
-    {
+    } else if is_on(options.default_auth) && options.auth_url.is_none() && request.defaults[0].auth.is_none() {
         "a RoutePolicy sets spec.defaultAuth, but the setting default_annotations has no auth-url; add one"
     } else {
         ""
@@ -113,18 +107,20 @@ fn problem_of(Merged { reading, invalid, unresolved }: &Merged, request: &Reques
 }
 
 /// Makes the options for client certificates rely on the listener's validation.
-fn use_listener_ca(options: &mut OptionMap) {
-    let has = |option| options.contains_key(option);
-    let requires = has("client-certificate") || has("client-subject-pattern") || has("client-error-page");
-    if requires || options.get("client-pass-certificate") == Some(&json!(true)) {
-        options.insert("client-ca-secret".to_owned(), "".into());
-        options.entry("client-certificate").or_insert(if requires { "required" } else { "optional" }.into());
+fn use_listener_ca(options: &mut Options) {
+    let requires = options.client_certificate.is_some()
+        || options.client_subject_pattern.is_some()
+        || options.client_error_page.is_some();
+    if requires || is_on(options.client_pass_certificate) {
+        options.client_ca_secret = Some(String::new());
+        let mode = if requires { CertificateMode::Required } else { CertificateMode::Optional };
+        options.client_certificate.get_or_insert(mode);
     }
 }
 
 /// Returns the default access control. It keeps its authentication if any object wants that.
 fn take_default(readings: &[Reading], request: &mut Request) -> Policy {
-    let choices = readings.iter().filter_map(|reading| reading.options.get("default-auth")?.as_bool());
+    let choices = readings.iter().filter_map(|reading| reading.options.default_auth);
     std::mem::take(&mut request.defaults[usize::from(choices.max() == Some(false))])
 }
 
@@ -140,7 +136,7 @@ fn remove_conflicts(
     default: &mut Policy,
     default_checks: &[Declared],
     request: &mut Request,
-) -> Result<(Effect, Vec<Vec<String>>)> {
+) -> (Effect, Vec<Vec<String>>) {
     let mut copies = vec![copied_by(default)];
     let (mut effect, mut reserved, mut edits) = (Effect::default(), ReservedHeaders::default(), Vec::new());
     let (mut has_outer_auth, mut address_header) = (default.auth.is_some(), default.address_header.clone());
@@ -156,24 +152,22 @@ fn remove_conflicts(
         seen.extend(checks::without_details(own_checks));
         use_listener_ca(options);
         edits.extend(reserved.remove_from_options(options));
-        if options.contains_key("auth-url") {
+        if options.auth_url.is_some() {
             has_outer_auth = true;
         } else {
-            let unused = take_unused_auth(options, default)?.into_iter().filter(|_| has_outer_auth);
+            let unused = take_unused_auth(options, default).into_iter().filter(|_| has_outer_auth);
             effect.limited.extend(unused.map(|it| format!("{} of a RoutePolicy, which has no authUrl", path_of(&it))));
         }
         copies.push(copied_by(default));
         edits.extend(of_default.remove_from_options(options));
         let overwritten = [&of_default, &reserved].into_iter().find_map(|it| it.find_overwritten(own_checks, options));
         effect.closed = effect.closed.or(overwritten);
-        let own_header = options.get("client-address-header").and_then(Value::as_str).map(str::to_owned);
         if let Some(outer) = &address_header {
-            options.remove("client-address-header");
-            let lost = own_header.filter(|own| !own.eq_ignore_ascii_case(outer));
+            let lost = options.client_address_header.take().filter(|own| !own.eq_ignore_ascii_case(outer));
             let cause = "because an outer policy has determined the client's address";
             effect.limited.extend(lost.map(|_| format!("spec.clientAddressHeader of a RoutePolicy, {cause}")));
         } else {
-            address_header = own_header;
+            address_header.clone_from(&options.client_address_header);
         }
         if index < parents {
             reserved.add_for_inner(options);
@@ -187,19 +181,19 @@ fn remove_conflicts(
     for name in distinct(edits) {
         effect.limited.push(format!("its edit of the header {name}, which a RoutePolicy decides on"));
     }
-    Ok((effect, copies))
+    (effect, copies)
 }
 
 /// Returns the policy of the last of these parents.
 fn policy_of_parent(parents: &[Reading], request: &Request, settings: &Settings) -> Result<OuterPolicy> {
     let Some((parent, further)) = parents.split_last() else { return Ok(OuterPolicy::default()) };
-    let options = Options::read(&parent.options)?;
-    let policy = Policy { limits: target::limits(&options), ..access::of(&options, parent.resolved.auth.as_ref())? };
+    let options = &parent.options;
+    let policy = Policy { limits: target::limits(options), ..access::of(options, parent.resolved.auth.as_ref())? };
     let mut policy = OuterPolicy {
         guard: Guard::from(policy),
         checks: checks::without_details(&parent.resolved.checks),
-        request: outer::request_edits(&options, request.filters.redirect.is_none()),
-        response: outer::response_edits(&options),
+        request: outer::request_edits(options, request.filters.redirect.is_none()),
+        response: outer::response_edits(options),
         ..OuterPolicy::default()
     };
     let mut merged = parent.clone();
@@ -215,20 +209,19 @@ fn policy_of_parent(parents: &[Reading], request: &Request, settings: &Settings)
 
 /// Removes and returns the options for an authentication that an object does not have. As on an Ingress, the default
 /// authentication copies their headers. Otherwise a client's own are removed.
-fn take_unused_auth(options: &mut OptionMap, default: &mut Policy) -> Result<Vec<String>> {
-    let mut unused: Vec<_> = options.keys().filter(|name| name.starts_with("auth-")).cloned().collect();
-    let mut headers = Options::read(options)?.auth_response_headers.unwrap_or_default();
-    options.retain(|name, _| !unused.contains(name));
+fn take_unused_auth(options: &mut Options, default: &mut Policy) -> Vec<String> {
+    let (mut unused, mut headers) = (options.names(), options.auth_response_headers.take().unwrap_or_default());
+    unused.retain(|name| name.starts_with("auth-"));
+    options.retain(|name| !name.starts_with("auth-"));
     if let Some(auth) = default.auth.as_mut().filter(|_| !headers.is_empty()) {
         auth.copy.get_or_insert_default().append(&mut headers);
         unused.retain(|name| name != "auth-response-headers");
     }
     headers.retain(|name| !name.ends_with('*'));
     if !headers.is_empty() {
-        let removed = options.entry("remove-request-headers").or_insert(json!([]));
-        removed.as_array_mut().into_iter().for_each(|names| names.extend(headers.iter().map(|name| json!(name))));
+        options.remove_request_headers.get_or_insert_default().append(&mut headers);
     }
-    Ok(unused)
+    unused
 }
 
 /// Returns the match in the form that an Ingress has, in which a pattern is the path.
@@ -249,9 +242,9 @@ impl Layers {
         settings: &Settings,
     ) -> Result<Self> {
         let mut default = take_default(&readings, request);
-        let (mut effect, copies) = remove_conflicts(&mut readings, &mut default, defaults.checks, request)?;
+        let (mut effect, copies) = remove_conflicts(&mut readings, &mut default, defaults.checks, request);
         let mut own = readings.pop().unwrap_or_default();
-        own.options.extend(request.options.clone());
+        own.options.set_all(&request.options)?;
         let parents = (1..=readings.len()).map(|count| policy_of_parent(&readings[..count], request, settings));
         let mut levels: Vec<_> = parents.collect::<Result<_>>()?;
         for (level, (before, after)) in levels.iter_mut().zip(copies.iter().zip(&copies[1..])) {
@@ -259,17 +252,15 @@ impl Layers {
         }
         let mut identity = Vec::new();
         for outer in readings.iter().rev() {
-            let headers = access::certificate_headers(&Options::read(&outer.options)?);
-            identity.extend(headers.into_iter().map(|header| json!(header)));
+            identity.extend(access::certificate_headers(&outer.options));
             for name in merge::inherit(&mut own, outer) {
                 effect.limited.push(format!("{} of its RoutePolicy, because its parent's wins", path_of(&name)));
             }
         }
-        if !identity.is_empty() && !own.options.contains_key("client-ca-secret") {
-            let headers = own.options.entry("request-headers").or_insert(json!([]));
-            headers.as_array_mut().into_iter().for_each(|headers| headers.append(&mut identity));
+        if !identity.is_empty() && own.options.client_ca_secret.is_none() {
+            own.options.request_headers.get_or_insert_default().append(&mut identity);
         }
-        own.options.retain(|name, _| {
+        own.options.retain(|name| {
             let field = INGRESS_OPTIONS.iter().find(|(start, _)| name.starts_with(start)).map(|(_, field)| field);
             let path = path_of(name);
             effect.limited.extend(field.map(|it| format!("{path} of a RoutePolicy, which is for Ingresses; use {it}")));
@@ -285,7 +276,7 @@ impl Layers {
             ..OuterPolicy::default()
         };
         if first.has_access_control() {
-            let gateway = readings.first().filter(|_| !defaults.options.contains_key("cors"));
+            let gateway = readings.first().filter(|_| defaults.options.cors.is_none());
             let options = gateway.map_or(defaults.options, |it| &it.options);
             outer::set_cors(&mut first, &outer::filters(options, |name| name.starts_with("cors"), settings)?);
             if let Some(parent) = levels.first() {
@@ -300,8 +291,7 @@ impl Layers {
 
     fn add_backend(&mut self, translation: &mut Translation, request: &Request) -> Result<()> {
         let Some(service) = &request.service else { return Ok(()) };
-        let (given, resolved) = (&self.own.options, &self.own.resolved);
-        let mut options = Options::read(given)?;
+        let (mut options, resolved) = (self.own.options.clone(), &self.own.resolved);
         if resolved.fallback.is_some()
             && !is_on(options.service_upstream)
             && !has_endpoints(translation, &service.namespace, &service.name)
@@ -311,19 +301,19 @@ impl Layers {
         if options.error_statuses.is_some() && options.fallback_service.is_none() {
             self.effect.limited.push("spec.errorStatuses of a RoutePolicy, which needs a fallbackService".to_owned());
         }
-        let annotations = given.iter().map(|(name, value)| (format!("{PREFIX}{name}"), value.clone())).collect();
-        let timeouts = basic::of(&annotations).timeouts.into_iter();
-        let mut rules: OptionMap = timeouts.map(|(kind, time)| (format!("timeout-{kind}"), time.into())).collect();
-        rules.extend(given.get("request-header").map(|text| ("request-header".to_owned(), text.clone())));
+        let mut rules = Options { request_header: options.request_header.clone(), ..Options::default() };
+        for (name, time) in [("timeout-server", &options.timeout_server), ("timeout-connect", &options.timeout_connect)]
+        {
+            rules.set(name, &json!(time.as_ref().map(|time| basic::with_unit(name, time))))?;
+        }
         if !rules.is_empty() || resolved.directives.is_some() {
             options.backend_directives = Some(String::new());
         }
         let balance = Balance::Default(basic::DEFAULT_BALANCE);
-        let Some(variant) = backend::variant(&options, given, resolved.directives.as_deref(), balance) else {
+        let Some(mut variant) = backend::variant(&options, resolved.directives.as_deref(), balance) else {
             return Ok(());
         };
-        let mut variant = json!(variant);
-        variant["rules"].as_object_mut().into_iter().for_each(|own| own.append(&mut rules));
+        variant.rules.overlay(rules);
         if translation.is_overridden("gateway-backend", "_gateway-variant")? {
             let problem = "the backend settings of a RoutePolicy, which the override of gateway-backend does not read";
             let protects = options.backend_ca_secret.is_some() || resolved.directives.is_some();
@@ -331,13 +321,13 @@ impl Layers {
             self.effect.closed = self.effect.closed.take().or(closed);
             self.effect.limited.push(problem.to_owned());
         } else {
-            self.effect.variant = Some(variant);
+            self.effect.variant = Some(json!(variant));
         }
         Ok(())
     }
 
     fn add_targets(&mut self, request: &Request, settings: &Settings) -> Result<()> {
-        let (options, references) = (&Options::read(&self.own.options)?, &self.own.resolved);
+        let (options, references) = (&self.own.options, &self.own.resolved);
         let default = &self.default;
         let service = request.service.as_ref();
         let service = service.map(|it| ServiceRef { name: it.name.clone(), port: json!({ "number": it.port }) });

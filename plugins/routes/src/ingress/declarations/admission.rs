@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::json;
-use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation};
+use translation::{FIX_ANNOTATION, Finding, Query, Result, Stop, Translation, text_of};
 
 use crate::{
     annotations::{basic, unhandled},
@@ -18,7 +18,7 @@ use crate::{
         target::Settings,
     },
     is_default,
-    options::OptionMap,
+    options::{OptionMap, Options},
 };
 
 const FIELD: &str = "metadata.annotations";
@@ -83,7 +83,7 @@ impl Annotations {
         let (annotations, policies) = (closer.annotations, self.policies.unwrap_or_default());
         let failed = || {
             let handled = annotations.keys().cloned().collect();
-            Summary { options: Some(OptionMap::new()), closed: true, guarded: true, handled, ..Summary::default() }
+            Summary { options: Some(Options::default()), closed: true, guarded: true, handled, ..Summary::default() }
         };
         let summary = self.summary.or(self.is_read.then(failed)).unwrap_or_default();
         let summary = Summary { policies: policies.named, ..summary };
@@ -105,7 +105,7 @@ impl Annotations {
         }
         let basic = if is_closed { None } else { read_or_close(translation, annotations, &summary, allowed)? };
         let (is_closed, mut backend) = (basic.is_none(), basic.unwrap_or_default());
-        backend.by_target_port = summary.is_on("like-nginx");
+        backend.by_target_port = summary.has(|it| it.like_nginx);
         if summary.passthrough.is_some() && !is_closed {
             backend.policy.insert("passthrough".to_owned(), "true".into());
         }
@@ -118,7 +118,7 @@ impl Annotations {
                 .into_iter()
                 .chain(summary.passthrough.clone().unwrap_or_default())
                 .collect(),
-            rules: summary.passthrough_lists.clone(),
+            rules: Some(Box::new(summary.passthrough_lists.clone())),
             ..Backend::default()
         });
         let (is_canary, policy) = (summary.is_canary(), backend.policy.clone());
@@ -142,7 +142,7 @@ fn read_or_close(
             Ok(None)
         }
         Ok(backend) => {
-            let rules = Rules::of(&backend, Version::default())?;
+            let rules = Rules::of(&backend, Version::default());
             let is_printable =
                 is_default(&rules) || translation.value(Query::new("rules", FIELD, json!([rules]))) == true;
             translation.wait()?;
@@ -171,8 +171,14 @@ fn read_basic(
         let message = "the setting untrusted_tenants does not allow haptic.rs/backend-snippet";
         return Err(Finding::invalid(message, "remove the annotation"));
     }
-    let texts =
-        ["request-header", "backend-snippet"].into_iter().filter_map(|it| Some((it.to_owned(), given(it)?.clone())));
+    let timeout = |kind| read.timeouts.iter().find(|(known, _)| *known == kind).map(|(_, time)| time.clone());
+    let rules = Options {
+        timeout_server: timeout("server"),
+        timeout_connect: timeout("connect"),
+        request_header: given("request-header").map(text_of),
+        backend_snippet: given("backend-snippet").map(text_of),
+        ..Options::default()
+    };
     Ok(Backend {
         balance: Some(read.balance),
         policy: read.policy.into_iter().map(|(field, text)| (field.to_owned(), text.into())).collect(),
@@ -181,12 +187,7 @@ fn read_basic(
             .map(|_| ("check".to_owned(), true.into()))
             .into_iter()
             .collect(),
-        rules: read
-            .timeouts
-            .into_iter()
-            .map(|(kind, time)| (format!("timeout-{kind}"), time.into()))
-            .chain(texts)
-            .collect(),
+        rules: (!rules.is_empty()).then(|| Box::new(rules)),
         ..Backend::default()
     })
 }

@@ -186,33 +186,33 @@ impl<'a> Router<'a> {
             let backend = self.backend(&service, misdirected.unwrap_or_else(|| self.admitted.backend.clone()));
             return Ok((Target::new(&backend.name), vec![backend]));
         };
-        let with_variant = |service, variant: Option<usize>| {
-            self.with_variant(service, variant.map(|it| &annotated.variants[it]))
-                .map_err(|it| Finding::invalid(it, FIX_ROUTE))
-        };
-        let (mut target, mut backends) = (annotated.targets[index].clone(), vec![with_variant(&service, own.variant)?]);
+        let with_variant =
+            |service, variant: Option<usize>| self.with_variant(service, variant.map(|it| &annotated.variants[it]));
+        let (mut target, mut backends) = (annotated.targets[index].clone(), vec![with_variant(&service, own.variant)]);
         target.backend.clone_from(own.fallback.as_ref().unwrap_or(&backends[0].name));
         if let Some(((service, variant), canary)) = own.canary.as_ref().zip(target.policy.canary.as_mut()) {
-            backends.push(with_variant(service, *variant)?);
+            backends.push(with_variant(service, *variant));
             canary.backend.clone_from(&backends[1].name);
         }
         Ok((target, backends))
     }
 
     /// Returns a backend of an Ingress with options. Its settings cannot change at run time, so they are part of its name.
-    fn with_variant(&self, service: &ServiceRef, variant: Option<&Variant>) -> std::result::Result<Backend, String> {
+    fn with_variant(&self, service: &ServiceRef, variant: Option<&Variant>) -> Backend {
         let mut backend = self.backend(service, Backend { policy: OptionMap::new(), ..self.admitted.backend.clone() });
         let Some(Variant { balance, policy, keywords, rules, directives, is_upstream }) = variant.cloned() else {
-            return Ok(backend);
+            return backend;
         };
         backend.keywords.extend(into_map(keywords));
-        backend.rules.extend(rules);
+        if !rules.is_empty() {
+            backend.rules.get_or_insert_default().overlay(rules);
+        }
         let (kind, balance, policy) = (BackendKind::Timed, Some(balance), into_map(policy));
         let mut backend = Backend { kind, balance, policy, directives, is_upstream, ..backend };
-        let rules = Rules::of(&backend, self.admitted.haproxy)?;
+        let rules = Rules::of(&backend, self.admitted.haproxy);
         let settings = json!([backend.balance, rules, backend.keywords, backend.policy, is_upstream]);
         backend.name.extend([":", &text::digest(&settings.to_string(), 4)[..3]]);
-        Ok(backend)
+        backend
     }
 
     fn backend(&self, service: &ServiceRef, settings: Backend) -> Backend {

@@ -23,12 +23,11 @@ use crate::{
         summary::Summary,
         target::{self, Settings},
     },
-    options::{OptionMap, Options, View, is_on},
+    options::{OptionMap, Options, is_on},
 };
 
 /// The options of an Ingress or of one of its Services, with their references.
 struct Scope {
-    given: OptionMap,
     options: Options,
     /// `None` if the paths are closed.
     resolved: Option<Resolved>,
@@ -70,12 +69,10 @@ pub(super) fn translate(
     let (references, names) = (References { namespace: &metadata.namespace }, [&*own_hosts, &aliases].concat());
     let is_closed = summary.closed || context.is_closed;
     let checks =
-        if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.given)? };
+        if is_closed { None } else { IngressChecks::declare(translation, metadata, &summary.policies, &main.options)? };
     let mut resolve = |scope: &mut Scope, is_closed: bool| -> Result<()> {
         let Some(checks) = checks.as_ref().filter(|_| !is_closed) else { return Ok(()) };
-        if checks.protect_headers(translation, &mut scope.given) {
-            scope.options = Options::read(&scope.given)?;
-        }
+        checks.protect_headers(translation, &mut scope.options);
         let resolved = references.resolve(translation, &scope.options, &names)?;
         scope.resolved = Some(Resolved { checks: checks.own.clone(), ..resolved }).filter(|it| !it.is_closed);
         Ok(())
@@ -142,9 +139,9 @@ fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
 // === impl Scope ===
 
 impl Scope {
-    fn new(mut given: OptionMap, overrides: &OptionMap) -> Result<Self> {
-        given.extend(overrides.clone());
-        Ok(Self { options: Options::read(&given)?, given, resolved: None })
+    fn new(mut options: Options, overrides: &OptionMap) -> Result<Self> {
+        options.set_all(overrides)?;
+        Ok(Self { options, resolved: None })
     }
 }
 
@@ -182,14 +179,14 @@ impl Planner<'_> {
     ) -> Result<PathTarget> {
         let (namespace, service, facts) =
             (self.hosts.namespace, ServiceRef::of(path.backend), self.hosts.facts(translation, host)?);
-        let of_host = self.marks.apply(translation, host, &scope.given)?;
+        let of_host = self.marks.apply(translation, host, &scope.options)?;
         let options = of_host.as_ref().unwrap_or(&scope.options);
         if is_on(options.server_block_closes) {
             return Ok(PathTarget::default());
         }
         let offer = facts.canary(&path.text).filter(|_| service.is_some());
-        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.given));
-        let mut canary = offer.map(|offer| Options::read(&offer.options)).transpose()?;
+        let offer = offer.filter(|offer| offer.is_admitted(translation, namespace, &scope.options));
+        let mut canary = offer.map(|offer| offer.options.clone());
         let mut is_down = |service: &ServiceRef| {
             !is_on(options.service_upstream) && !has_endpoints(translation, namespace, &service.name)
         };
@@ -216,20 +213,19 @@ impl Planner<'_> {
         for finding in &findings {
             translation.warn(finding);
         }
-        let variant = service.and_then(|_| self.variant(options, &scope.given, resolved));
+        let variant = service.and_then(|_| self.variant(options, resolved));
         let index = Some(intern(&mut self.annotated.targets, target));
         let mut planned = PathTarget { index, variant, fallback, ..PathTarget::default() };
         if let Some(offer) = offer {
-            let mut given = scope.given.clone();
-            given
-                .extend(offer.options.clone().into_iter().filter(|(name, _)| BALANCE_OPTIONS.contains(&name.as_str())));
-            planned.canary = Some((offer.service.clone(), self.variant(&Options::read(&given)?, &given, resolved)));
+            let mut options = scope.options.clone();
+            options.overlay(offer.options.only(|name| BALANCE_OPTIONS.contains(&name)));
+            planned.canary = Some((offer.service.clone(), self.variant(&options, resolved)));
         }
         Ok(planned)
     }
 
-    fn variant(&mut self, options: &Options, given: &OptionMap, resolved: &Resolved) -> Option<usize> {
-        let variant = backend::variant(options, given, resolved.directives.as_deref(), self.balance)?;
+    fn variant(&mut self, options: &Options, resolved: &Resolved) -> Option<usize> {
+        let variant = backend::variant(options, resolved.directives.as_deref(), self.balance)?;
         Some(intern(&mut self.annotated.variants, variant))
     }
 }
