@@ -57,9 +57,11 @@ pub(super) fn select(
         let warnings = layers.iter().flat_map(|layer| private_overrides(layer, &current)).collect();
         return Ok(Selection { edition, libraries: libraries.to_vec(), warnings });
     }
-    if let Some((raw, _)) = current.iter().find(|library| is_edited(library)) {
-        let summary =
-            format!("{} is an edited copy of the current edition, but {} is needed", raw.reference(), edition.name());
+    let edited = current.iter().find(|library| is_edited(library));
+    let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
+    let newer = || v2::newer_override(&layers, &current).map(|name| format!("only the current edition has `{name}`"));
+    if let Some(obstacle) = edited.or_else(newer) {
+        let summary = format!("{obstacle}, but {} is needed", edition.name());
         return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
     }
     let summary =

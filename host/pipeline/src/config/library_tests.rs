@@ -83,6 +83,17 @@ fn an_own_main_template_or_a_renamed_copy_meets_a_requirement() {
 }
 
 #[test]
+fn rules_that_an_older_edition_would_skip_are_an_error() {
+    let mut spec = snippet("ingress-backend-rules", "http-request deny");
+    spec["templateSnippets"]["ingress-policy"] = json!({ "template": "" });
+    let findings = load("base ingress", &[], spec.clone()).unwrap_err();
+    assert!(["`ingress-backend-rules`", "`ingress-policy`"].iter().all(|it| findings[0].message.contains(it)));
+
+    spec["templateSnippets"]["ingress-policy"]["template"] = "{% include 'ingress-backend-rules' %}".into();
+    assert_eq!(edition(&load("base ingress", &[], spec).unwrap()), V2);
+}
+
+#[test]
 fn an_unknown_requirement_is_an_error() {
     let spec = json!({ "revision": "1", "requires": { "libraries": ["ingres"] } });
     let findings = load("base mine", &[manifest("HAProxyTemplateLibrary", "mine", spec)], json!({})).unwrap_err();

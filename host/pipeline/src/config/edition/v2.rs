@@ -4,7 +4,7 @@ use haptic_api::{LibraryEdition, yaml::Step};
 
 use super::own::{Need, OwnLayer, entries, loaded, path};
 use crate::config::{
-    bundled::{BundledLibrary, Library},
+    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library},
     usage::Usage,
 };
 
@@ -96,6 +96,17 @@ pub(super) fn needs<'a>(libraries: &[Library], layers: &[OwnLayer<'a>]) -> Vec<N
         }
     }
     needs
+}
+
+/// Returns a replaced snippet that older editions lack. They would skip its rules, which may restrict access.
+pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library]) -> Option<&'a str> {
+    let is_newer = |name: &&str| {
+        REPLACEABLE_SNIPPETS.contains(name)
+            && current.iter().any(|(_, library)| library.spec.template_snippets.contains_key(*name))
+            && BUNDLED_LIBRARIES.iter().all(|it| it.in_edition(LibraryEdition::V2).snippet(name).is_none())
+            && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
+    };
+    layers.iter().flat_map(OwnLayer::snippets).map(|(name, _)| name).find(is_newer)
 }
 
 /// Returns why HAProxy would reject a section of the user's beside the filter for checks, and the remedy. The current
