@@ -33,7 +33,7 @@ struct Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Libraries {
     Current,
-    Frozen,
+    FirstEdition,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,7 @@ impl Stage {
         settings: &Value,
     ) -> Result<Self> {
         let shop = Shop::open().await?;
-        if libraries == Libraries::Frozen {
+        if libraries == Libraries::FirstEdition {
             // Only the libraries of edition v1 have this snippet, and no generated object needs it.
             let snippet = "\n  templateSnippets:\n    annotation-form/unused: {template: '{# none #}'}\n";
             shop.edit(CONFIG, "\n  templateSnippets:\n", snippet)?;

@@ -24,11 +24,11 @@ const ENFORCED: [(&str, &str); 5] = [
 ];
 
 on_haproxy!(gateway_cases_pass: cases_pass_on_3_0 = "3.0", cases_pass_on_3_4 = "3.4");
-on_haproxy!(frozen_libraries_deny_for_every_restriction:
-    frozen_libraries_deny_for_every_restriction_on_3_0 = "3.0",
-    frozen_libraries_deny_for_every_restriction_on_3_4 = "3.4");
+on_haproxy!(first_edition_denies_for_every_restriction:
+    first_edition_denies_for_every_restriction_on_3_0 = "3.0",
+    first_edition_denies_for_every_restriction_on_3_4 = "3.4");
 
-async fn frozen_libraries_deny_for_every_restriction(haproxy: HaproxyBuild) -> Result<()> {
+async fn first_edition_denies_for_every_restriction(haproxy: HaproxyBuild) -> Result<()> {
     let shop = open(http_listener()).await?;
     shop.add_libraries(&["ingress-nginx", "haproxytech", "haproxy-ingress"])?;
     let targets = json!([
@@ -101,11 +101,11 @@ fn add_overrides(shop: &Shop) -> Result<()> {
     shop.write(CONFIG, &serde_norway::to_string(&config)?)
 }
 
-/// Returns the enforced restrictions, and every key with the flag `access` that the frozen tables lack.
+/// Returns the enforced restrictions, and every key with the flag `access` that the first edition lacks.
 fn restrictions() -> Result<Map<String, Value>> {
-    let frozen = rows("host/pipeline/editions/v1")?;
+    let first = rows("host/pipeline/editions/v1")?;
     let mut newer = rows("charts/libraries")?;
-    newer.retain(|key, row| row["access"] == true && !frozen.contains_key(key));
+    newer.retain(|key, row| row["access"] == true && !first.contains_key(key));
     ensure!(newer.contains_key("haptic.rs/firewall"), "the tables have no newer restrictions");
     let enforced = ENFORCED.map(|(name, value)| (format!("haptic.rs/{name}"), value.into()));
     // This is a valid name, text and Secret.

@@ -42,15 +42,15 @@ const KINDS: [Kind; 3] = [Kind::Ingress, Kind::Ingress, Kind::HttpRoute];
 const REQUEST_INTERVAL: Duration = Duration::from_millis(4);
 const SPELLINGS_PER_ROUND: usize = 60;
 
-on_haproxy!(with_frozen: frozen_libraries_pass_no_request_on_3_0 = "3.0", frozen_libraries_pass_no_request_on_3_4 = "3.4");
+on_haproxy!(with_first_edition: first_edition_passes_no_request_on_3_0 = "3.0", first_edition_passes_no_request_on_3_4 = "3.4");
 on_haproxy!(with_current: no_request_without_credentials_passes_on_3_0 = "3.0", no_request_without_credentials_passes_on_3_4 = "3.4");
 
 async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
     guards_hold(&haproxy, Libraries::Current, if is_long_run() { 60 } else { 8 }).await
 }
 
-async fn with_frozen(haproxy: HaproxyBuild) -> Result<()> {
-    guards_hold(&haproxy, Libraries::Frozen, if is_long_run() { 12 } else { 4 }).await
+async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
+    guards_hold(&haproxy, Libraries::FirstEdition, if is_long_run() { 12 } else { 4 }).await
 }
 
 async fn guards_hold(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<()> {

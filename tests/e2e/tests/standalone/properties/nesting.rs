@@ -51,7 +51,7 @@ const FORGED: &str = "forged-user";
 const VARYING: [&str; 3] = ["date", "x-request-id", "traceparent"];
 
 on_haproxy!(with_current: inner_options_change_nothing_on_3_0 = "3.0", inner_options_change_nothing_on_3_4 = "3.4");
-on_haproxy!(with_frozen: frozen_libraries_open_nothing_on_3_0 = "3.0", frozen_libraries_open_nothing_on_3_4 = "3.4");
+on_haproxy!(with_first_edition: first_edition_opens_nothing_on_3_0 = "3.0", first_edition_opens_nothing_on_3_4 = "3.4");
 
 async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
     let Tally { routes, served, .. } = play(&haproxy, Libraries::Current, if is_long_run() { 30 } else { 4 }).await?;
@@ -59,8 +59,8 @@ async fn with_current(haproxy: HaproxyBuild) -> Result<()> {
     Ok(())
 }
 
-async fn with_frozen(haproxy: HaproxyBuild) -> Result<()> {
-    play(&haproxy, Libraries::Frozen, if is_long_run() { 5 } else { 1 }).await.map(drop)
+async fn with_first_edition(haproxy: HaproxyBuild) -> Result<()> {
+    play(&haproxy, Libraries::FirstEdition, if is_long_run() { 5 } else { 1 }).await.map(drop)
 }
 
 async fn play(haproxy: &HaproxyBuild, libraries: Libraries, rounds: usize) -> Result<Tally> {
@@ -90,7 +90,7 @@ impl Tally {
         let admission = exchange(stage, edge, plain, PATH, Client::Authorized).await?;
         // The libraries of edition v1 close what they cannot enforce.
         let is_served = admission.backend().as_deref() == Some("guarded");
-        ensure!(is_served || libraries == Libraries::Frozen, "{plain} is not served: {:?}", admission.response);
+        ensure!(is_served || libraries == Libraries::FirstEdition, "{plain} is not served: {:?}", admission.response);
         for (host, options) in &edge.routes {
             let denied = exchange(stage, edge, host, PATH, Client::Anonymous).await?;
             let admitted = exchange(stage, edge, host, PATH, Client::Authorized).await?;
@@ -98,7 +98,7 @@ impl Tally {
             let has_status =
                 |code| [&denied, &admitted].iter().all(|it| status(&it.response) == code && it.outer.is_none());
             // With the libraries of edition v1, the rival's ListenerSet takes a host, although its routes are closed too.
-            let is_closed = has_status(403) || (libraries == Libraries::Frozen && has_status(404));
+            let is_closed = has_status(403) || (libraries == Libraries::FirstEdition && has_status(404));
             let mut faults = Vec::new();
             if !(is_closed || matches!(status(&denied.response), 302 | 401 | 403)) || !denied.inner.is_empty() {
                 faults.push(format!("a client without credentials got past the Gateway: {:?}", denied.response));
