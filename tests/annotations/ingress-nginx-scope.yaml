@@ -23,6 +23,7 @@ cases:
       - {host: unknown.<host>, path: [/, /app], expect: {backend: other}}
 
   - name: regex-mode-covers-the-host
+    first_edition_differs: The key `use-regex` applies only to the paths of its Ingress.
     annotations: {use-regex: true}
     secrets: {users: *users}
     ingresses:
@@ -118,6 +119,7 @@ cases:
       - {expect: {status: 302, headers: {location: "~/old$"}}}
 
   - name: server-snippet-covers-the-host
+    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     paths: [/first]
     ingresses:
       - paths: [/second]
@@ -296,6 +298,7 @@ cases:
       - {path: [/app, /app/a, /login], expect: {backend: app}}
 
   - name: server-rewrite-keeps-the-guard
+    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     annotations: {<<: *listed, server-snippet: "rewrite ^/old/(.*)$ /admin/$1 last; rewrite ^/was/(.*)$ /is/$1 last;"}
     paths: [/admin]
     ingresses: [{}]
@@ -304,6 +307,7 @@ cases:
       - {path: /was/a, expect: {saw: {path: /is/a}}}
 
   - name: server-rewrite-keeps-checks-and-api-keys
+    first_edition_differs: A rewrite does not select the route again.
     reload: true
     annotations: {server-snippet: "rewrite ^/old/(.*)$ /$1 last;"}
     secrets: {keys: {jwks.json: <jwks>}}
@@ -316,6 +320,7 @@ cases:
       - {path: /old/a, expect: {saw: {path: /a}}}
 
   - name: newer-server-snippet-still-restricts
+    first_edition_differs: A `server-snippet` applies only to the paths of its Ingress.
     annotations: {server-snippet: "set $no 0; if ($arg_a) { set $no 1; } if ($no) { return 403; } deny <net>.9; allow all;"}
     ingresses:
       - {paths: [/same], annotations: {server-snippet: "set $no 0; if ($arg_b) { set $no 1; } if ($no) { return 403; }"}}

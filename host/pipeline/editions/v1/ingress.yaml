@@ -189,8 +189,16 @@ spec:
         {% from "_unenforced" import policies_on, ignored_keys, report, defaults %}
         {% if item.metadata.annotations or defaults or collected_keys("_unenforced-kinds") or spec | tojson | regex_match('"(?:ExtensionRef|ExternalAuth)"') %}
           {% set route = namespace(kind=kind, namespace=own, parents=[], attachments=[]) %}
-          {% include "gateway-route-parents" %}
-          {% include "_unenforced-rules" %}
+          {# An invalid host name fails the route's own unit, and must not leave its other hosts open. #}
+          {% macro if_valid(host) %}
+            {{ returns(host if host is string and host | length <= 253 and host | regex_match("^(?:\\*\\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$") else none) }}
+          {% endmacro %}
+          {% set hosts = results_of(if_valid, spec.hostnames or []) | select | list %}
+          {% if hosts or not spec.hostnames %}
+            {% set spec = dict(spec, hostnames=hosts) %}
+            {% include "gateway-route-parents" %}
+            {% include "_unenforced-rules" %}
+          {% endif %}
         {% endif %}
     _unenforced-rules:
       template: |

@@ -154,7 +154,7 @@ spec:
         {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
         acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
         {% endfor %}
-        http-request lua.check_readings if { path -m sub % ; \\ // /. } haptic_guarded_host
+        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host
     # An old worker gets the access control of new routes, but not their backends. The client must connect again.
     default-backend/10-outdated:
       template: |
@@ -404,8 +404,12 @@ spec:
 
         -- Returns the distinct readings of a path, except the one that has selected the route.
         local function other_readings(path, routed)
+          -- The maps have bytes above 127 as escapes.
+          path = path:gsub("[\128-\255]", function(byte) return ("%%%02X"):format(byte:byte()) end)
           local found, seen, decoded = {}, { [routed] = true }, decode(path)
-          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)) }) do
+          -- A URL parser takes `//a/b` and `/\a/b` for the host `a`.
+          local without_host = path:gsub("\\", "/"):match("^//+[^/]*(/.*)")
+          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)), without_host }) do
             for _, reading in ipairs({ base, strip_parameters(base) }) do
               for _, form in ipairs({ reading, (reading:gsub("//+", "/")), resolve_dots(reading) }) do
                 if not seen[form] then table.insert(found, form) end
