@@ -41,7 +41,6 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
         small, large = write_site(root / "small", 5), write_site(root / "large", options.routes)
-        foreign = write_site(root / "foreign", options.routes, "other")
         caches: dict[str, str] = {}
 
         def cpu(binary: str, *arguments: str) -> float:
@@ -55,17 +54,16 @@ def main() -> None:
         compare("`validate`, empty cache, CPU s", validate_cold)
         compare("`validate`, warm cache, CPU s", lambda binary: cpu(binary, "validate", small))
         compare("`render`, CPU s", lambda binary: cpu(binary, "render", large))
-        compare("Of that, reading the manifests", lambda binary: cpu(binary, "render", foreign))
         compare("Controller, MiB", lambda binary: resident_mebibytes(binary, large, caches[binary]))
 
 
-def write_site(directory: Path, routes: int, ingress_class: str = "haptic") -> str:
+def write_site(directory: Path, routes: int) -> str:
     libraries = [{"name": name, "bundled": True} for name in ["base", "ssl", "ingress", "annotations"]]
     config = {"libraryRefs": libraries, "extraContext": {"bind_address": "127.77.0.1"}}
     objects = [
         manifest("haptic.rs/v1alpha1", "HAProxyTemplateConfig", {"name": "bench"}, spec=config),
         manifest("networking.k8s.io/v1", "IngressClass", {"name": "haptic"}, spec={"controller": "haptic.rs/ingress"}),
-        *(part for number in range(routes) for part in route(number, ingress_class)),
+        *(part for number in range(routes) for part in route(number)),
     ]
     directory.mkdir()
     for start in range(0, len(objects), OBJECTS_PER_FILE):
@@ -74,12 +72,12 @@ def write_site(directory: Path, routes: int, ingress_class: str = "haptic") -> s
     return str(directory)
 
 
-def route(number: int, ingress_class: str) -> list[Manifest]:
+def route(number: int) -> list[Manifest]:
     name = f"app-{number}"
     metadata: Manifest = {"name": name, "namespace": f"team-{number % 100}"}
     annotations: Manifest = {"annotations": ANNOTATIONS[number // 3 % len(ANNOTATIONS)]} if number % 3 == 0 else {}
     path = {"path": "/api", "pathType": "Prefix", "backend": {"service": {"name": name, "port": {"number": 80}}}}
-    spec = {"ingressClassName": ingress_class, "rules": [{"host": f"{name}.example.com", "http": {"paths": [path]}}]}
+    spec = {"ingressClassName": "haptic", "rules": [{"host": f"{name}.example.com", "http": {"paths": [path]}}]}
     addresses = [f"127.{network}.{number // 250}.{number % 250 + 1}" for network in (78, 79)]
     return [
         manifest("networking.k8s.io/v1", "Ingress", metadata | annotations, spec=spec),
