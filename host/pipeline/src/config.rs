@@ -8,7 +8,6 @@ mod edition;
 mod layers;
 mod locate;
 mod merge;
-mod native;
 mod own_keys;
 mod requirements;
 mod settings;

@@ -2,6 +2,7 @@
 //! include or import. Only this module and its children know how the editions differ.
 
 mod copies;
+mod native;
 mod own;
 mod released;
 mod v1;
@@ -12,8 +13,8 @@ use haptic_model::Finding;
 use haptic_store::RawObject;
 
 use self::own::{Need, OwnLayer, path};
-pub(super) use self::v1::limit_tables;
 pub use self::v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
+pub(super) use self::{native::remove_native_rules, v1::limit_tables};
 use super::{
     bundled::{BundledLibrary, Library, unchanged},
     merge::located,

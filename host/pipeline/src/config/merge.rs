@@ -15,11 +15,8 @@ use crate::{
     check::CheckBudget,
     config::{
         AddressList, Candidate, ClusterSettings, GLOBAL_TEST, NamedPlugin, Pacing, Reporting, Settings,
-        TemplateSources,
-        bundled::libraries_of,
-        edition,
+        TemplateSources, edition,
         layers::{Layers, setting_path, value_at},
-        native,
         own_keys::OwnKeys,
         unused::Uses,
         write_access::write_access,
@@ -135,7 +132,7 @@ pub(super) fn candidate(
     authors.own.add(raw, &spec.extra_context);
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
-    native::remove_if_customized(libraries_of(edition), &mut merged.snippets, &merged.files);
+    edition::remove_native_rules(edition, &mut merged.snippets, &merged.files);
     edition::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);

@@ -1,12 +1,13 @@
-//! Removes the rules that replace a script if a configuration depends on that script running.
+//! Removes the second edition's rules that replace a script, if a configuration depends on that script running.
 //!
 //! These rules skip the scripts and the hook `filters`, so they must not hide an override or an older copy of either.
 
 use std::collections::BTreeMap;
 
+use haptic_api::LibraryEdition;
 use haptic_render::{FileTemplate, Template};
 
-use super::bundled::BundledLibrary;
+use crate::config::bundled::{BundledLibrary, libraries_of};
 
 const NATIVE_SNIPPETS: [&str; 5] =
     ["filters/00-early-policy", "filters/00-native", "filters/64-native", "routed/00-native-weights", "_own-pattern"];
@@ -14,11 +15,15 @@ const NATIVE_SNIPPETS: [&str; 5] =
 const SKIPPED_SNIPPETS: [&str; 3] = ["filters/", "routed/60-filters", "routed/00-select-target"];
 const LIBRARIES_WITH_SCRIPTS: [&str; 4] = ["routing", "route-policies", "route-access", "route-rules"];
 
-pub(super) fn remove_if_customized(
-    bundled: &[BundledLibrary],
+pub(in crate::config) fn remove_native_rules(
+    edition: LibraryEdition,
     snippets: &mut BTreeMap<String, Template>,
     files: &BTreeMap<String, FileTemplate>,
 ) {
+    if edition == LibraryEdition::CURRENT {
+        return;
+    }
+    let bundled = libraries_of(edition);
     let is_bundled = |name: &str, template: &Template| {
         bundled.iter().any(|library| library.snippet(name) == Some(&*template.source))
     };
