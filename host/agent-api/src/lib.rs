@@ -232,6 +232,9 @@ pub struct AgentState {
     pub features: Vec<String>,
     /// The HAProxy that the agent manages. `None` while it is not responding.
     pub haproxy: Option<HaproxyState>,
+    /// Whether that HAProxy loads the request engine. `None` if the agent does not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_engine: Option<RequestEngine>,
     /// The highest token accepted so far.
     pub token: Token,
     /// The plan whose files are on disk. `None` means unknown: nothing has been applied yet, or the files differ from
@@ -295,6 +298,16 @@ pub struct HaproxyState {
     pub minor: MinorVersion,
     /// The current worker.
     pub worker: WorkerIdentity,
+}
+
+/// The result of the probe in which an agent, at its start, loads the request engine's module into HAProxy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RequestEngine {
+    /// The module loads, and has this interface.
+    Interface(u32),
+    /// The module does not load, for this reason.
+    Error(String),
 }
 
 /// The files that the running worker has loaded and can therefore update at run time.

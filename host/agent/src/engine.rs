@@ -26,9 +26,10 @@ use std::{
 use haptic_agent_api::{
     API_VERSION, AgentState, ApplyResult, BindAddress, ConflictReason, FEATURE_CHUNKS, FEATURE_CRT_LIST_DEL_ENTRY,
     FEATURE_FILE_DELTA, FEATURE_FILE_PATCH, FEATURE_GUARDS, FEATURE_MAP_RETAIN, FEATURE_REQUEST_HOST, FailedCheck,
-    HaproxyState, Inventory, Serving, WorkerIdentity,
+    HaproxyState, Inventory, RequestEngine, Serving, WorkerIdentity,
 };
 use haptic_haproxy::{
+    engine_probe::InstalledEngine,
     inspect::Inspector,
     process::{Exit, Launch, Master, ProcessIdentity, Running},
     runtime::{Deletion, OldWorker, RuntimeClient},
@@ -93,6 +94,8 @@ pub struct AgentTask {
     sizing: Sizing,
     passwords: Option<PasswordServer>,
     request_host: RequestHost,
+    /// The request engine, or why HAProxy cannot load it. `None` if this agent has none.
+    request_engine: Option<Result<InstalledEngine, String>>,
     checks: CheckSync,
     /// The workers that are finishing their connections, oldest first.
     old_workers: Vec<ProcessIdentity>,
@@ -193,6 +196,7 @@ impl AgentTask {
             sizing,
             passwords: config.verify_passwords.then(|| PasswordServer::new(&config.run_dir, sizing)),
             request_host: RequestHost::open(&config)?,
+            request_engine: environment::install_request_engine(&config).await,
             checks: CheckSync::default(),
             old_workers: Vec::new(),
             old_worker_check_at: None,
@@ -402,6 +406,10 @@ impl AgentTask {
             .map(str::to_owned)
             .into(),
             haproxy,
+            request_engine: self.request_engine.as_ref().map(|probed| match probed {
+                Ok(installed) => RequestEngine::Interface(installed.interface),
+                Err(reason) => RequestEngine::Error(reason.clone()),
+            }),
             token: self.record.token,
             applied_plan: self.record.applied.map(|set| set.plan),
             running_plan: self.running_plan(),

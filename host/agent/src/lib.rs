@@ -43,6 +43,7 @@ use std::{
 
 use haptic_agent_api::{AgentState, ApplyBody, ApplyResult, CheckTotals, Conflict, Serving};
 use haptic_haproxy::{
+    engine::EngineModule,
     process::{ProcessIdentity, StartError},
     version::HaproxyBinary,
 };
@@ -116,6 +117,8 @@ pub struct AgentConfig {
     pub verify_passwords: bool,
     /// The command that runs the request host. Without it, every check fails.
     pub request_host: Option<HostCommand>,
+    /// The module of the request engine. Without it, a file set that needs it does not load.
+    pub request_engine: Option<&'static EngineModule>,
     /// The destination of HAProxy's standard output. Without it, requests are counted but not logged.
     pub console: Option<Console>,
     /// The destination of the spans of sampled requests.
@@ -218,6 +221,7 @@ impl AgentConfig {
             port_check: None,
             verify_passwords: true,
             request_host: None,
+            request_engine: None,
             console: None,
             spans: None,
             metrics: AgentMetrics::default(),

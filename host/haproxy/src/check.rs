@@ -37,7 +37,8 @@ pub use crate::check::{
     starter::{Starter, start_for_parent},
 };
 use crate::{
-    check::{output::Redaction, tree::Tree, watch::CheckExit},
+    check::{jail::CheckRequest, output::Redaction, tree::Tree, watch::CheckExit},
+    engine::EngineModule,
     version::parse_version,
 };
 
@@ -54,6 +55,7 @@ pub struct Checker {
     limits: CheckLimits,
     scratch: PathBuf,
     starter: Starter,
+    engine: Option<&'static EngineModule>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,13 +185,20 @@ impl Checker {
             return Err(CheckError::NotHaproxy { binary, banner });
         };
         let (scratch, starter) = (tree::scratch_directory(), Starter::InProcess);
-        Ok(Self { binary, version, minor, limits, scratch, starter })
+        Ok(Self { binary, version, minor, limits, scratch, starter, engine: None })
     }
 
     /// Starts checks through `starter` instead of directly from this process.
     #[must_use]
     pub fn with_starter(mut self, starter: Starter) -> Self {
         self.starter = starter;
+        self
+    }
+
+    /// Gives every check the module of the request engine.
+    #[must_use]
+    pub fn with_engine(mut self, engine: &'static EngineModule) -> Self {
+        self.engine = Some(engine);
         self
     }
 
@@ -231,7 +240,12 @@ impl Checker {
         let limits = self.limits.for_files(files);
         let tree = Tree::write(&self.scratch, files)?;
         let failed = |source| CheckError::Spawn { binary: self.binary.clone(), source };
-        let started_check = self.starter.start(&self.binary, tree.path(), mode, &limits).map_err(failed)?;
+        // Without the descriptor, only the file sets that need the module fail.
+        let engine = self.engine.and_then(|engine| {
+            engine.descriptor().inspect_err(|error| tracing::debug!(%error, "cannot share the request engine")).ok()
+        });
+        let request = CheckRequest { binary: self.binary.clone(), tree: tree.path().to_owned(), mode, limits, engine };
+        let started_check = self.starter.start(&request).map_err(failed)?;
         let watched = watch::until_exit(started_check.child, limits.wall, limits.output_bytes, cancellation)
             .map_err(CheckError::Watch)?;
         let status = match watched.outcome {

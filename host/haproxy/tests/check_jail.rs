@@ -2,11 +2,15 @@
 //! process.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::{fmt, fs, net::TcpListener, path::PathBuf, thread, time::Duration};
+use std::{fmt, fs, net::TcpListener, path::PathBuf, sync::LazyLock, thread, time::Duration};
 
 use haptic_haproxy::check::{
     Cancellation, CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, Enforcement, Starter,
     TimeoutCause,
+};
+use haptic_haproxy::{
+    engine::{self, EngineModule},
+    engine_probe::check_failure,
 };
 use haptic_model::{File, FileKind, FilePath, FileSet};
 
@@ -497,4 +501,30 @@ fn without_landlock_only_errors_are_reported_as_a_rejection() {
             }
         }
     });
+}
+
+static ENGINE: LazyLock<EngineModule> = LazyLock::new(|| {
+    let directory = PathBuf::from(std::env::var_os("HAPTIC_PLUGINS_DIR").expect("run this test through `make check`"));
+    EngineModule::new(fs::read(directory.join(engine::FILE_NAME)).unwrap().leak())
+});
+
+#[test]
+fn loads_the_request_engine_and_cannot_change_it() {
+    let overwrite = lua("local file = io.open(os.getenv('HAPTIC_REQUEST_ENGINE'), 'r+')\n\
+         assert(not (file and file:write('broken') and file:flush()), 'the module was changed')\n");
+    for case in &cases() {
+        let checker = case.checker(CheckLimits::STANDARD).with_engine(&ENGINE);
+        let verdict = checker.check(&overwrite, CheckMode::Strict, &Cancellation::new()).unwrap();
+        assert!(verdict.passed && verdict.jail.landlock.is_enforced(), "{case}: {verdict:?}");
+        assert_eq!(check_failure(&checker).unwrap(), None, "{case}");
+    }
+}
+
+#[test]
+fn reports_why_a_corrupt_request_engine_does_not_load() {
+    static CORRUPT: EngineModule = EngineModule::new(&[0; 4096]);
+    for case in &cases() {
+        let failure = check_failure(&case.checker(CheckLimits::STANDARD).with_engine(&CORRUPT)).unwrap();
+        assert!(failure.as_ref().is_some_and(|it| it.contains("invalid ELF header")), "{case}: {failure:?}");
+    }
 }

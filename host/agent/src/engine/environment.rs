@@ -1,13 +1,17 @@
 //! Provides what HAProxy needs besides the file set: `agent.cfg`, the fallback certificate, a reader for its output,
-//! the password socket and the draining flag.
+//! the password socket, the request engine and the draining flag.
 
 use std::{
+    fs::DirBuilder,
     net::Ipv6Addr,
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
-use haptic_haproxy::process::{
-    DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, Running, Settings,
+use haptic_haproxy::{
+    engine,
+    engine_probe::InstalledEngine,
+    process::{DRAINING_VARIABLE, Launch, OWN_PORTS_VARIABLE, PASSWORD_SOCKET_VARIABLE, Running, Settings},
 };
 use haptic_util::ErrorChain;
 use tokio::net::TcpSocket;
@@ -17,6 +21,16 @@ use crate::{
     AgentConfig, AgentError, engine::AgentTask, fallback_certificate, output::OutputReader, sensitive::SensitiveFiles,
     tree::file_error,
 };
+
+/// Installs the request engine in the run directory, if this agent has it, and probes whether HAProxy loads it.
+pub(super) async fn install_request_engine(config: &AgentConfig) -> Option<Result<InstalledEngine, String>> {
+    let module = config.request_engine?;
+    let installed = match DirBuilder::new().recursive(true).mode(0o700).create(&config.run_dir) {
+        Ok(()) => InstalledEngine::install(module, &config.haproxy.path, &config.run_dir, config.start_timeout).await,
+        Err(error) => Err(format!("could not create {}: {error}", config.run_dir.display())),
+    };
+    Some(installed.inspect_err(|reason| warn!(reason, "HAProxy cannot load the request engine")))
+}
 
 // === impl AgentTask ===
 
@@ -56,11 +70,29 @@ impl AgentTask {
             fallback_certificate: fallback_certificate::ensure(&self.config.run_dir)?,
             password_socket: self.serve_passwords(),
             request_socket: self.request_host.socket.clone(),
+            request_engine: self.installed_engine().map(|installed| installed.path.clone()),
+            request_engine_build: self.installed_engine().map(|installed| installed.build.clone()),
             agent_ports: self.config.own_ports.clone(),
             max_connections: self.sizing.max_connections,
             threads: self.sizing.threads,
         };
+        if let Some(installed) = self.installed_engine()
+            && let Err(error) = installed.restore()
+        {
+            warn!(%error, path = %installed.path.display(), "could not restore the request engine");
+        }
         Ok(self.launch.configure(&settings)?)
+    }
+
+    fn installed_engine(&self) -> Option<&InstalledEngine> {
+        self.request_engine.as_ref()?.as_ref().ok()
+    }
+
+    /// Returns whether an adopted worker runs the request engine of another agent.
+    pub(crate) async fn has_outdated_engine(&self) -> bool {
+        let Some(installed) = self.installed_engine() else { return false };
+        self.tree.files.contains_key(engine::SCRIPT_PATH)
+            && self.worker_variable(engine::BUILD_VARIABLE).await.is_some_and(|build| installed.supersedes(&build))
     }
 
     /// Ensures that the password socket exists, if this agent verifies passwords, and returns its path.

@@ -32,6 +32,7 @@ impl AgentTask {
             || self.record.worker_ahead
             || self.is_worker_draining().await
             || self.has_outdated_variables(password_socket.as_deref()).await
+            || self.has_outdated_engine().await
         {
             load = Load::Needed;
         }

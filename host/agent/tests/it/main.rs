@@ -19,6 +19,7 @@ mod load;
 mod metrics;
 mod ops;
 mod promotion;
+mod request_engine;
 mod rotation;
 mod service;
 mod tls;

@@ -14,7 +14,7 @@
 use std::{
     collections::BTreeMap,
     io,
-    os::unix::process::CommandExt,
+    os::{fd::RawFd, unix::process::CommandExt},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     thread,
@@ -56,6 +56,18 @@ pub enum Enforcement {
     Unavailable(String),
 }
 
+/// The inputs of one check.
+#[derive(Serialize, Deserialize)]
+pub(super) struct CheckRequest {
+    pub(super) binary: PathBuf,
+    /// The directory of the file set.
+    pub(super) tree: PathBuf,
+    pub(super) mode: CheckMode,
+    pub(super) limits: CheckLimits,
+    /// The inherited descriptor of the request engine. It is in no file system, so it needs no Landlock rule.
+    pub(super) engine: Option<RawFd>,
+}
+
 /// A confined check that has not read its file set yet.
 pub(super) struct Jailed {
     child: Child,
@@ -75,15 +87,10 @@ pub(super) enum Parent {
 /// block.
 const GATE: &str = "/proc/self/fd/0";
 
-/// Spawns a confined check of the file set in `tree`.
-pub(super) fn spawn(
-    binary: &Path,
-    tree: &Path,
-    mode: CheckMode,
-    limits: &CheckLimits,
-    parent: Parent,
-) -> io::Result<Jailed> {
-    let command = command(binary, tree, mode, parent);
+/// Spawns a confined check.
+pub(super) fn spawn(request: &CheckRequest, parent: Parent) -> io::Result<Jailed> {
+    let CheckRequest { binary, tree, limits, .. } = request;
+    let command = command(request, parent);
     let readable = readable_paths(binary, tree);
     let executable = executable_paths(binary);
     let started = thread::scope(|scope| {
@@ -96,10 +103,11 @@ pub(super) fn spawn(
     Ok(Jailed { child, report: JailReport { namespaces, landlock, seccomp, rlimits } })
 }
 
-fn command(binary: &Path, tree: &Path, mode: CheckMode, parent: Parent) -> Command {
+fn command(request: &CheckRequest, parent: Parent) -> Command {
+    let CheckRequest { binary, tree, mode, engine, .. } = request;
     let mut command = Command::new(binary);
     command.arg("-c");
-    if mode == CheckMode::TolerateUnresolved {
+    if *mode == CheckMode::TolerateUnresolved {
         command.arg("-dr");
     }
     command
@@ -110,6 +118,7 @@ fn command(binary: &Path, tree: &Path, mode: CheckMode, parent: Parent) -> Comma
         // As under an agent, so that the check skips the hashes that HAProxy would not compute there either.
         .env(crate::process::PASSWORD_SOCKET_VARIABLE, "unix@/nonexistent")
         .env(crate::process::REQUEST_SOCKET_VARIABLE, "unix@/nonexistent")
+        .envs(engine.map(|descriptor| (crate::engine::PATH_VARIABLE, format!("/proc/self/fd/{descriptor}"))))
         .stdin(Stdio::piped())
         // Setting the current user and group changes nothing, but makes the standard library use a plain `fork`.
         // seccomp can distinguish that from the `vfork` of `os.execute`, `io.popen` and `posix_spawn`.

@@ -32,6 +32,7 @@ use crate::{
         tree::Tree,
         watch::{self, CheckExit},
     },
+    engine,
     process::Settings,
 };
 
@@ -75,6 +76,7 @@ impl<'a> Sandbox<'a> {
         let root = std::path::absolute(directory.path().join("root")).map_err(failed)?;
         let certificate = fallback::certificate().map_err(CheckError::FallbackCertificate)?;
         create_directories(&root, certificate).map_err(failed)?;
+        let module = checker.engine.map(|module| module.write_to(&root)).transpose().map_err(failed)?;
         let is_static = copy_program(&checker.binary, &root)
             .map_err(|source| CheckError::Spawn { binary: checker.binary.clone(), source })?;
         let tree = Tree::write_in(&root, files)?;
@@ -87,6 +89,8 @@ impl<'a> Sandbox<'a> {
             fallback_certificate: inside.join(fallback::FILE_NAME),
             password_socket: None,
             request_socket: Path::new("/").join(REQUEST_SOCKET),
+            request_engine: module.map(|_| Path::new("/").join(engine::FILE_NAME)),
+            request_engine_build: None,
             agent_ports: BTreeSet::new(),
             max_connections: 100,
             threads: 1,
@@ -187,7 +191,20 @@ fn copy_program(binary: &Path, root: &Path) -> io::Result<bool> {
     fs::copy(&binary, root.join(BINARY))?;
     let Some(loader) = loader::of(&binary) else { return Ok(true) };
     fs::copy(&loader, root.join(LOADER))?;
-    let listed = Command::new(&loader).arg("--list").arg(&binary).env_clear().output()?;
+    let list = |preload: String| {
+        Command::new(&loader)
+            .arg("--list")
+            .arg(&binary)
+            .current_dir(root)
+            .env_clear()
+            .env("LD_PRELOAD", preload)
+            .output()
+    };
+    // The request engine may need libraries that HAProxy does not. If one is missing, other file sets still run.
+    let mut listed = list(format!("./{}", engine::FILE_NAME))?;
+    if !listed.status.success() {
+        listed = list(String::new())?;
+    }
     if !listed.status.success() {
         let reason = String::from_utf8_lossy(&listed.stderr);
         return Err(io::Error::other(format!("cannot list its libraries: {}", reason.trim())));

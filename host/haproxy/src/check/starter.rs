@@ -3,7 +3,7 @@
 use std::{
     io::{self, Write as _},
     os::unix::process::{CommandExt as _, ExitStatusExt as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, ExitCode, ExitStatus, Stdio},
 };
 
@@ -11,8 +11,8 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 
 use crate::check::{
-    CheckLimits, CheckMode, JailReport,
-    jail::{self, Parent},
+    JailReport,
+    jail::{self, CheckRequest, Parent},
 };
 
 /// The way a check is started. By default, the current process spawns it.
@@ -33,14 +33,6 @@ pub(super) struct Started {
     pub(super) report: Option<JailReport>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct CheckRequest {
-    binary: PathBuf,
-    tree: PathBuf,
-    mode: CheckMode,
-    limits: CheckLimits,
-}
-
 /// The first line of the helper's output.
 #[derive(Serialize, Deserialize)]
 enum StartReport {
@@ -55,9 +47,9 @@ const SIGNAL_EXIT_BASE: i32 = 128;
 /// cannot be written.
 pub fn start_for_parent(request: &str) -> io::Result<ExitCode> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    let jailed = serde_json::from_str(request).map_err(io::Error::from).and_then(
-        |CheckRequest { binary, tree, mode, limits }| jail::spawn(&binary, &tree, mode, &limits, Parent::Starter),
-    );
+    let jailed = serde_json::from_str(request)
+        .map_err(io::Error::from)
+        .and_then(|request| jail::spawn(&request, Parent::Starter));
     let jailed = match jailed {
         Ok(jailed) => jailed,
         Err(error) => {
@@ -94,25 +86,18 @@ pub(super) fn split_report(output: &[u8]) -> io::Result<(JailReport, &[u8])> {
 // === impl Starter ===
 
 impl Starter {
-    pub(super) fn start(
-        &self,
-        binary: &Path,
-        tree: &Path,
-        mode: CheckMode,
-        limits: &CheckLimits,
-    ) -> io::Result<Started> {
+    pub(super) fn start(&self, request: &CheckRequest) -> io::Result<Started> {
         match self {
             Self::InProcess => {
-                let jailed = jail::spawn(binary, tree, mode, limits, Parent::Watcher)?;
+                let jailed = jail::spawn(request, Parent::Watcher)?;
                 let report = Some(jailed.report.clone());
                 Ok(Started { child: jailed.release(), report })
             }
             Self::Process { program, arguments } => {
-                let request = CheckRequest { binary: binary.to_owned(), tree: tree.to_owned(), mode, limits: *limits };
                 // The standard library spawns this command without copying the current process.
                 let child = Command::new(program)
                     .args(arguments)
-                    .arg(serde_json::to_string(&request)?)
+                    .arg(serde_json::to_string(request)?)
                     .env_clear()
                     .stdin(Stdio::null())
                     .stdout(Stdio::piped())

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::process::ports;
+use crate::{engine, process::ports};
 
 /// The process variable that exists while the pod drains.
 pub const DRAINING_VARIABLE: &str = "proc.haptic_draining";
@@ -64,6 +64,10 @@ pub struct Settings {
     pub password_socket: Option<PathBuf>,
     /// The socket at which the request host listens while there are checks.
     pub request_socket: PathBuf,
+    /// Absolute path of the request engine's module, if HAProxy can load it.
+    pub request_engine: Option<PathBuf>,
+    /// The build of that module, by which a later agent recognizes an outdated worker.
+    pub request_engine_build: Option<String>,
     /// The TCP ports on which the agent's process listens.
     pub agent_ports: BTreeSet<u16>,
     /// `maxconn`, unless `haproxy.cfg` decides it.
@@ -94,6 +98,8 @@ impl Settings {
             assign("HAPTIC_NO_RESOLV_CONF", (!self.has_resolv_conf).then(|| "1".to_owned())),
             assign(PASSWORD_SOCKET_VARIABLE, password_socket.map(|path| format!("unix@{}", path.display()))),
             assign(REQUEST_SOCKET_VARIABLE, Some(format!("unix@{}", self.request_socket.display()))),
+            assign(engine::PATH_VARIABLE, self.request_engine.as_ref().map(|path| path.display().to_string())),
+            assign(engine::BUILD_VARIABLE, self.request_engine_build.clone()),
             "unsetenv HAPTIC_RATE_LIMIT_STORE HAPTIC_RATE_LIMIT_STORE_PASSWORD".to_owned(),
             assign(OWN_PORTS_VARIABLE, (!ports.is_empty()).then(|| ports.join("|"))),
         ];

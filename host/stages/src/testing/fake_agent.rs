@@ -91,6 +91,7 @@ impl FakeAgent {
                 minor: MinorVersion::new(3, 2),
                 worker: WorkerIdentity { pid: 10, start_ticks: 1 },
             }),
+            request_engine: Some(haptic_agent_api::RequestEngine::Interface(haptic_haproxy::engine::INTERFACE)),
             token: Token::default(),
             applied_plan: None,
             running_plan: None,
