@@ -111,10 +111,11 @@ build-bench: toolchain announce-dist plugins
 	$(DIST_BUILD) -p haptic -p haptic-bench
 
 .PHONY: plugins
-plugins: toolchain ## Build the built-in plugins
+plugins: toolchain ## Build the built-in plugins and the request engine's module
 	@echo "building the built-in plugins in $(HAPTIC_PLUGINS_DIR)"
 	plugins/build.sh $(HAPTIC_PLUGINS_DIR)
 	plugins/precompile.sh $(HAPTIC_PLUGINS_DIR)
+	plugins/build-module.sh $(HAPTIC_PLUGINS_DIR)
 
 .PHONY: guests
 guests: toolchain ## Build the misbehaving plugins that the tests load

@@ -1,5 +1,6 @@
 //! Embeds the first-party plugins with their machine code, so that `builtin` modules need no extra files, no digest and
-//! no compilation. They are taken from `HAPTIC_PLUGINS_DIR` if it is set, and built from `plugins/` otherwise.
+//! no compilation. They and the request engine's module are taken from `HAPTIC_PLUGINS_DIR` if it is set, and built
+//! from `plugins/` otherwise.
 //!
 //! Also embeds the SDK, its templates and the WIT contract, so that `haptic plugin new` needs only the binary, and the
 //! manual for `haptic docs`.
@@ -136,6 +137,12 @@ fn embed_plugins(repository: &Path, out: &Path) -> Result<(), String> {
             .expect("writing to a String cannot fail");
     }
     table.push_str("];\n");
+    let engine = directory.join("request-engine.so");
+    let engine = engine
+        .canonicalize()
+        .map_err(|error| format!("cannot read the request engine {}: {error}\nrun `make plugins`", engine.display()))?;
+    writeln!(table, "static ENGINE_CONTENT: &[u8] = include_bytes!({:?});", engine.display().to_string())
+        .expect("writing to a String cannot fail");
     write(&out.join("embedded.rs"), &table);
     Ok(())
 }
@@ -147,7 +154,10 @@ fn build_plugins(sources: &Path, out: &Path) -> Result<PathBuf, String> {
     let modules = out.join("plugins");
     println!("cargo::rerun-if-changed={}", sources.join("../host/wasm-engine").display());
     println!("cargo::rerun-if-changed={}", sources.join("../Cargo.lock").display());
-    for (script, triple) in [("build.sh", None), ("precompile.sh", env::var_os("TARGET"))] {
+    let target = env::var_os("TARGET");
+    for (script, triple) in
+        [("build.sh", None), ("precompile.sh", target.as_ref()), ("build-module.sh", target.as_ref())]
+    {
         let output = Command::new("bash")
             .args([&sources.join(script), &modules, &out.join("target")])
             .args(triple)

@@ -143,6 +143,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         clock: options.clock.clone(),
         fetch_timeout: FETCH_TIMEOUT,
         plugins: Arc::default(),
+        pods_without_engine: Arc::default(),
     };
     let settings = SourceSettings::new(Jitter::random());
     let credentials_in_use = watch::Sender::new(None);

@@ -75,6 +75,8 @@ pub struct StandaloneOptions {
     pub haproxy: MinorVersion,
     /// The agent's Unix socket.
     pub agent_socket: PathBuf,
+    /// Why the agent's HAProxy cannot load the request engine.
+    pub engine_failure: Option<String>,
     pub plugin_host: Arc<PluginHost>,
     /// The plugin modules embedded in the binary, by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
@@ -149,6 +151,7 @@ pub async fn run_standalone(
             RunMode::Once => Limits::default().total,
         },
         plugins: Arc::default(),
+        pods_without_engine: Arc::new(options.engine_failure.into()),
     };
     let status_directory = options.state_dir.join("status");
     let stop = options.stop.child_token();

@@ -123,6 +123,7 @@ impl AgentOptions {
         config.max_old_workers = self.max_old_workers;
         config.own_ports = listeners.ports().context("reading the listeners' addresses")?;
         config.request_host = Some(host_command(self.log.format()));
+        config.request_engine = Some(&crate::builtin::REQUEST_ENGINE);
         config.console = Some(console);
         // The API socket is created before HAProxy starts, so the directory must exist now.
         let mut builder = DirBuilder::new();

@@ -1,10 +1,13 @@
-//! The first-party plugins embedded in this binary.
+//! The first-party plugins and the request engine, which are embedded in this binary.
 
 use std::collections::BTreeMap;
 
+use haptic_haproxy::engine::EngineModule;
 use haptic_plugin_host::EmbeddedModule;
 
 include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
+
+pub(crate) static REQUEST_ENGINE: EngineModule = EngineModule::new(ENGINE_CONTENT);
 
 /// Returns the embedded modules, keyed by `spec.module.builtin.name`.
 pub(crate) fn modules() -> BTreeMap<String, &'static [u8]> {

@@ -40,6 +40,8 @@ struct Running {
     haproxy: Option<MinorVersion>,
     pending_deletes: BTreeSet<String>,
     reload_pending: bool,
+    /// Why the running HAProxy cannot load the request engine.
+    engine_failure: Option<String>,
 }
 
 // === impl DiffOptions ===
@@ -55,10 +57,16 @@ impl DiffOptions {
             Some(known) => known,
             None => self.haproxy.find()?.minor,
         };
-        let next = self.manifests.render(haproxy)?;
+        let of_running = running.as_ref().map(|running| running.engine_failure.clone());
+        // With a target version, the installed HAProxy says nothing about the target.
+        let of_installed = || self.haproxy_version.is_none().then(|| self.haproxy.engine_failure())?;
+        let engine_failure = || of_running.clone().unwrap_or_else(of_installed);
+        let next = self.manifests.render(haproxy, &engine_failure)?;
         let running = match running {
             Some(running) => Ok(running),
-            None => Manifests::new(self.from.clone()).render(haproxy)?.map(|rendered| loaded(&rendered)),
+            None => {
+                Manifests::new(self.from.clone()).render(haproxy, &engine_failure)?.map(|rendered| loaded(&rendered))
+            }
         };
         let (next, running) = match (next, running) {
             (Ok(next), Ok(running)) => (next, running),
@@ -101,6 +109,7 @@ fn loaded(rendered: &Rendered) -> Running {
     };
     Running {
         plan: Some(Plan::clone(&rendered.plan)),
+        engine_failure: None,
         inventory: Inventory {
             maps: of(FileKind::Map),
             patterns: of(FileKind::General),
@@ -121,6 +130,7 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         .state(true)
         .await
         .context("no `haptic run` responds; start it with this --state, or use --from")?;
+    let engine_failure = haptic_stages::engine::failure(&response);
     let plan = response.plan.map(serde_json::from_value::<Plan>).transpose();
     let inventory = response.inventory;
     Ok(Running {
@@ -136,6 +146,7 @@ async fn running(state: &std::path::Path) -> anyhow::Result<Running> {
         haproxy: response.haproxy.map(|haproxy| haproxy.minor),
         pending_deletes: response.pending_deletes.into_iter().collect(),
         reload_pending: response.reload_pending,
+        engine_failure,
     })
 }
 

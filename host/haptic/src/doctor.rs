@@ -18,7 +18,8 @@ use crate::{
 
 /// Check this machine or an installation in a cluster, with a next step for each problem.
 ///
-/// By default, this checks HAProxy's version and features, the sandbox for `haproxy -c`, and the built-in plugins.
+/// By default, this checks HAProxy's version and features, the sandbox for `haproxy -c`, the request engine, and the
+/// built-in plugins.
 ///
 /// With --cluster or --kubeconfig, it checks the CRDs, each configuration's conditions, the pods, the controller's
 /// permissions, the certificates and the admission webhook. It changes nothing in the cluster.

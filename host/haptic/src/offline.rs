@@ -52,6 +52,9 @@ pub(crate) struct HaproxyChoice {
     haproxy: Option<PathBuf>,
 }
 
+/// A function that returns why HAProxy cannot load the request engine.
+pub(crate) type EngineFailure<'a> = &'a dyn Fn() -> Option<String>;
+
 /// The objects read from the directories, and the configuration built from them.
 pub(crate) struct Loaded {
     pub(crate) objects: Vec<RawChange>,
@@ -85,6 +88,11 @@ impl Manifests {
 
     /// Reads the directories. Without a valid configuration, it returns the findings of all files.
     pub(crate) fn load(&self) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
+        self.load_for(&|| None)
+    }
+
+    /// Reads like [`Self::load`], with an edition of the libraries that does without an unavailable request engine.
+    pub(crate) fn load_for(&self, engine_failure: EngineFailure<'_>) -> anyhow::Result<Result<Loaded, Vec<Finding>>> {
         let paths = [&self.paths[..], &self.standalone].concat();
         // Standard input may be a terminal, so it is read before the progress is shown.
         input::open(&paths);
@@ -93,7 +101,7 @@ impl Manifests {
         let mut findings = scan.findings;
         findings.extend(config::decode_errors(scan.objects.values()));
         let objects = ConfigObjects::select(scan.objects.values().cloned());
-        Ok(match objects.candidate() {
+        Ok(match objects.candidate_for(engine_failure) {
             // The configuration is probably in the invalid file, so reporting it as missing would mislead.
             Err(_) if objects.configs.is_empty() && findings.iter().any(is_invalid_manifest) => Err(findings),
             Ok(candidate) => Ok(Loaded { objects: scan.changes, candidate, findings }),
@@ -105,17 +113,22 @@ impl Manifests {
     ///
     /// An invalid or unreadable manifest fails the render. The output would lack its objects, while a controller keeps their last
     /// valid version.
-    pub(crate) fn render(&self, haproxy: MinorVersion) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
-        self.render_with(haproxy, |_| {})
+    pub(crate) fn render(
+        &self,
+        haproxy: MinorVersion,
+        engine_failure: EngineFailure<'_>,
+    ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
+        self.render_with(haproxy, engine_failure, |_| {})
     }
 
     /// Renders like [`Self::render`], after `adjust` has changed the configuration.
     pub(crate) fn render_with(
         &self,
         haproxy: MinorVersion,
+        engine_failure: EngineFailure<'_>,
         adjust: impl FnOnce(&mut Candidate),
     ) -> anyhow::Result<Result<Rendered, Vec<Finding>>> {
-        let rendered = match self.load()? {
+        let rendered = match self.load_for(engine_failure)? {
             Ok(mut loaded) => {
                 adjust(&mut loaded.candidate);
                 loaded.render(haproxy)?.map(|(rendered, prepared)| {
@@ -252,13 +265,19 @@ impl HaproxyChoice {
         let checker = checker(&binary.path)?;
         Ok((binary, Checkers::new([checker])))
     }
+
+    /// Returns why this HAProxy cannot load the request engine. A command that needs HAProxy reports a missing one.
+    pub(crate) fn engine_failure(&self) -> Option<String> {
+        self.checkers().ok()?.1.engine_failure()
+    }
 }
 
 /// Creates a checker that starts checks through `/proc/self/exe`, which works even if the binary was replaced or
 /// deleted.
 pub(crate) fn checker(binary: &Path) -> anyhow::Result<Checker> {
     let checker = Checker::new(binary, CheckLimits::STANDARD)
-        .with_context(|| format!("setting up configuration checks with {}", binary.display()))?;
+        .with_context(|| format!("setting up configuration checks with {}", binary.display()))?
+        .with_engine(&builtin::REQUEST_ENGINE);
     let program = PathBuf::from("/proc/self/exe");
     Ok(checker.with_starter(Starter::Process { program, arguments: vec!["check-jail".to_owned()] }))
 }

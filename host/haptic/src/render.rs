@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Args;
+use haptic_haproxy::engine;
 use haptic_model::{FileKind, Rendered};
 use haptic_pipeline::{
     config::Candidate,
@@ -20,6 +21,7 @@ use haptic_pipeline::{
 use serde_json::{Value, json};
 
 use crate::{
+    builtin,
     failure::CheckFailed,
     offline::{self, HaproxyChoice, Manifests},
     output::OutputOption,
@@ -58,7 +60,8 @@ impl RenderOptions {
         let minor = binary.minor;
         let adjust =
             |candidate: &mut Candidate| candidate.templates.write_access.installation.standalone = !self.cluster;
-        let rendered = self.manifests.render_with(minor, adjust)?.map_err(CheckFailed::from)?;
+        let rendered =
+            self.manifests.render_with(minor, &|| self.haproxy.engine_failure(), adjust)?.map_err(CheckFailed::from)?;
         let code = offline::report(&rendered.findings);
         let (mut result, text) = self.select(&rendered)?;
         result["findings"] = json!(rendered.findings);
@@ -85,7 +88,7 @@ impl RenderOptions {
     }
 }
 
-/// Writes every file, and returns the paths.
+/// Writes every file, and the request engine if they need it. Returns the paths.
 fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
     let mut paths = Vec::new();
     for file in rendered.files.values() {
@@ -100,6 +103,12 @@ fn write_files(rendered: &Rendered, dir: &Path) -> anyhow::Result<Vec<String>> {
         });
         written.with_context(|| format!("writing {}", path.display()))?;
         paths.push(path.display().to_string());
+    }
+    if engine::is_needed_by(&rendered.files) {
+        let path = builtin::REQUEST_ENGINE.write_to(dir);
+        paths.push(
+            path.with_context(|| format!("writing {}", dir.join(engine::FILE_NAME).display()))?.display().to_string(),
+        );
     }
     Ok(paths)
 }

@@ -67,7 +67,7 @@ enum RequestMode {
 
 impl ValidateOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        let (results, findings) = match self.manifests.load()? {
+        let (results, findings) = match self.manifests.load_for(&|| self.haproxy.engine_failure())? {
             Ok(loaded) => self.validate(&loaded)?,
             Err(findings) => (report::none(), findings),
         };

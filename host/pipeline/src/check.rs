@@ -1,10 +1,11 @@
 //! The interface to `haproxy -c` for the pipeline and the render gate.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 pub use haptic_haproxy::check::{Cancellation, NamedFile};
 use haptic_haproxy::{
     check::{CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
+    engine_probe,
     process::is_rejection,
 };
 use haptic_model::{FileSet, MinorVersion, Reason, ReasonCode};
@@ -17,6 +18,11 @@ pub struct CancelOnDrop(Cancellation);
 pub trait ConfigCheck: Send + Sync {
     /// Checks a file set. A cancelled check returns [`CheckResult::Unfinished`] and never passes.
     fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult;
+
+    /// Returns why a check cannot load the request engine, with the name of the binary. Only the first call blocks.
+    fn engine_failure(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The parameters of one check.
@@ -81,19 +87,23 @@ pub struct CheckMessage {
 
 /// The available HAProxy binaries, one per minor version.
 #[derive(Clone, Debug, Default)]
-pub struct Checkers(BTreeMap<MinorVersion, Checker>);
+pub struct Checkers {
+    by_version: BTreeMap<MinorVersion, Checker>,
+    engine_failure: OnceLock<Option<String>>,
+}
 
 // === impl Checkers ===
 
 impl Checkers {
     pub fn new(checkers: impl IntoIterator<Item = Checker>) -> Self {
-        Self(checkers.into_iter().map(|checker| (checker.minor(), checker)).collect())
+        let by_version = checkers.into_iter().map(|checker| (checker.minor(), checker)).collect();
+        Self { by_version, engine_failure: OnceLock::new() }
     }
 }
 
 impl ConfigCheck for Checkers {
     fn check(&self, files: &FileSet, request: CheckRequest, cancelled: &Cancellation) -> CheckResult {
-        let Some(checker) = self.0.get(&request.haproxy) else {
+        let Some(checker) = self.by_version.get(&request.haproxy) else {
             let version = request.haproxy;
             let message =
                 format!("NoCheckerForVersion: no HAProxy {version} binary is available to check the configuration");
@@ -107,6 +117,15 @@ impl ConfigCheck for Checkers {
             Ok(verdict) => verdict.into(),
             Err(error) => CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
         }
+    }
+
+    fn engine_failure(&self) -> Option<String> {
+        // A probe that did not finish says nothing about the module. The load gate reports a check that cannot run.
+        let probe = |checker: &Checker| {
+            let reason = engine_probe::check_failure(checker).ok()??;
+            Some(format!("`{} -c` cannot load it: {reason}", checker.binary().display()))
+        };
+        self.engine_failure.get_or_init(|| self.by_version.values().find_map(probe)).clone()
     }
 }
 

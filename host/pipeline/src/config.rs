@@ -22,7 +22,7 @@ use std::{
 };
 
 pub use bundled::{BUNDLED_LIBRARIES, BundledLibrary};
-pub use edition::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
+pub use edition::{EngineUse, INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
 use haptic_api::{
     HAProxyPlugin, HAProxyTemplateConfig, HAProxyTemplateLibrary, LeaderElection, ValidationTest, Validator,
     WatchedResource,
@@ -77,6 +77,8 @@ pub struct Candidate {
     pub sources: TemplateSources,
     /// Findings about unused and ambiguous names, located in their manifests.
     pub warnings: Vec<Finding>,
+    /// Set if the current edition of these libraries needs the request engine.
+    pub engine: Option<EngineUse>,
 }
 
 /// Settings that apply only in cluster mode.
@@ -174,11 +176,20 @@ impl ConfigObjects {
         self.configs.first().map_or_else(|| "the configuration".into(), |config| config.reference().to_string().into())
     }
 
-    /// Decodes and merges the objects.
+    /// Decodes and merges the objects, for an HAProxy that loads the request engine.
     ///
     /// # Errors
     /// Returns all errors in the objects, each with its file and line.
     pub fn candidate(&self) -> Result<Candidate, Vec<Finding>> {
+        self.candidate_for(&|| None)
+    }
+
+    /// Decodes and merges the objects. `engine_failure` returns why the request engine is unavailable, and is called
+    /// only if the libraries need it.
+    ///
+    /// # Errors
+    /// Returns all errors in the objects, each with its file and line.
+    pub fn candidate_for(&self, engine_failure: &dyn Fn() -> Option<String>) -> Result<Candidate, Vec<Finding>> {
         let raw = match self.configs.as_slice() {
             [] => {
                 let finding = Finding::error(FindingCode::ConfigInvalid, "no HAProxyTemplateConfig found")
@@ -203,12 +214,13 @@ impl ConfigObjects {
             return Err(findings);
         }
         let dependencies = requirements::Dependencies::new(&config.spec, &libraries);
-        let edition::Selection { edition, libraries, mut warnings } =
-            edition::select(raw, config.spec.templating.library_edition, &dependencies.libraries(&libraries)?)?;
+        let named = config.spec.templating.library_edition;
+        let edition::Selection { edition, libraries, mut warnings, engine } =
+            edition::select(raw, named, &dependencies.libraries(&libraries)?, engine_failure)?;
         let required_plugins = dependencies.plugins(&libraries, &plugins);
         let mut candidate = merge::candidate(raw, config, edition, libraries, plugins)?;
         warnings.append(&mut candidate.warnings);
-        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, ..candidate })
+        Ok(Candidate { required_plugins, attached: self.attached.clone(), warnings, engine, ..candidate })
     }
 
     fn resolve_libraries(

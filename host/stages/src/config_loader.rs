@@ -50,9 +50,10 @@ pub enum GateError {
     Panicked(JoinError),
 }
 
-/// Decodes the objects and merges them into one candidate.
-pub async fn decode(objects: ConfigObjects) -> Result<Candidate, GateError> {
-    Ok(spawn_blocking(move || objects.candidate()).await??)
+/// Decodes the objects and merges them into one candidate, in an edition that the checks and the pods can load.
+pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candidate, GateError> {
+    let gate = gate.clone();
+    Ok(spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??)
 }
 
 /// Fetches and loads the candidate's plugins, then sends it to the config validators on `bus`.

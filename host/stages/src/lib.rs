@@ -15,6 +15,7 @@ pub mod config_loader;
 pub mod coordinator;
 pub mod deployer;
 pub mod drift;
+pub mod engine;
 pub mod events;
 pub mod http_fetcher;
 pub mod latch;

@@ -13,6 +13,8 @@ pub struct Fleet {
     pub rejected: watch::Receiver<Arc<[RejectedPod]>>,
     /// The agents of the pods that are being deleted.
     pub terminating: watch::Receiver<Vec<Endpoint>>,
+    /// Those of `pods` that cannot load the request engine, and why.
+    pub without_engine: watch::Receiver<Option<String>>,
     pub seen_epoch: watch::Receiver<u64>,
     pub synced: watch::Receiver<bool>,
     pub wanted: watch::Sender<u64>,

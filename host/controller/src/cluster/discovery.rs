@@ -89,6 +89,7 @@ struct FleetSenders {
     pods: watch::Sender<Arc<[Pod]>>,
     rejected: watch::Sender<Arc<[RejectedPod]>>,
     terminating: watch::Sender<Vec<Endpoint>>,
+    without_engine: watch::Sender<Option<String>>,
     seen_epoch: watch::Sender<u64>,
     synced: watch::Sender<bool>,
     settled: watch::Sender<u64>,
@@ -145,6 +146,7 @@ impl Discovery {
             pods: watch::Sender::new([].into()),
             rejected: watch::Sender::new([].into()),
             terminating: watch::Sender::new(Vec::new()),
+            without_engine: watch::Sender::new(None),
             seen_epoch: watch::Sender::new(0),
             synced: watch::Sender::new(false),
             settled: watch::Sender::new(0),
@@ -153,6 +155,7 @@ impl Discovery {
             pods: senders.pods.subscribe(),
             rejected: senders.rejected.subscribe(),
             terminating: senders.terminating.subscribe(),
+            without_engine: senders.without_engine.subscribe(),
             seen_epoch: senders.seen_epoch.subscribe(),
             synced: senders.synced.subscribe(),
             wanted: rounds.clone(),
@@ -219,6 +222,7 @@ impl Discovery {
         self.senders.seen_epoch.send_if_modified(|seen| update(seen, self.registry.seen_epoch()));
         self.senders.rejected.send_if_modified(|rejected| update(rejected, self.registry.rejected().into()));
         self.senders.terminating.send_replace(self.registry.terminating());
+        self.senders.without_engine.send_if_modified(|pods| update(pods, self.registry.without_engine()));
         if let Some(pods) = self.registry.fleet()
             && self.published.as_deref() != Some(&pods[..])
             // Do not publish an empty fleet as the first event while probes are still pending.

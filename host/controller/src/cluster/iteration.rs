@@ -12,7 +12,9 @@ use haptic_admin::{
 };
 use haptic_kubernetes::{Election, ElectionClock, ElectionSettings, Jitter, States, StopMode, WatchTaskFailed};
 use haptic_model::{Finding, MinorVersion};
-use haptic_pipeline::{admission::Admission, compiled::ActiveConfig, load_gate::LoadContext, quarantine::Quarantine};
+use haptic_pipeline::{
+    admission::Admission, compiled::ActiveConfig, config::EngineUse, load_gate::LoadContext, quarantine::Quarantine,
+};
 use haptic_stages::{
     agent::Connect,
     bus::EventBus,
@@ -31,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{
     config::{
+        engine_watch::{self, EngineWatch},
         load::{AcceptedSnapshot, ConfigLoader, LoadError},
         reload_authority::ReloadAuthority,
         watch::ObservedConfig,
@@ -90,6 +93,7 @@ struct Prepared {
     connect: Connect,
     /// The watched resources with their resolved API versions.
     pinned: Vec<ResolvedResource>,
+    engine: Option<EngineUse>,
 }
 
 /// The reason an iteration failed to start.
@@ -175,6 +179,21 @@ impl Iteration {
             config_state.owner = self.shared.owner();
             config_state.active = Some(prepared.served.clone());
         });
+        if let Some(engine) = prepared.engine.clone() {
+            let watch = EngineWatch {
+                engine,
+                fleet: prepared.fleet.clone(),
+                gate: prepared.gate.clone(),
+                authority: self.authority.clone(),
+                config_state: self.shared.config_state.clone(),
+                warnings: prepared.served.warnings.clone(),
+                stop: self.stop.clone(),
+            };
+            self.supervisor.spawn("EngineWatch", watch.run());
+        } else {
+            // Nothing keeps the value current in this iteration.
+            *prepared.gate.pods_without_engine.lock() = None;
+        }
         self.shared.credentials_in_use.send_replace(prepared.observed.credentials_key().cloned());
         let (leader, election_handle) = LeaderElection::start(context, election, candidate, prepared.is_leader.clone());
         self.supervisor.spawn_fallible("LeaderElection", leader.run());
@@ -239,6 +258,12 @@ impl Iteration {
         let haproxy = move || lowest_version(&fleet).unwrap_or(gate.haproxy);
         let admission = Admission::new(compiled, quarantine, check, clock, haproxy, fresh);
         webhook.install(Reviewer::new(self.number, prepared.pinned.clone(), admission, self.shared.api.clone()));
+    }
+
+    /// Returns whether the discovered pods need another edition of the libraries than this iteration has.
+    pub(crate) fn has_outdated_edition(&self) -> bool {
+        let Some(Prepared { engine: Some(engine), fleet, gate, .. }) = &self.prepared else { return false };
+        engine.is_outdated(engine_watch::observe(fleet, gate).as_deref())
     }
 
     pub(crate) fn as_predecessor(&self) -> Option<Predecessor> {

@@ -48,6 +48,8 @@ pub(super) struct Reinitialization {
     last_active: Option<(Arc<ObservedConfig>, Instant)>,
     /// Number of consecutive iterations that stopped soon after becoming active.
     short_lived: u32,
+    /// Whether the edition for pods without the request engine failed to start while no iteration was active.
+    fallback_failed: bool,
 }
 
 enum BuildOutcome {
@@ -73,6 +75,7 @@ impl Reinitialization {
             retry: Some(Instant::now()),
             last_active: None,
             short_lived: 0,
+            fallback_failed: false,
         }
     }
 
@@ -81,6 +84,12 @@ impl Reinitialization {
         loop {
             let Some(attempt) = self.next_attempt().await else { continue };
             match Box::pin(self.build(attempt)).await {
+                BuildOutcome::Ready if self.needs_other_edition() => {
+                    tracing::info!("the pods need another edition of the libraries; building the iteration again");
+                    self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled);
+                    self.pending.insert(ReloadReason::Engine);
+                    self.retry = Some(Instant::now());
+                }
                 BuildOutcome::Ready => self.hand_over().await,
                 BuildOutcome::Cancelled => self.shared.cluster_metrics.reinitialized(ReinitResult::Cancelled),
                 BuildOutcome::Failed(error) => {
@@ -90,6 +99,15 @@ impl Reinitialization {
                 }
             }
         }
+    }
+
+    /// Returns whether the successor must be replaced before it leads. Its edition was chosen before it knew the pods.
+    fn needs_other_edition(&self) -> bool {
+        !self.fallback_failed && self.successor.as_ref().is_some_and(Iteration::has_outdated_edition)
+    }
+
+    fn has_invalid_snapshots(&self) -> bool {
+        self.pending.iter().any(|reason| reason.invalidates_snapshots())
     }
 
     /// Waits for a reason to build an iteration. Returns `None` if the active iteration stopped or the retry is
@@ -126,8 +144,8 @@ impl Reinitialization {
                 tracing::info!(?reasons, "starting a successor iteration");
                 self.pending.extend(reasons);
                 self.failures = 0;
-                // A schema change that no successor has applied yet also invalidates this snapshot.
-                let snapshot = snapshot.filter(|_| !self.pending.contains(&ReloadReason::Schema));
+                // A reason that no successor has applied yet also invalidates this snapshot.
+                let snapshot = snapshot.filter(|_| !self.has_invalid_snapshots());
                 Some(snapshot.map_or_else(|| self.live(), Attempt::Snapshot))
             }
             () = sleep_until_due(retry) => {
@@ -149,7 +167,7 @@ impl Reinitialization {
     /// If an iteration must be built but the newest configuration is rejected or has just failed, falls back to the
     /// last active one. If that fails too, attempts alternate between the two.
     fn live(&self) -> Attempt {
-        let required = self.active_iteration.is_none() || self.pending.contains(&ReloadReason::Schema);
+        let required = self.active_iteration.is_none() || self.has_invalid_snapshots();
         let last_good = self.last_active.as_ref().filter(|_| required).map(|(observed, _)| observed.clone());
         let newest = self.shared.config_updates.borrow().clone();
         let failed = self.failed.as_ref().filter(|_| self.failures > 0);
@@ -232,6 +250,7 @@ impl Reinitialization {
         self.shared.cluster_metrics.reinitialized(ReinitResult::Served);
         (self.failures, self.failed, self.retry) = (0, None, None);
         self.last_active = successor.observed.clone().map(|observed| (observed, Instant::now()));
+        self.fallback_failed = false;
         self.pending.clear();
         let predecessor = std::mem::replace(&mut self.active_iteration, self.successor.take());
         self.shared.active.send_replace(true);
@@ -246,6 +265,10 @@ impl Reinitialization {
             successor.observed.clone()
         });
         self.failed.clone_from(&observed);
+        // Without an iteration, nothing would deploy to the other pods, or notice that these are gone.
+        if self.active_iteration.is_none() && self.shared.gate.pods_without_engine.lock().take().is_some() {
+            self.fallback_failed = true;
+        }
         self.failures = self.failures.saturating_add(1);
         let backoff = BACKOFF.delay(self.failures);
         self.retry = Some(Instant::now() + backoff);

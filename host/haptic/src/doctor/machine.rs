@@ -2,6 +2,7 @@
 
 use haptic_haproxy::{
     check::{Cancellation, CheckMode, CheckVerdict, Enforcement},
+    engine, engine_probe,
     version::{DYNAMIC_BACKENDS, HaproxyBinary},
 };
 use haptic_model::{CONFIG_PATH, File, FileKind, FilePath, FileSet};
@@ -32,6 +33,7 @@ pub(super) fn check(haproxy: &HaproxyChoice, report: &mut Report) {
         Ok(binary) => {
             check_haproxy(&binary, report);
             check_sandbox(&binary, report);
+            check_engine(&binary, report);
         }
         Err(error) => {
             let text = error.to_string();
@@ -95,6 +97,18 @@ fn run_check(binary: &HaproxyBinary) -> anyhow::Result<CheckVerdict> {
     let file = File::new(FilePath::new(CONFIG_PATH)?, FileKind::Config, MINIMAL_CONFIG.to_owned());
     let files = FileSet::from_iter([(file.path.clone(), file)]);
     Ok(offline::checker(&binary.path)?.check(&files, CheckMode::Strict, &Cancellation::default())?)
+}
+
+fn check_engine(binary: &HaproxyBinary, report: &mut Report) {
+    let failure = offline::checker(&binary.path).and_then(|checker| Ok(engine_probe::check_failure(&checker)?));
+    match failure.unwrap_or_else(|error| Some(format!("{error:#}"))) {
+        None => report.ok("request engine", format!("HAProxy loads the module, with interface {}", engine::INTERFACE)),
+        Some(reason) => report.warn(
+            "request engine",
+            format!("HAProxy cannot load the module, so annotations and Gateway API use edition v2: {reason}"),
+            "use an HAProxy that exports Lua 5.4 and runs with a glibc at least as new as haptic's, and mount /proc",
+        ),
+    }
 }
 
 fn check_plugins(report: &mut Report) {

@@ -100,10 +100,11 @@ impl StandaloneArgs {
         metrics.register_traffic(&mut registry.write());
         let (traces, exporter) = otlp::traces(otlp_endpoint.as_deref(), "standalone", &mut registry.write())?;
         let run = state.join("run");
-        let options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
+        let mut options = self.options(state, &binary, &run.join("agent.sock"), traces, stop.clone())?;
         let config = AgentConfig::new(&state.join("haproxy"), &state.join("agent"), &run, binary);
         let mut config = AgentConfig { console: Some(console), metrics, verify_passwords: !self.once, ..config };
         config.request_host = (!self.once).then(|| host_command(log.format()));
+        config.request_engine = Some(&builtin::REQUEST_ENGINE);
         config.port_check = Some(ports::check_for(&run));
         let agent_metrics = config.metrics.clone();
         let host_metrics: MetricsText = Arc::new(move || agent_metrics.request_host_text());
@@ -130,6 +131,8 @@ impl StandaloneArgs {
         let spans = SpanExport::start(&mut config);
         // The agent may start HAProxy at once, which needs the ports of the servers.
         let mut local = LocalAgent::start(config, options.agent_socket.clone()).await?;
+        let agent_state = local.agent.state(false, false).await.context("reading the state of the local agent")?;
+        options.engine_failure = haptic_stages::engine::failure(&agent_state);
         let outcome = tokio::select! {
             outcome = run_standalone(options, &registry) => outcome,
             exited = local.exited() => return Err(exited.context("the local agent stopped")),
@@ -170,6 +173,7 @@ impl StandaloneArgs {
             checkers: vec![offline::checker(&binary.path)?],
             haproxy: binary.minor,
             agent_socket: agent_socket.to_owned(),
+            engine_failure: None,
             plugin_host: Arc::new(host),
             builtin_plugins: builtin::modules()
                 .into_iter()

@@ -1,7 +1,8 @@
 //! Chooses the edition of the bundled libraries: the newest that has everything which the user's templates replace,
-//! include or import. Only this module and its children know how the editions differ.
+//! include or import, and that HAProxy can load. Only this module and its children know how the editions differ.
 
 mod copies;
+mod engine;
 mod native;
 mod own;
 mod released;
@@ -13,7 +14,10 @@ use haptic_model::Finding;
 use haptic_store::RawObject;
 
 use self::own::{Need, OwnLayer, path};
-pub use self::v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override};
+pub use self::{
+    engine::EngineUse,
+    v2::{INCLUDABLE_SNIPPETS, REPLACEABLE_SNIPPETS, snippet_to_override},
+};
 pub(super) use self::{native::remove_native_rules, v1::limit_tables};
 use super::{
     bundled::{BundledLibrary, Library, unchanged},
@@ -30,6 +34,7 @@ pub(super) struct Selection {
     pub(super) libraries: Vec<Library>,
     /// Why an older edition is in use, and which private snippets are replaced.
     pub(super) warnings: Vec<Finding>,
+    pub(super) engine: Option<EngineUse>,
 }
 
 /// Chooses the edition, and puts it in the place of the bundled libraries and their unedited copies.
@@ -37,6 +42,7 @@ pub(super) fn select(
     config: &RawObject,
     named: Option<LibraryEdition>,
     libraries: &[Library],
+    engine_failure: &dyn Fn() -> Option<String>,
 ) -> Result<Selection, Vec<Finding>> {
     let (current, own): (Vec<_>, Vec<_>) = libraries.iter().partition(|library| is_current(library));
     let layers: Vec<_> = own.into_iter().map(OwnLayer::of_library).chain([OwnLayer::of_config(config)]).collect();
@@ -55,24 +61,48 @@ pub(super) fn select(
         needs = vec![Need { edition, layer: config, path: path(&FIELD), cause, remedy }];
     }
     if edition == LibraryEdition::CURRENT {
-        let warnings = layers.iter().flat_map(|layer| private_overrides(layer, &current)).collect();
-        return Ok(Selection { edition, libraries: libraries.to_vec(), warnings });
+        let engine = engine::is_loaded_by(&current).then(|| {
+            let named = named.map(|it| format!("spec.templating.libraryEdition is {}", it.name()));
+            let obstacle = named.or_else(|| obstacle_to_older(&layers, &current));
+            let obstacle = obstacle.or_else(|| v2::missing_template(&layers, &current).map(|name| only_current(&name)));
+            EngineUse::new(config, obstacle, engine_failure())
+        });
+        let mut warnings: Vec<_> = engine.iter().filter_map(EngineUse::initial_warning).collect();
+        if engine.as_ref().is_some_and(EngineUse::is_replaced) {
+            let edition = LibraryEdition::V2;
+            return Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine });
+        }
+        warnings.extend(layers.iter().flat_map(|layer| private_overrides(layer, &current)));
+        return Ok(Selection { edition, libraries: libraries.to_vec(), warnings, engine });
     }
-    let edited = current.iter().find(|library| is_edited(library));
-    let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
-    let newer = || v2::newer_override(&layers, &current).map(|name| format!("only the current edition has `{name}`"));
-    if let Some(obstacle) = edited.or_else(newer) {
+    if let Some(obstacle) = obstacle_to_older(&layers, &current) {
         let summary = format!("{obstacle}, but {} is needed", edition.name());
         return Err(needs.iter().map(|need| located(need.layer, need.describe(&summary))).collect());
     }
     let summary =
         format!("the bundled libraries of edition {} are in use, which get only security fixes", edition.name());
     let warnings = needs.iter().map(|need| warning(need.layer, need.describe(&summary))).collect();
+    Ok(Selection { edition, libraries: in_edition(libraries, edition), warnings, engine: None })
+}
+
+/// Returns why no older edition can replace the current one.
+fn obstacle_to_older(layers: &[OwnLayer<'_>], current: &[&Library]) -> Option<String> {
+    let edited = current.iter().find(|library| is_edited(library));
+    let edited = edited.map(|(raw, _)| format!("{} is an edited copy of the current edition", raw.reference()));
+    edited.or_else(|| v2::newer_override(layers, current).map(only_current))
+}
+
+fn only_current(name: &str) -> String {
+    format!("only the current edition has `{name}`")
+}
+
+/// Puts an older edition in the place of the bundled libraries and their unedited copies.
+fn in_edition(libraries: &[Library], edition: LibraryEdition) -> Vec<Library> {
     let replaced = libraries.iter().map(|library| match original_of(library) {
         Some(original) if is_current(library) || edition == LibraryEdition::V1 => replace(library, original, edition),
         _ => library.clone(),
     });
-    Ok(Selection { edition, libraries: copies::completed(replaced.collect(), edition), warnings })
+    copies::completed(replaced.collect(), edition)
 }
 
 /// Returns whether a library is a current one, or a copy of it.

@@ -20,11 +20,15 @@ fn manifest(kind: &str, name: &str, spec: Value) -> Value {
     json!({ "apiVersion": "haptic.rs/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 
-fn load(names: &str, objects: &[Value], mut spec: Value) -> Result<Candidate, Vec<Finding>> {
+fn load(names: &str, objects: &[Value], spec: Value) -> Result<Candidate, Vec<Finding>> {
+    select(names, objects, spec).candidate()
+}
+
+fn select(names: &str, objects: &[Value], mut spec: Value) -> ConfigObjects {
     let is_bundled = |name: &str| objects.iter().all(|object| object["metadata"]["name"] != name);
     spec["libraryRefs"] = names.split(' ').map(|name| json!({ "name": name, "bundled": is_bundled(name) })).collect();
     let config = manifest("HAProxyTemplateConfig", "test", spec);
-    ConfigObjects::select(objects.iter().chain([&config]).map(raw)).candidate()
+    ConfigObjects::select(objects.iter().chain([&config]).map(raw))
 }
 
 fn snippet(name: &str, text: &str) -> Value {
@@ -193,6 +197,47 @@ fn edited_copy_keeps_its_edition_and_is_never_mixed_with_another() {
     for name in ["base", "ingress", "route-access"] {
         let candidate = load(&format!("{name} annotations"), &[exported("b5dcb922", name)], json!({})).unwrap();
         assert_eq!((edition(&candidate), candidate.warnings.len()), (V2, 1), "{name}");
+    }
+}
+
+fn load_without_engine(names: &str, objects: &[Value], spec: Value) -> Candidate {
+    select(names, objects, spec).candidate_for(&|| Some("the reason".to_owned())).unwrap()
+}
+
+#[test]
+fn second_edition_replaces_only_libraries_that_need_an_unavailable_engine() {
+    for (names, spec, expected) in [
+        ("base annotations", json!({}), (V2, 1)),
+        ("gateway", snippet("filters/50-mine", ""), (V2, 1)),
+        ("base ssl ingress tcp metrics", json!({}), (V3, 0)),
+    ] {
+        let candidate = load_without_engine(names, &[], spec);
+        assert_eq!((edition(&candidate), candidate.warnings.len()), expected, "{names}");
+        assert!(candidate.warnings.iter().all(|it| it.message.contains("the reason")), "{:?}", candidate.warnings);
+        assert!(!candidate.templates.files.contains_key("request-engine.lua"), "{names}");
+        assert!(candidate.engine.is_none_or(|it| it.is_outdated(None) && !it.is_outdated(Some("another reason"))));
+    }
+    let older = load_without_engine("annotations", &[], json!({ "files": { "routing.lua": { "template": "" } } }));
+    assert!(edition(&older) == V2 && older.engine.is_none(), "an override has selected the edition");
+}
+
+#[test]
+fn configuration_that_needs_the_current_edition_keeps_it_without_the_engine() {
+    let mut copy = BundledLibrary::find("base").unwrap().object().value();
+    copy["spec"]["templateSnippets"]["frontend/10-forwarded"]["template"] = "# edited".into();
+    for (cause, copies, spec) in [
+        ("libraryEdition", vec![], json!({ "templating": { "libraryEdition": "v3" } })),
+        ("`ingress-backend-rules`", vec![], snippet("ingress-backend-rules", "http-request deny")),
+        ("`_backend`", vec![], snippet("_backend", "")),
+        ("`_backend`", vec![], snippet("units/70-mine", "{% include '_backend' %}")),
+        ("`request-engine.lua`", vec![], json!({ "files": { "request-engine.lua": { "template": "" } } })),
+        ("edited copy", vec![copy], json!({})),
+    ] {
+        let candidate = load_without_engine("base annotations", &copies, spec);
+        assert_eq!(edition(&candidate), V3, "{cause}");
+        let message = &candidate.warnings[0].message;
+        assert!(message.contains(cause) && message.contains("the reason"), "{message}");
+        assert!(!candidate.engine.unwrap().is_outdated(None), "{cause}");
     }
 }
 

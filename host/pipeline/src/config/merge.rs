@@ -214,6 +214,7 @@ pub(super) fn candidate(
         },
         sources: merged.sources,
         warnings,
+        engine: None,
     })
 }
 

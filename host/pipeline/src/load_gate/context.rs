@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use haptic_model::MinorVersion;
+use parking_lot::Mutex;
 
 use crate::{
     check::ConfigCheck,
@@ -22,11 +23,18 @@ pub struct LoadContext {
     pub fetch_timeout: Duration,
     /// The state of each plugin of the newest configuration.
     pub plugins: Arc<PluginStates>,
+    /// The pods that cannot load the request engine, and why, as last observed.
+    pub pods_without_engine: Arc<Mutex<Option<String>>>,
 }
 
 // === impl LoadContext ===
 
 impl LoadContext {
+    /// Returns why a check or a pod cannot load the request engine. The first call blocks.
+    pub fn engine_failure(&self) -> Option<String> {
+        self.check.engine_failure().or_else(|| self.pods_without_engine.lock().clone())
+    }
+
     /// Refreshes the states of plugins with missing modules. Returns whether any module has arrived.
     pub fn refresh_plugin_states(&self) -> bool {
         let mut arrived = false;

@@ -38,6 +38,8 @@ pub(super) struct PodBaseline {
     /// Whether the agent accepts file patches.
     pub(super) accepts_patches: bool,
     features: Vec<String>,
+    /// Why the pod cannot load the request engine.
+    pub(super) engine_failure: Option<String>,
     inventory: Inventory,
     pending_deletes: BTreeSet<String>,
     pub(super) failed_checks: Vec<FailedCheck>,
@@ -55,6 +57,7 @@ impl PodBaseline {
             let id = id?;
             cached_plans.iter().find(|plan| plan.id == id).cloned()
         };
+        let engine_failure = crate::engine::failure(&state);
         // A document with a different API or schema version is not a usable baseline, so the pod gets the full set and
         // a reload.
         let stored = state
@@ -85,6 +88,7 @@ impl PodBaseline {
             api_version: state.api_version,
             accepts_patches: state.features.iter().any(|feature| feature == FEATURE_FILE_PATCH),
             features: state.features.clone(),
+            engine_failure,
             inventory: inventory(&state.inventory),
             pending_deletes: state.pending_deletes.into_iter().collect(),
             failed_checks: state.failed_checks,

@@ -4,7 +4,8 @@ mod rejections;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, WorkerAudit};
+use haptic_agent_api::{ApplyMode, FEATURE_GUARDS, FEATURE_REQUEST_HOST, FailedCheck, RequestEngine, WorkerAudit};
+use haptic_haproxy::engine::{INTERFACE, SCRIPT_PATH};
 use haptic_model::{Digest, File, FileKind, FilePath, FileRecord, MapEntry, MinorVersion, Op, Plan};
 use haptic_pipeline::config::Pacing;
 use tokio::{task::JoinHandle, time::Instant};
@@ -74,6 +75,23 @@ async fn checks_need_a_new_agent_and_are_reported_while_they_fail() {
     assert_eq!(report.failed_checks[0].object.as_ref().unwrap().to_string(), "Ingress shop/web");
     fixture.agent.modify_state(|state| state.failed_checks.clear());
     assert!(fixture.report().await.failed_checks.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_that_need_the_request_engine_reach_only_an_agent_that_has_it() {
+    let mut fixture = Fixture::new();
+    let mut needing = Render::clone(&render(1, "a"));
+    let file = File::new(FilePath::new(SCRIPT_PATH).unwrap(), FileKind::General, "");
+    Arc::make_mut(&mut needing.output.rendered.files).insert(file.path.clone(), file);
+    let needing = Arc::new(needing);
+    for probed in [None, Some(RequestEngine::Interface(INTERFACE + 1)), Some(RequestEngine::Error("no Lua".into()))] {
+        fixture.agent.modify_state(|state| state.request_engine = probed);
+        fixture.schedule(&needing);
+        assert_eq!(fixture.report().await.outcome, PodOutcome::Failed);
+        assert!(fixture.agent.applies().is_empty());
+    }
+    fixture.schedule(&render(2, "b"));
+    assert_eq!(fixture.report().await.outcome, PodOutcome::Serving);
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use haptic_e2e::{
     Curl, Load,
-    cluster::{DEPLOYMENT, INGRESS, POD, TEMPLATE_CONFIG, TestEnv, condition, previous_release},
+    cluster::{DEPLOYMENT, INGRESS, POD, TEMPLATE_CONFIG, TestEnv, condition, condition_summary, previous_release},
     exclusive, get, ingress, within,
 };
 use ring::hmac;
@@ -80,11 +80,17 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         }
         first.wait_for(&release, version).await?;
         check_changes_are_applied(&release, &format!("during-{name}")).await?;
+        if (version, first) == (Version::Current, Workload::Controllers) {
+            check_second_edition_is_active(&release).await?;
+        }
         load.wait_for_requests(300).await;
         second.wait_for(&release, replaced).await?;
 
         second.set_paused(&release, false).await?;
         second.wait_for(&release, version).await?;
+        if version == Version::Current {
+            wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
+        }
         check_changes_are_applied(&release, &format!("after-{name}")).await?;
         wait_until_deployed(&release).await?;
         load.wait_for_requests(300).await;
@@ -147,6 +153,24 @@ async fn check_protection(release: &Release, name: &str) -> Result<()> {
         request().header(&authorization).until(200).await;
     }
     Ok(())
+}
+
+/// Checks that the current controllers render edition v2, and name the older agents' pods as the cause.
+async fn check_second_edition_is_active(release: &Release) -> Result<()> {
+    let pods = release.env.pods(HAPROXIES).await?;
+    let names_pods = |summary: &str| {
+        summary.contains("edition v2 are in use, because") && pods.iter().all(|pod| summary.contains(&pod.name))
+    };
+    wait_for_acceptance(release, "edition v2 for the older agents", names_pods).await
+}
+
+/// Waits until the condition `Accepted` is true, with a matching summary.
+async fn wait_for_acceptance(release: &Release, description: &str, matches: impl Fn(&str) -> bool) -> Result<()> {
+    let is_accepted = |config: &Value| {
+        let summary = condition_summary(config, "Accepted");
+        (summary.starts_with("True ") && matches(&summary)).then_some(())
+    };
+    release.env.objects.until((TEMPLATE_CONFIG, release.env.system(), "haptic"), description, is_accepted).await
 }
 
 /// Waits until the newest configuration is accepted and runs in every pod.

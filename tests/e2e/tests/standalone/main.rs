@@ -9,6 +9,7 @@ mod commands;
 mod compare;
 mod compatibility;
 mod compiler;
+mod engine_delivery;
 mod example;
 mod fetch;
 mod first_use;

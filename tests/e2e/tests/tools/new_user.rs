@@ -64,13 +64,13 @@ pub(crate) fn cache() -> PathBuf {
     env::var_os("HAPTIC_CACHE").map_or_else(|| env::home_dir().unwrap_or_default().join(".cache/haptic"), PathBuf::from)
 }
 
-/// Returns the modules that `make plugins` built, with their file names.
+/// Returns the Wasm modules that `make plugins` built, with their file names.
 pub(crate) fn built_plugins() -> Result<Vec<(String, Vec<u8>)>> {
     let directory = env::var_os("HAPTIC_PLUGINS_DIR").context("HAPTIC_PLUGINS_DIR is not set")?;
     let mut modules = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_type()?.is_file() {
+        if entry.path().extension().is_some_and(|extension| extension == "wasm") {
             modules.push((entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?));
         }
     }

@@ -84,7 +84,7 @@ impl ConfigLoader {
         if observed.objects.configs.is_empty() {
             return Err(invalid(vec![self.missing()]));
         }
-        let mut candidate = decode(observed.objects.clone()).await?;
+        let mut candidate = decode(&self.gate, observed.objects.clone()).await?;
         candidate.templates.write_access.installation.standalone = false;
         let missing = check_cluster_settings(&candidate);
         if !missing.is_empty() {

@@ -4,7 +4,7 @@
 //! iteration is recorded, and the iteration stays active.
 //!
 //! An accepted candidate's snapshot is handed out only once, so a failed successor retries from live state. A newly
-//! parsed configuration discards the older candidate and its reason, while credential and schema reasons stay pending.
+//! parsed configuration discards the older candidate and its reason, while the other reasons stay pending.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +22,8 @@ pub enum ReloadReason {
     Credentials,
     /// A watched resource is now served in a different API version.
     Schema,
+    /// The pods need another edition of the libraries, because the request engine became available or unavailable.
+    Engine,
 }
 
 /// A request to build a successor.
@@ -42,6 +44,15 @@ pub(crate) struct ReloadAuthority<Snapshot = AcceptedSnapshot> {
 struct State<Snapshot> {
     pending: BTreeSet<ReloadReason>,
     accepted: Option<Box<Snapshot>>,
+}
+
+// === impl ReloadReason ===
+
+impl ReloadReason {
+    /// Returns whether even an unchanged configuration must be loaded again.
+    pub(crate) fn invalidates_snapshots(self) -> bool {
+        matches!(self, Self::Schema | Self::Engine)
+    }
 }
 
 // === impl ReloadAuthority ===
@@ -69,6 +80,10 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
 
     pub(crate) fn schema_changed(&self) {
         self.request(ReloadReason::Schema);
+    }
+
+    pub(crate) fn engine_changed(&self) {
+        self.request(ReloadReason::Engine);
     }
 
     pub(crate) fn credentials_changed(&self) {
@@ -100,14 +115,14 @@ impl<Snapshot> ReloadAuthority<Snapshot> {
         self.changed.subscribe()
     }
 
-    /// Takes the pending reload. A schema change invalidates the snapshot, which was resolved against the old schema.
+    /// Takes the pending reload, without a snapshot that one of its reasons invalidates.
     fn take(&self) -> Option<Reload<Snapshot>> {
         let State { pending, accepted } = &mut *self.state.lock();
         if pending.is_empty() {
             return None;
         }
         let (reasons, accepted) = (std::mem::take(pending), accepted.take());
-        let snapshot = accepted.filter(|_| !reasons.contains(&ReloadReason::Schema));
+        let snapshot = accepted.filter(|_| !reasons.iter().any(|reason| reason.invalidates_snapshots()));
         Some(Reload { reasons, snapshot })
     }
 

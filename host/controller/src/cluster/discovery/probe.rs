@@ -51,6 +51,8 @@ pub(super) struct AgentInfo {
     pub(super) leader_epoch: u64,
     /// `None` while HAProxy is not running. The first apply starts it.
     pub(super) haproxy: Option<HaproxyVersion>,
+    /// Why the pod cannot load the request engine.
+    pub(super) engine_failure: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +110,7 @@ impl AgentProbe {
         let state = state.map_err(|_| ProbeError::TimedOut)?.map_err(ProbeError::Failed)?;
         Ok(AgentInfo {
             api_version: state.api_version,
+            engine_failure: haptic_stages::engine::failure(&state),
             leader_epoch: state.token.leader_epoch,
             haproxy: state.haproxy.map(|haproxy| HaproxyVersion { minor: haproxy.minor, full: haproxy.version }),
         })

@@ -12,6 +12,7 @@ use haptic_kubernetes::Update;
 use haptic_model::MinorVersion;
 use haptic_stages::{
     agent::Connect,
+    engine,
     pod::{Endpoint, Pod},
 };
 use haptic_status::fleet::RejectedPod;
@@ -63,6 +64,7 @@ enum PodState {
     TimedOut,
     Admitted {
         haproxy: Option<MinorVersion>,
+        engine_failure: Option<String>,
     },
     Rejected(Rejection),
     /// The pod is terminating, and its agent is gone or runs no HAProxy. An apply must not start one.
@@ -195,6 +197,14 @@ impl PodRegistry {
         terminating.map(|candidate| Endpoint::Tls(candidate.identity.agent)).collect()
     }
 
+    /// Describes the pods that cannot load the request engine. One that has never responded does not count.
+    pub(super) fn without_engine(&self) -> Option<String> {
+        engine::describe(self.pods.iter().filter_map(|(name, entry)| match &entry.state {
+            PodState::Admitted { engine_failure, .. } => Some((&**name, engine_failure.as_deref()?)),
+            _ => None,
+        }))
+    }
+
     /// Returns whether any pod is still pending.
     pub(super) fn is_waiting(&self) -> bool {
         self.pods.values().any(PodEntry::is_pending)
@@ -219,7 +229,7 @@ impl PodRegistry {
 
     /// Returns whether an admitted pod's HAProxy version is still unknown.
     pub(super) fn lacks_version(&self) -> bool {
-        self.pods.values().any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None }))
+        self.pods.values().any(|entry| matches!(entry.state, PodState::Admitted { haproxy: None, .. }))
     }
 
     /// Reaps finished probe tasks and updates the gauges. A probe only finishes when it is aborted.
@@ -317,7 +327,7 @@ impl PodEntry {
             }
             None => {
                 let before = match &self.state {
-                    PodState::Admitted { haproxy } => *haproxy,
+                    PodState::Admitted { haproxy, .. } => *haproxy,
                     _ => {
                         let haproxy = info.haproxy.as_ref().map_or("not running yet", |version| version.full.as_str());
                         tracing::info!(pod = %name, agent = %self.candidate.identity.agent, haproxy, "pod joined the fleet");
@@ -326,7 +336,7 @@ impl PodEntry {
                 };
                 // Keep the known version while HAProxy is down, because it restarts from the same image.
                 let haproxy = info.haproxy.as_ref().map(|version| version.minor).or(before);
-                self.state = PodState::Admitted { haproxy };
+                self.state = PodState::Admitted { haproxy, engine_failure: info.engine_failure.clone() };
                 None
             }
         }
@@ -350,7 +360,7 @@ impl PodEntry {
 
     fn pod(&self) -> Option<Pod> {
         let haproxy = match &self.state {
-            PodState::Admitted { haproxy } => *haproxy,
+            PodState::Admitted { haproxy, .. } => *haproxy,
             PodState::TimedOut => None,
             PodState::Pending { .. } | PodState::Rejected(_) | PodState::Stopped => return None,
         };

@@ -464,3 +464,22 @@ async fn stops_on_cancellation_or_when_the_bus_closes() {
     world.bus.close();
     world.task.await.unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn pods_without_the_request_engine_are_named_until_the_last_one_has_stopped() {
+    let mut world = World::start().await;
+    for old in [1, 2] {
+        world.agent(old).modify_state(|state| state.request_engine = None);
+    }
+    world.list(&[pod("old-a", 1), deleted(pod("old-b", 2)), pod("new", 3)]).await;
+    world.fleet.synced().wait_for(|synced| *synced).await.unwrap();
+    let named = world.fleet.without_engine.borrow().clone().unwrap();
+    assert!(named.contains("pods old-a, old-b,") && !named.contains("new"), "{named}");
+
+    world.send_update(vec![gone("old-a")], false).await;
+    let only_terminating = |pods: &Option<String>| pods.as_ref().is_some_and(|it| it.contains("pod old-b,"));
+    world.fleet.without_engine.wait_for(only_terminating).await.unwrap();
+    world.agent(2).modify_state(|state| state.haproxy = None);
+    world.fleet.probe_all().completed().await;
+    assert_eq!(*world.fleet.without_engine.borrow(), None);
+}

@@ -8,7 +8,7 @@ use haptic_model::ObjectRef;
 use haptic_pipeline::{
     check::CancelOnDrop,
     compiled::ActiveConfig,
-    config::Candidate,
+    config::{Candidate, EngineUse},
     load_gate::{AcceptedConfig, ActiveState, LoadContext},
     quarantine::Quarantine,
 };
@@ -229,6 +229,11 @@ impl Iteration {
         // Findings about watched objects would outlast those objects. Every render reports them in Events.
         let is_watched = |object: &ObjectRef| resources.iter().any(|resource| resource.is_kind(&object.kind));
         accepted.warnings.retain(|warning| !warning.object.as_ref().is_some_and(is_watched));
+        // A condition names only the first warnings.
+        if let Some(warning) = candidate.engine.as_ref().and_then(EngineUse::initial_warning) {
+            tracing::warn!(target: "haptic::config", "{warning}");
+            accepted.warnings.sort_by_key(|it| *it != warning);
+        }
         self.prepared = Some(Prepared {
             served: ActiveGeneration {
                 generation: observed.generation,
@@ -242,6 +247,7 @@ impl Iteration {
                 check: candidate.settings.check,
             }),
             pinned: webhook::pinned(&resources, &resolution),
+            engine: candidate.engine,
             observed,
             compiled,
             quarantine,

@@ -16,7 +16,7 @@ use haptic_pipeline::{
 };
 use haptic_stages::{
     agent::{Agent, ApplyResponse, StateQuery, client},
-    checks,
+    checks, engine,
     pod::Endpoint,
 };
 use haptic_status::config_state::ConfigOwner;
@@ -300,6 +300,9 @@ async fn apply(
 ) -> Result<(), String> {
     if checks::has_checks(files) && !state.features.iter().any(|feature| feature == FEATURE_REQUEST_HOST) {
         return Err(checks::AGENT_TOO_OLD.to_owned());
+    }
+    if let Some(error) = engine::rejection(files, engine::failure(state).as_deref()) {
+        return Err(error);
     }
     let mut ordered: Vec<_> = files.values().collect();
     ordered.sort_by_key(|file| file.path.as_str() == CONFIG_PATH);

@@ -96,7 +96,7 @@ impl ConfigLoader {
     ) -> Result<LoadResult, JoinError> {
         let name = self.objects.name();
         let load = async {
-            let candidate = decode(self.objects).await?;
+            let candidate = decode(&self.gate, self.objects).await?;
             let config = validate(&self.bus, &self.gate, candidate, &module_wait, cancelled.clone()).await?;
             let awaits_modules = config.awaits_modules;
             let build_store = move |validated: &ValidatedConfig| {

@@ -1,6 +1,6 @@
 //! Finds the templates that need the second edition, in which nearly every snippet and script is public.
 
-use haptic_api::{LibraryEdition, yaml::Step};
+use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
 
 use super::own::{Need, OwnLayer, entries, loaded, path};
 use crate::config::{
@@ -107,6 +107,21 @@ pub(super) fn newer_override<'a>(layers: &'a [OwnLayer<'_>], current: &[&Library
             && layers.iter().flat_map(OwnLayer::references).all(|(_, used)| used != *name)
     };
     layers.iter().flat_map(OwnLayer::snippets).map(|(name, _)| name).find(is_newer)
+}
+
+/// Returns a snippet or file of the current edition that the user's templates replace or use, and that this one lacks.
+pub(super) fn missing_template(layers: &[OwnLayer<'_>], current: &[&Library]) -> Option<String> {
+    let is_missing = |name: &String| {
+        let has = |spec: &HAProxyTemplateLibrarySpec| {
+            spec.template_snippets.contains_key(name) || spec.files.contains_key(name)
+        };
+        let older = || BUNDLED_LIBRARIES.iter().map(|it| it.in_edition(LibraryEdition::V2));
+        current.iter().any(|(_, library)| has(&library.spec))
+            && older().all(|it| it.snippet(name).is_none() && !it.has_file(name))
+    };
+    let replaced = layers.iter().flat_map(|layer| ["templateSnippets", "files"].map(|field| &layer.spec[field]));
+    let used = layers.iter().flat_map(OwnLayer::references).map(|(_, name)| name);
+    replaced.flat_map(entries).map(|(name, _)| name.clone()).chain(used).find(is_missing)
 }
 
 /// Returns why HAProxy would reject a section of the user's beside the filter for checks, and the remedy. The current

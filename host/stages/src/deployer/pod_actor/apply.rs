@@ -21,6 +21,7 @@ use crate::{
         },
         request::{self, ApplyInputs},
     },
+    engine,
     pod::{ApplyTiming, PodOutcome, PodReport},
 };
 
@@ -51,8 +52,10 @@ impl PodActor {
             report.diff = started.elapsed();
             report.timing = Some(ApplyTiming { diff_started: started, apply_started: None, agent: Timing::default() });
             report.verdict = Some(decision.verdict);
-            if has_checks && !baseline.supports_checks() {
-                report.error = Some(checks::AGENT_TOO_OLD.to_owned());
+            report.error = (has_checks && !baseline.supports_checks())
+                .then(|| checks::AGENT_TOO_OLD.to_owned())
+                .or_else(|| engine::rejection(&render.output.rendered.files, baseline.engine_failure.as_deref()));
+            if report.error.is_some() {
                 return Err(DeployError::Failed { report: Box::new(report), failure: Failure::Transient });
             }
             report.reasons.clone_from(&decision.reasons);
