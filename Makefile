@@ -190,8 +190,7 @@ test: test-prerequisites $(if $(SUITES)$(FILTER),announce-debug,announce-test) t
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py $(FILTER:%=--filter %) $(SUITES)
 
 .PHONY: test-libraries
-test-libraries: check-prerequisites haproxies libraries ## Run the libraries' Lua tests and request cases with the existing binaries
-	tests/tools/test-lua.sh
+test-libraries: check-prerequisites haproxies libraries ## Run the request cases with the existing binaries
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
 
 .PHONY: test-long

@@ -544,6 +544,7 @@ spec:
       template: |
         {# A frontend has one format for all its log targets, so the built-in log would replace that of the configuration's own. #}
         {% if not (hook("global") ~ hook("defaults")) | regex_match("(?m)^\\s*(?:log|log-format|option\\s+httplog)\\s") %}
+        # The access log and the traffic metrics.
         {% include "access-log" %}
         {% elif request_tracing.enabled %}
         {{ warn("the access log, the traffic metrics and the spans of requests are off, because a snippet of the hook global or defaults configures logging",
@@ -556,6 +557,7 @@ spec:
       template: |
         {# Sets `src` and `txn.scheme` to those of the client. Each trusted proxy appends its peer to the header, so the client is
            the last entry that is not trusted. The walk stops at an entry that is not an address. #}
+        # The client's scheme{% if trusted_proxies %} and address, which trusted proxies name{% endif %}.
         http-request set-var(txn.scheme) ssl_fc,iif(https,http)
         {% if trusted_proxies %}
         {% set trusted = file("trusted-proxies.list", trusted_proxies | join("\n") ~ "\n") %}
@@ -572,15 +574,16 @@ spec:
     frontend/00-health:
       template: |
         {% if health_path %}
-        acl haptic_health path {{ health_path }}
-        http-request set-log-level silent if haptic_health { bool(1),set-var(req.haptic_health) -m found }
-        http-request return status 503 content-type text/plain string "draining\n" if { var(req.haptic_health) -m found } { var(proc.haptic_draining) -m found }
-        http-request return status 200 content-type text/plain string "ok\n" if { var(req.haptic_health) -m found }
+        # The health check of load balancers.
+        http-request set-log-level silent if { path {{ health_path }} }
+        http-request return status 503 content-type text/plain string "draining\n" if { var(proc.haptic_draining) -m found } { path {{ health_path }} }
+        http-request return status 200 content-type text/plain string "ok\n" if { path {{ health_path }} }
         {% endif %}
     frontend/00-identify-trace:
       template: |
         {# W3C Trace Context. A valid `traceparent` keeps its trace ID and gets a new span ID. Any other request starts a trace. #}
         {% if request_tracing.enabled %}
+        # Request tracing.
         acl haptic_traceparent req.fhdr(traceparent) -m reg '^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-|$)'
         {# The reserved version, more text in version 00, or an ID of zeros. #}
         acl haptic_bad_traceparent req.fhdr(traceparent) -m reg '^(ff|00.{54}|..-0{32}|.{36}0{16})'
@@ -605,36 +608,32 @@ spec:
         {% endif %}
     frontend/00-identify:
       template: |
-        {# An incoming ID is kept, so that a request can be traced across proxies, unless it could not be logged as it is. #}
+        # Request ID: an incoming one is kept, so that a request can be traced across proxies, unless it could not be logged as it is.
         http-request set-var(txn.request_id) req.fhdr(x-request-id) if { req.fhdr(x-request-id) -m reg ^[A-Za-z0-9._:+/=@-]{1,128}$ }
         http-request set-var(txn.request_id) uuid unless { var(txn.request_id) -m found }
         http-request set-header X-Request-ID %[var(txn.request_id)]
     frontend/00-normalize-path:
       template: |
-        {# `normalize-uri` would also rewrite the query string, so it is saved and restored. Most paths skip these rules. #}
         {% if normalize_paths %}
-        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m reg '%|/[/.]' }
-        acl haptic_normalizes var(txn.raw_query) -m found
-        http-request set-pathq %[path] if haptic_normalizes
-        http-request normalize-uri percent-decode-unreserved strict if haptic_normalizes
-        http-request normalize-uri percent-to-uppercase strict if haptic_normalizes
-        http-request normalize-uri path-merge-slashes if haptic_normalizes
-        http-request normalize-uri path-strip-dot if haptic_normalizes
-        http-request normalize-uri path-strip-dotdot full if haptic_normalizes
-        http-request set-pathq %[path]%[var(txn.raw_query)] if haptic_normalizes
+        {% set if_needed %}if { var(txn.raw_query) -m found }{% endset %}
+        # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
+        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m sub % // /. }
+        http-request set-pathq %[path] {{ if_needed }}
+        {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
+        http-request normalize-uri {{ step | split | words }} {{ if_needed }}
+        {% endfor %}
+        http-request set-pathq %[path]%[var(txn.raw_query)] {{ if_needed }}
         {% endif %}
     frontend/10-forwarded:
       template: |
-        {# Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat `_` as `-`. #}
+        # Forwarding headers from clients are untrusted, so they are replaced. CGI-style servers treat _ as -.
         http-request del-header '^(?:x[-_]forwarded|(?:x[-_](?:real[-_]ip|original-forwarded-for|scheme)|forwarded|proxy)$)|(?:forwarded_for|_forwarded-for)$' -m reg
         http-request add-header X-Forwarded-For %[src]
         http-request add-header X-Forwarded-Proto %[var(txn.scheme)]
         http-request add-header X-Forwarded-Host %[req.hdr(host)]
         {# The pod's own port is not the one that the client used. #}
-        http-request set-var(req.port) req.hdr(host),port_only
-        http-request set-var(req.port) int(443) if !{ var(req.port) -m int 1:65535 } { var(txn.scheme) -m str https }
-        http-request set-var(req.port) int(80) if !{ var(req.port) -m int 1:65535 }
-        http-request add-header X-Forwarded-Port %[var(req.port)]
+        http-request add-header X-Forwarded-Port %[req.hdr(host),port_only] if { req.hdr(host),port_only -m int 1:65535 }
+        http-request add-header X-Forwarded-Port %[var(txn.scheme),regsub(https,443),regsub(http,80)] unless { req.fhdr(x-forwarded-port) -m found }
         http-request add-header X-Real-IP %[src]
     frontend/20-responses:
       template: |
@@ -654,30 +653,26 @@ spec:
       template: |
         {# All frontends share one routing table, stored in maps, so the cost per request does not grow with the routes.
            The key is the host followed by the path. Hosts that contain `/` are rejected, so keys are unambiguous. #}
-        {# HAProxy tries the lines of an ACL until one matches, whereas it would test the condition of every later rule. #}
-        {% macro try_maps(host) %}
-        acl haptic_finds_backend var(txn.key),map_str({{ map_file("path-exact.map") }}),set-var(txn.backend) -m found
-        acl haptic_finds_backend var(txn.key),map_str({{ map_file("path-prefix-exact.map") }}),set-var(txn.backend) -m found
-        acl haptic_finds_backend var(txn.key),map_beg({{ map_file("path-prefix.map") }}),set-var(txn.backend) -m found
-        acl haptic_finds_backend {{ host | literal }},map_str({{ map_file("host-default.map") }}),set-var(txn.backend) -m found
-        {% endmacro %}
-        {# This line never matches. #}
-        {% macro assign(variable, value) %}acl haptic_finds_backend {{ value | literal }},set-var({{ variable }}),length lt 0{% endmacro %}
+        {% macro entries(key, host) -%}
+          %[{{ key }},map_str({{ map_file("path-exact.map") }})]^%[{{ key }},map_str({{ map_file("path-prefix-exact.map") }})]^
+          {#- #}%[{{ key }},map_beg({{ map_file("path-prefix.map") }})]^%[{{ host }},map_str({{ map_file("host-default.map") }})]^
+        {%- endmacro %}
+        # Route: the host and the path for the lookup.
+        {% if not _lacks_ingresses %}
         http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower
+        {% endif %}
         http-request deny deny_status 400 if { var(txn.host) -m sub / }
         http-request set-var(txn.path) path
         {{ hook("routing-path") }}
-        http-request set-var(txn.key) var(txn.host),concat(,txn.path)
-        acl haptic_finds_backend var(txn.backend) -m found
-        {{ try_maps("var(txn.host)") }}
-        {{ assign("txn.parent", "var(txn.host),field(2,.,0)") }}
-        {{ assign("txn.wildcard", "str(*.),concat(,txn.parent)") }}
-        {{ assign("txn.key", "var(txn.wildcard),concat(,txn.path)") }}
-        {{ try_maps("var(txn.wildcard)") }}
-        {{ assign("txn.key", "var(txn.path)") }}
-        {{ try_maps("str(*)") }}
-        http-request unset-var(txn.backend) unless haptic_finds_backend
-        {{ hook("routed", variables={"_skips": _skips}) }}
+        {% if not _lacks_ingresses %}
+        # The entries for the exact path, a prefix and the default, of the host, else of its wildcard, else of any host. The first wins.
+        http-request set-var-fmt(req.of_host) '%[var(txn.backend)]^{{ entries("var(txn.host),concat(,txn.path)", "var(txn.host)") }}'
+        http-request set-var-fmt(txn.wildcard) '*.%[var(txn.host),field(2,.,0)]' if { var(req.of_host) -m str ^^^^^ }
+        http-request set-var-fmt(req.of_wildcard) '{{ entries("var(txn.wildcard),concat(,txn.path)", "var(txn.wildcard)") }}' if { var(txn.wildcard) -m found }
+        http-request set-var-fmt(req.of_any_host) '{{ entries("var(txn.path)", "str(*)") }}' if { var(req.of_wildcard) -m str ^^^^ }
+        http-request set-var(txn.backend,ifnotempty) var(req.of_host),concat(,req.of_wildcard),concat(,req.of_any_host),word(1,^)
+        {% endif %}
+        {{ hook("routed", variables={"_skips": _skips, "_lacks_listeners": _lacks_listeners, "_lacks_ingresses": _lacks_ingresses}) }}
         use_backend %[var(txn.backend)] if { var(txn.backend) -m found }
     global/10-normalize-path:
       template: |
@@ -735,6 +730,7 @@ spec:
         {# The hook `routed` runs once `txn.backend` is known. These maps hold the backends that differ from the global setting. #}
         {% set wanted = "var(txn.backend,-),map_str(" ~ map_file("https-redirect.map") ~ "," ~ ("true" if https_redirect else "false") ~ ")" %}
         {% set port = "" if public_https_port == 443 else ":" ~ public_https_port %}
+        # The redirect to HTTPS and HSTS, as the settings and the maps of backends have them.
         http-request redirect location {{ ("https://%[req.hdr(host),host_only]" ~ port ~ "%[pathq]") | literal }} code 308 if { var(txn.scheme) -m str http } { {{ wanted }} -m str true } !{ path_beg /.well-known/acme-challenge/ }
           {#- A listener of the route tables has its own ports, and its routes declare their redirects, as the filter `https` does. #}
           {%- if https_redirect %} !{ var(txn.listener) -m found } !{ var(txn.filters),param(https) -m found }{% endif +%}

@@ -181,13 +181,6 @@ spec:
     gateway-tlsroute:
       template: |
         {% with kind = "TLSRoute" %}{% include "_gateway-route" %}{% endwith %}
-    routed/10-closed-routes:
-      template: |
-        {# The backend of a route may be in another namespace, which routed/10-closed-paths would take for the owner. #}
-        {% set owner, closed = "var(txn.route),field(2,/)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
-        acl haptic_closed_route {{ (owner ~ ",concat(|,txn.host,/)," ~ closed) | literal }} -m found
-        acl haptic_closed_route {{ (owner ~ ",concat(|,txn.listener,|)," ~ closed) | literal }} -m found
-        http-request deny deny_status 403 if { var(txn.listener) -m found } { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_route
     units/59-gateway-host-owners:
       template: |
         {% for name in ["httproutes", "grpcroutes", "tlsroutes"] if untrusted_tenants and resources[name] is defined %}

@@ -505,13 +505,10 @@ spec:
         http-after-response set-header Alt-Svc 'h3=":%[{{ public_port }}]"; ma=86400' if { {{ public_port }} -m found }
         {% endif %}
         {% if "mtls" in modes %}
-        {# CGI-style servers treat `_` as `-`. #}
+        # The client's certificate replaces its own identity headers. CGI-style servers treat _ as -.
         acl gateway_identifies always_false
-        http-request set-var(req.gateway_identifies) int(1) if gateway_identifies
-        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
-        http-request del-header {{ prefix }} -m beg if { var(req.gateway_identifies) -m found }
-        {% endfor %}
-        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if { var(req.gateway_identifies) -m found } gateway_validates
+        http-request del-header ^ssl[-_]client[-_] -m reg if gateway_identifies
+        http-request set-header ssl-client-verify %[ssl_c_used,iif(FAILED,NONE)] if gateway_identifies gateway_validates
         http-request set-header ssl-client-verify SUCCESS if { var(sess.gateway_client) -m found }
         http-request set-header ssl-client-subject-dn %[ssl_c_s_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
         http-request set-header ssl-client-issuer-dn %[ssl_c_i_dn(,0,rfc2253)] if { var(sess.gateway_client) -m found }
@@ -525,7 +522,7 @@ spec:
           {{ render_each("_gateway-http-clients", ports) }}
           {{ verify_clients("gateway-clients") }}
           {% endif %}
-          {{ frontend_rules(hook("frontend-gateway"), {"_before_lookup": before_lookup, "_has_proxy_rule": "mtls" in modes}) }}
+          {{ frontend_rules(hook("frontend-gateway"), {"_before_lookup": before_lookup, "_lacks_ingresses": true, "_has_proxy_rule": "mtls" in modes}) }}
           default_backend haptic-invalid
         {% if "mtls" in modes %}
 
@@ -542,7 +539,7 @@ spec:
     _gateway-tcp-frontend:
       template: |
         {% from "log-macros" import log_connections %}
-        {% from "_routing-rules" import find_route, select_target, tcp_rule %}
+        {% from "_routing-rules" import route_connection %}
         {% from "_gateway-clients" import verify_clients %}
         frontend gateway-tcp from haptic-tcp
           {{ render_each("gateway-tcp-binds", ports) }}
@@ -553,15 +550,14 @@ spec:
           {{ verify_clients("gateway-tcp") }}
           {% endif %}
           {{ log_connections([["route", "var(txn.route)", "text"], ["backend", "%b", "word"]]) }}
-          {{ find_route(tcp_rule(), "ssl_fc_sni,lower", "str(/)", "none") }}
-          {{ select_target(tcp_rule(), "none") }}
+          {{ route_connection("ssl_fc_sni,lower") }}
           {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
     _gateway-tls-frontend:
       template: |
         {# Routes by SNI name without decrypting. Listeners that terminate TLS on the same port take a second hop. #}
         {% from "log-macros" import log_connections %}
-        {% from "_routing-rules" import find_route, select_target, tcp_rule %}
+        {% from "_routing-rules" import route_connection %}
         frontend gateway-tls from haptic-tcp
           {{ render_each("gateway-tls-binds", ports) }}
           {% include "frontend/00-accept-proxy" %}
@@ -569,8 +565,7 @@ spec:
           tcp-request inspect-delay {{ request_timeout }}
           tcp-request content reject unless { req.ssl_hello_type 1 }
           tcp-request content reject if { req.ssl_sni -m sub / }
-          {{ find_route(tcp_rule(), "req.ssl_sni,lower", "str(/)", "none") }}
-          {{ select_target(tcp_rule(), "none") }}
+          {{ route_connection("req.ssl_sni,lower") }}
           tcp-request content set-log-level silent if { var(txn.backend) -m beg gateway-hop: }
           {% include "routed/99-nearby" %}
           use_backend %[var(txn.backend)]
@@ -610,20 +605,17 @@ spec:
            that a host is added after its routes and deleted before them. #}
         {% if shared_gateways %}
         {% set hosts, parents, domains = map_file("shared-hosts.map"), map_file("shared-parents.map"), map_file("shared-domains.map") %}
+        {% set host = "var(req.shared_host)" %}
+        # Shared Gateways: the first entry for the host, its parent or a wider domain names the holder. The engine tries longer names.
         http-request set-var(req.shared_host) req.hdr(host),field(1,:),rtrim(.),lower unless { so_name -m sub routes: }
         http-request set-var(req.challenge) path if { path -m beg /.well-known/acme-challenge/ }
-        http-request set-var(req.holder) var(req.shared_host),concat(,req.challenge),map_str({{ hosts }})
-        http-request set-var(req.holder) var(req.shared_host),map_str({{ hosts }}) if { var(req.challenge) -m found } !{ var(req.holder) -m found }
-        http-request set-var(req.holder) var(req.shared_host),field(2,.,0),map_str({{ parents }}) unless { var(req.holder) -m found }
-        {% for label in range(2, 10) %}
-        http-request set-var(req.holder) var(req.shared_host),field({{ label }},.,0),map_str({{ domains }}) unless { var(req.holder) -m found }
-        {% endfor %}
-        http-request lua.find_holder if !{ var(req.holder) -m found } { var(req.shared_host),field(10,.,0),length gt 0 }
+        http-request set-var-fmt(req.holders) '%[{{ host }},concat(,req.challenge),map_str({{ hosts }})]^%[{{ host }},map_str({{ hosts }})]^
+          {#- #}%[{{ host }},field(2,.,0),map_str({{ parents }})]{% for label in range(2, 10) %}^%[{{ host }},field({{ label }},.,0),map_str({{ domains }})]{% endfor %}'
+        http-request set-var(req.holder,ifnotempty) var(req.holders),word(1,^)
+        http-request set-var(req.holder,ifnotempty) {{ host }},lua.find_holder if !{ var(req.holder) -m found } { {{ host }},field(10,.,0),length gt 0 }
         http-request set-var-fmt(txn.socket) routes:%[var(req.holder)]:%[ssl_fc,iif(https,http)] if { var(req.holder) -m sub / }
         {# No listener on these ports validates clients, but its backends may also be behind one that does. #}
-        {% for prefix in ["ssl-client-", "ssl-client_", "ssl_client-", "ssl_client_"] %}
-        http-request del-header {{ prefix }} -m beg if { var(req.holder) -m sub / }
-        {% endfor %}
+        http-request del-header ^ssl[-_]client[-_] -m reg if { var(req.holder) -m sub / }
         {% include "_listener-lookup" %}
         {% endif %}
     frontends/79-gateway-services:
@@ -681,24 +673,6 @@ spec:
       template: |
         {% from "_gateway" import run_stage %}
         {% do result_of(run_stage, "class") %}
-    global/93-shared-gateways:
-      template: |
-        {# Finds the holder of a host that has more labels than the rules in frontend/49-shared-gateways try. #}
-        {% if shared_gateways %}
-        {% set script %}
-        local domains = Map.new("{{ map_file("shared-domains.map") }}", Map._str)
-        local MAX_HOST = 253
-
-        core.register_action("find_holder", { "http-req" }, function(txn)
-          local host = txn:get_var("req.shared_host"):sub(-MAX_HOST)
-          for start in host:gmatch("%.()") do
-            local holder = domains:lookup(host:sub(start))
-            if holder then return txn:set_var("req.holder", holder) end
-          end
-        end)
-        {% endset %}
-        lua-load-per-thread {{ file("shared-gateways.lua", script) }}
-        {% endif %}
     units/45-gateway-shared-tenants:
       template: |
         {% for name in ["httproutes", "grpcroutes"] if shared_gateways and untrusted_tenants and resources[name] is defined %}

@@ -880,5 +880,5 @@ spec:
   templateSnippets:
     frontend/11-haproxy-ingress:
       template: |
-        {# Backends trust these headers on every route, also without `auth-tls-secret`. CGI-style servers treat `_` as `-`. #}
+        # The backends of haproxy-ingress trust these headers on every route.
         http-request del-header '^x[-_]ssl[-_]client[-_](cn|dn|sha1|sha2|cert)$' -m reg

@@ -747,65 +747,30 @@ spec:
         {# Every rule sees the normalised path, because only this last rule of a backend restores the one that the client has sent.
            A path that a rule has edited stays as it is. #}
         http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
-    filters/69-ingress-nginx:
-      template: |
-        {# These come after the policy, so that an authentication service never sees them. A route's own edits win. #}
-        {% for name in ["method", "uri"] + (["prefix"] if trusted_proxies else []) %}
-        {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
-        http-request add-header X-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { var(txn.relays) -m found } { {{ sent }} -m found } !{ req.fhdr(x-forwarded-{{ name }}) -m found }
-          {%- if name == "prefix" %} { var(req.hop) -m found }{% endif +%}
-        {% endfor %}
-        {% for name in ["X-Forwarded-Host", "Host"] if trusted_proxies %}
-        http-request set-header {{ name }} %[var(txn.forwarded_host)] if { var(txn.forwarded_host) -m found } { req.fhdr({{ name }}),strcmp(txn.sent_host) eq 0 }
-        {% endfor %}
-    filters/78-ingress-nginx:
-      template: |
-        {# Many application servers need the length of a body. The backend `haptic-metered` adds it. #}
-        acl haptic_streams var(txn.nginx) -m sub stream
-        acl haptic_streams req.fhdr(content-length) -m found
-        acl haptic_streams req.fhdr(upgrade) -m found
-        acl haptic_streams req.fhdr(content-type) -m beg application/grpc application/connect+
-        acl haptic_has_body req.fhdr(transfer-encoding) -m found
-        acl haptic_has_body req.body_len gt 0
-        acl haptic_has_body internal.htx.has_eom -m int 0
-        http-request set-var(txn.buffered) int(1) if { var(txn.nginx) -m found } haptic_has_body !haptic_streams
-        {# A body that takes more than 10 s is streamed, like a large one. Only `wait-for-body` answers `Expect: 100-continue`. #}
-        http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.buffered) -m found } { req.fhdr(expect) -m found }
-        http-request lua.await_body 10000 if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
-        http-request wait-for-body time {{ tunnel_timeout }} if { var(txn.buffered) -m found } !{ var(txn.slow_body) -m found }
-        http-request unset-var(txn.buffered) if { var(txn.buffered) -m found } !{ internal.htx.has_eom }
     frontend/00-allow-raw-urls:
       template: |
-        {# The option that admits bytes above 127 also turns off other checks, so these rules repeat them. #}
         {% if nginx_defaults.raw_urls %}
+        {% set http1 %}{ fc_http_major 1 }{% endset %}
+        {% set is_absolute %}{{ http1 }} !{ url_beg / } !{ url '*' }{% endset %}
+        # This option admits bytes above 127 in a URL. It also turns off other checks, which these rules repeat.
         option {{ "accept-unsafe-violations-in-http-request" if haproxy.at_least(3, 2) else "accept-invalid-http-request" }}
-        acl haptic_http1 fc_http_major 1
-        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' }
-        http-request deny deny_status 400 if haptic_http1 !{ req.ver 1.0 1.1 }
+        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || {{ http1 }} !{ req.ver 1.0 1.1 }
         {% if not haproxy.at_least(3, 4) %}
-        http-request set-var-fmt(req.protocol) %HV if haptic_http1
-        http-request deny deny_status 400 if haptic_http1 !{ var(req.protocol) -m beg HTTP/ }
+        http-request set-var-fmt(req.protocol) %HV if {{ http1 }}
+        http-request deny deny_status 400 if {{ http1 }} !{ var(req.protocol) -m beg HTTP/ }
         {% endif %}
-        http-request deny deny_status 400 if haptic_http1 { req.hdrs -m reg '\x00' }
-        http-request deny deny_status 400 if haptic_http1 !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n]*+\n)*+\r\n\z' }
-        {# The first term only sets the variable. #}
-        {% set other_host %}!{ 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,),set-var(req.authority),length' lt 0 } !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }{% endset %}
-        http-request deny deny_status 400 if haptic_http1 !{ url_beg / } !{ url '*' } {{ other_host }}
+        http-request deny deny_status 400 if {{ http1 }} !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n\x00]*+\n)*+\r\n\z' }
+        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
+        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
         {% endif %}
     frontend/00-ingress-nginx:
       template: |
-        {# Keeps what the client has sent, before later snippets replace it. The route is not known yet. #}
         {% if nginx_defaults.original_path and normalize_paths %}
-        http-request set-var(txn.sent_target) pathq if { path -m reg '%|/[/.]' }
+        # nginx's routes may get the path as the client has sent it.
+        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
         {% endif %}
-        {% set names = ["forwarded-for", "forwarded-proto", "forwarded-host", "forwarded-port", "forwarded-method", "forwarded-uri",
-            "forwarded-prefix", "real-ip"] %}
-        {# One rule sets all variables, so that other requests skip only one. #}
-        http-request set-var-fmt(req.original_lengths) {% for name in names -%}
-          %[req.fhdr(x-{{ name }}),set-var(txn.original_x_{{ name | replace("-", "_") }}),length]
-        {%- endfor %} if { req.hdr_names -m reg x-forwarded|x-real-ip }
         {% if proxy_protocol_sources %}
-        {# A load balancer that terminates TLS names the port that the client has used. #}
+        # A load balancer that terminates TLS names the port that the client has used.
         http-request set-var(txn.scheme) str(https) if { fc_rcvd_proxy } { dst_port 443 } { fe_name -m str http }
         {% endif %}
     global/10-ingress-nginx:
@@ -814,49 +779,31 @@ spec:
         tune.http.maxhdr 512
     routed/15-ingress-nginx:
       template: |
-        {# The filter `nginx` marks the routes that get nginx's defaults, and lists the exceptions. #}
-        http-request set-var(txn.nginx) var(txn.filters),param(nginx)
-        acl haptic_nginx var(txn.nginx) -m found
-        http-request set-var(req.nginx_headers) bool(1) if haptic_nginx { req.hdr_names -m reg _|-scheme|x-original-forwarded-host|x-haptic-depth }
-        acl haptic_sent_nginx var(req.nginx_headers) -m found
-        http-request deny deny_status 405 if haptic_nginx METH_TRACE
+        {% macro unless_exempt(default) %}haptic_nginx !{ var(txn.filters),param(nginx) -m sub {{ default }} }{% endmacro %}
+        {% macro sent(first, count=1) %}var(txn.sent_forwarding),field({{ first }},\r,{{ count }}){% endmacro %}
+        # The defaults of ingress-nginx. The filter nginx marks the routes that get them, and lists the exceptions.
+        acl haptic_nginx var(txn.filters),param(nginx) -m found
+        http-request deny deny_status 405 if METH_TRACE haptic_nginx
         {% if not nginx_defaults.underscores_in_headers %}
-        http-request del-header _ -m sub if haptic_sent_nginx !{ var(txn.nginx) -m sub underscores }
+        http-request del-header _ -m sub if { req.hdr_names -m sub _ } {{ unless_exempt("underscores") }}
         {% endif %}
         {% if not nginx_defaults.backend_server_header %}
-        http-response del-header Server if haptic_nginx !{ var(txn.nginx) -m sub server }
+        http-response del-header Server if {{ unless_exempt("server") }}
         {% endif %}
-        http-request del-header '^x-(?:scheme|forwarded-scheme|original-forwarded-host)$' -m reg if haptic_sent_nginx
-        http-request add-header X-Scheme %[var(txn.scheme)] if haptic_nginx
-        http-request add-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
-        {% for name in ["for", "host"] %}
-        {% set sent = "var(txn.original_x_forwarded_" ~ name ~ ")" %}
-        http-request set-header X-Original-Forwarded-{{ name | capitalize }} %[{{ sent }}] if { {{ sent }} -m found } haptic_nginx
-        {% endfor %}
-
-        {# `filters/69-ingress-nginx` passes on the headers of a trusted proxy, or of a request to an authentication URL. #}
-        {% for namespace in ["var(txn.route),field(1,/),concat(|,txn.host)", "str(|),concat(,txn.host)"] %}
-        acl haptic_auth_endpoint {{ namespace | literal }},concat(,txn.path),map_beg({{ map_file("auth-endpoints.map") }}) -m found
-        {% endfor %}
-        http-request set-var(txn.relays) int(1) if haptic_sent_nginx { req.fhdr(x-haptic-depth) -m found } haptic_nginx haptic_auth_endpoint
+        http-request set-header X-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request set-header X-Forwarded-Scheme %[var(txn.scheme)] if haptic_nginx
+        http-request set-header X-Original-Forwarded-For "%[{{ sent(1) }}]" if { "{{ sent(1) }}" -m len gt 0 } haptic_nginx
         {% if trusted_proxies %}
-        acl haptic_nginx_relayed var(txn.original_x_forwarded_method) -m found
-        acl haptic_nginx_relayed var(txn.original_x_forwarded_uri) -m found
-        acl haptic_nginx_relayed var(txn.original_x_forwarded_prefix) -m found
-        http-request set-var(txn.relays) int(1) if haptic_nginx_relayed haptic_nginx { var(req.hop) -m found }
-        http-request set-header X-Forwarded-Port %[var(txn.original_x_forwarded_port)] if { var(txn.original_x_forwarded_port) -m reg '^[0-9]{1,5}$' } haptic_nginx { var(req.hop) -m found }
-        {% if nginx_defaults.forwarded_host %}
-        http-request set-var(txn.forwarded_host) "var(txn.original_x_forwarded_host),word(1,', ')" if { var(txn.original_x_forwarded_host) -m reg '^[\w.:\[\]-]{1,260}(?:[, ]|$)' } haptic_nginx { var(req.hop) -m found }
-        http-request set-var(txn.sent_host) req.fhdr(host) if { var(txn.forwarded_host) -m found }
-        http-request set-var(txn.needs_filters) int(1) if { var(txn.forwarded_host) -m found }
+        http-request set-header X-Forwarded-Port "%[{{ sent(3) }}]" if { "{{ sent(3) }}" -m reg '^[0-9]{1,5}$' } haptic_nginx { var(req.hop) -m found }
         {% endif %}
-        {% endif %}
-        http-request set-var(txn.needs_filters) int(1) if { var(txn.relays) -m found }
-        http-request lua.check_sent_target if { var(txn.sent_target) -m found } haptic_nginx !{ var(txn.nginx) -m sub path }
+        # The engine decides on the other forwarding headers, and on the path that the client has sent.
+        http-request set-var(txn.needs_filters) int(1) if { "{{ sent(5, 4) }}" -m reg '[^\r]' } || { req.fhdr(x-original-forwarded-host) -m found } || { var(txn.sent_target) -m found } !{ pathq,strcmp(txn.sent_target) eq 0 }
     routed/32-ingress-nginx:
       template: |
-        {# nginx sends HSTS only on its own TLS connections. #}
-        http-request unset-var(txn.hsts) if { var(txn.hsts) -m found } { fe_name -m str http } { var(txn.nginx) -m found } !{ var(txn.nginx) -m sub hsts }
+        {% if trusted_proxies or proxy_protocol_sources %}
+        # nginx sends HSTS only on its own TLS connections.
+        http-request unset-var(txn.hsts) if { var(txn.hsts) -m found } { fe_name -m str http } haptic_nginx !{ var(txn.filters),param(nginx) -m sub hsts }
+        {% endif %}
     units/45-ingress-nginx:
       template: |
         {# nginx decodes a path before it selects a location, on every host. #}

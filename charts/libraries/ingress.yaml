@@ -336,6 +336,14 @@ spec:
             {% endfor %}
           {% endcall %}
         {% endif %}
+    _closed-path-rules:
+      template: |
+        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
+        # A path under a closed prefix is denied, but only where a route of the same namespace would serve it.
+        http-request set-var(req.closing) {{ owner }} if { {{ owner }},map_str({{ map_file("closed-namespaces.map") }}) -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.host),concat(,txn.path),{{ closed }} -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.wildcard),concat(,txn.path),{{ closed }} -m found } { var(txn.wildcard) -m found }
+        http-request deny deny_status 403 if { var(req.closing),concat(|,txn.path),{{ closed }} -m found } { var(req.of_any_host) -m found }
     _denied-destinations:
       template: |
         {# The rules that limit where a tenant's name or URL leads, after `set-dst`. `port` is an expression for the destination's port. #}
@@ -738,16 +746,12 @@ spec:
         {% endmacro %}
     routed/10-closed-paths:
       template: |
-        {# Closes the paths under a prefix, but only where a route of the same namespace would serve them. #}
-        {% set owner, closed = "var(txn.backend),field(1,_)", "lower,map_beg(" ~ map_file("closed-paths.map") ~ ")" %}
-        {% for key in ["concat(|,txn.key)", "concat(|,txn.host),concat(,txn.path)", "concat(|*.,txn.parent),concat(,txn.path)", "concat(|,txn.listener,|)"] %}
-        acl haptic_closed_path {{ (owner ~ "," ~ key ~ "," ~ closed) | literal }} -m found
-        {% endfor %}
-        http-request deny deny_status 403 if { {{ owner | literal }},map_str({{ map_file("closed-namespaces.map") }}) -m found } haptic_closed_path
+        {% include ["_closed-by-engine", "_closed-path-rules"] %}
     routed/99-nearby:
       template: |
         {# Prefers the endpoints for this pod's node, then those for its zone. `txn.backend` keeps its value for logs and metrics.
            The rules are the same for every version, so that a pod with an older HAProxy causes no reload in the others. #}
+        # Endpoints on this node, and then those in this zone, come first.
         {% for place in ["node", "zone"] %}
           {% set copy %}var(txn.backend),concat(|{{ place }}:"${HAPTIC_{{ place | upper }}-}"),map_str({{ map_file("nearby.map") }}){% endset %}
         use_backend %[{{ copy }}] if { {{ copy }},nbsrv gt 0 }

@@ -8,735 +8,9 @@ metadata:
 spec:
   revision: '1'
   files:
-    route-host.lua:
+    route-body.lua:
       template: |
-        -- Applies the result of the request host's checks where HAProxy's rules cannot.
-        local Request = require("haptic.request")
-        local checks = require("haptic.checks")
-
-        for side, message in pairs({ request = "req", response = "res" }) do
-          for _, edit in ipairs({ "remove", "add" }) do
-            local phase = { side == "request" and "http-req" or "http-after-res" }
-            core.register_action(edit .. "_checked_" .. side .. "_headers", phase, checks.editing(function(txn)
-              checks[edit .. "_headers"](txn, message, txn:get_var("txn.checks." .. side .. "_" .. edit))
-            end))
-          end
-        end
-
-        -- An error without a body gets the configuration's error page.
-        core.register_action("respond_for_check", { "http-req" }, function(txn)
-          local request, headers = getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn), {}
-          for name, value in checks.read_headers(txn:get_var("txn.checks.response_add") or "\0", true) do
-            headers[name:lower()] = headers[name:lower()] or {}
-            table.insert(headers[name:lower()], value)
-          end
-          txn:unset_var("txn.checks.response_add")
-          txn:unset_var("txn.checks.response_remove")
-          if headers["cache-control"] then txn:set_var("txn.check_caching", table.concat(headers["cache-control"], ", ")) end
-          local body = txn:get_var("txn.checks.body")
-          request:reply(txn:get_var("txn.checks.status"), headers, body ~= "" and body or nil)
-        end)
-    route-levels.lua:
-      template: |
-        -- Applies the policies around a route one by one, the outermost first, and keeps their headers against inner edits.
-        -- The parameter `levels` describes the first guards. While one of them runs, `txn.filters` has only its filters, so the rules
-        -- give its responses nothing of the route. docs/route-policies.md states the order.
-        local Request = require("haptic.request")
-        local access, checks, steps = require("haptic.access"), require("haptic.checks"), require("haptic.steps")
-
-        local NONE = {}
-        -- Inner logins and affinity edit their own cookies, and each level edits `connection`.
-        local SHARED_HEADERS = { cookie = true, connection = true }
-
-        local parse_levels = Request.cached(function(text) return (Request.parse_json(Request.decode(text), 1)) end)
-
-        -- Returns the items of one of the route's lists that no outer level has, or nil.
-        local function own_items(request, name)
-          local outer, own = ",", {}
-          for _, description in ipairs(request.descriptions) do
-            outer = outer .. (Request.parse_filters(description.checks or "")[name] or "") .. ","
-          end
-          for item in (request:filter(name) or ""):gmatch("[^,]+") do
-            if not outer:find("," .. item .. ",", 1, true) then table.insert(own, item) end
-          end
-          return own[1] and table.concat(own, ",")
-        end
-
-        -- Gives each level its part of the route's filters, policy and checks.
-        local function divide_policy(request)
-          local route = request.levels[rawlen(request.levels)]
-          for index, description in ipairs(request.descriptions) do
-            local level = request.levels[index]
-            rawset(level, "description", description)
-            rawset(level, "filters", Request.parse_filters((description.filters or "") .. "&" .. (description.checks or "")))
-            level.claim_headers = level:filter("check_headers") or false
-            if index == 1 and description.copy then
-              local auth = steps.with_fields(level.policy.auth, { copy = description.copy })
-              level.policy = steps.with_fields(level.policy, { auth = auth })
-            end
-          end
-          request.check_level, route.claim_headers = route.number, own_items(request, "check_headers") or false
-        end
-
-        local function use_filters(request, filters, hsts)
-          local txn = request.txn
-          txn:set_var("txn.filters", filters)
-          if hsts then txn:set_var("txn.hsts", hsts) else txn:unset_var("txn.hsts") end
-          txn:unset_var("txn.cors_headers")
-        end
-
-        -- Expands the level's response headers. They can be multiple, so all removals come first.
-        local function prepare_response(level)
-          local edits, headers = {}, level.description.response or NONE
-          for _, header in ipairs(headers) do table.insert(edits, { "set", header[1], "" }) end
-          for _, header in ipairs(headers) do
-            table.insert(edits, { "always", header[1], Request.header_value(level:expand(header[2])) })
-          end
-          level.outer_edits[level.number] = edits
-          return edits
-        end
-
-        -- An object without an authentication service can ask for further headers of the one in `default_annotations`.
-        local function copy_default_headers(request, names)
-          local auth, headers = { copy = names }, request.default_headers or NONE
-          access.remove_forged_headers(request, auth)
-          access.copy_headers(request, auth, headers)
-          access.reserve(request, auth, headers)
-        end
-
-        local function enter(level)
-          if level.entered >= level.number then return end
-          local txn, hsts, limit = level.txn, level:filter("hsts"), tonumber(level:filter("body"))
-          hsts = hsts and txn:get_var("txn.scheme") == "https" and Request.decode(hsts) or level.route_hsts
-          -- The rules reject a request with the parameter `policy` unless the route's own steps admit it.
-          use_filters(level, (level.description.filters or "") .. "&policy={}", hsts)
-          level.blocks, level.early_headers = NONE, nil
-          if level.number > 1 and level.description.copy then copy_default_headers(level, level.description.copy) end
-          prepare_response(level)
-          if level:filter("cors") then require("haptic.cors")(txn) end
-          if txn:get_var("txn.cors_preflight") then level:reply(204) end
-          if limit and math.max(txn.f:req_body_size(), txn.f:req_body_len(), txn.f:req_hdr_val("content-length") or 0) > limit then
-            level:reply(413)
-          end
-          steps.enter_level(level)
-        end
-
-        -- Stops the script until the rules have done a step.
-        local function wait_for(request, step)
-          request.txn:set_var("txn.waits", step)
-          core.done()
-        end
-
-        local function start_checks(level)
-          local txn = level.txn
-          txn:set_var("txn.check_ids", level:filter("checks"))
-          txn:set_var("txn.check_client", level.client)
-          prepare_response(level)
-          wait_for(level, level:filter("checks_body") and "check-body" or "check")
-        end
-
-        local function take_result(txn, name)
-          local value = txn:get_var("txn.checks." .. name)
-          txn:unset_var("txn.checks." .. name)
-          return value or "\0"
-        end
-
-        local function reserve(request, name)
-          access.reserve(request, { copy = { name } })
-        end
-
-        -- Applies the result of the level's checks. Returns false if they respond, which the rules of `filters/65-policy` do.
-        local function finish_checks(level)
-          local txn, result = level.txn, level.txn:get_var("txn.checks.result")
-          txn:unset_var("txn.check_ids")
-          if result == "respond" then return false end
-          if not (result or level:filter("checks_optional")) then level:reply(503) end
-          txn:unset_var("txn.checks.result")
-          -- A header that the checks only add to may also have the client's values, so they do not decide on it.
-          for name in checks.read_headers(take_result(txn, "request_remove")) do
-            txn.http:req_del_header(name)
-            reserve(level, name)
-          end
-          checks.add_headers(txn, "req", take_result(txn, "request_add"))
-          local edits = {}
-          for name in checks.read_headers(take_result(txn, "response_remove")) do table.insert(edits, { "set", name, "" }) end
-          for name, value in checks.read_headers(take_result(txn, "response_add"), true) do
-            table.insert(edits, { "always", name, value })
-          end
-          rawset(level, "check_edits", edits)
-          return true
-        end
-
-        -- Returns the request's headers that the first `count` reservations cover.
-        local function reserved_headers(request, count)
-          local headers = count > 0 and request.txn.http:req_get_headers() or {}
-          for name in pairs(headers) do
-            if SHARED_HEADERS[name] or not access.is_reserved(request, name, count) then headers[name] = nil end
-          end
-          return headers
-        end
-
-        -- Reverts the edits of the headers that the earlier levels have decided on.
-        local function restore_headers(request)
-          for name in pairs(reserved_headers(request, request.kept_count)) do request.txn.http:req_del_header(name) end
-          for name, values in pairs(request.kept_headers) do
-            for index = 0, rawlen(values) do checks.add_header(request.txn, "req", name, values[index]) end
-          end
-        end
-
-        -- Inner logins and redirects need the client's `Host`, so that header is set last.
-        local function edit_request(level)
-          local edits, edited = {}, {}
-          for _, block in ipairs({ level.description, table.unpack(level.blocks) }) do
-            for _, header in ipairs(block.request or NONE) do table.insert(edits, { header[1], level:expand(header[2]), block }) end
-          end
-          for _, edit in ipairs(edits) do
-            local name, value, block = edit[1]:lower(), edit[2], edit[3]
-            if name == "host" then
-              level.kept_host = level.kept_host or value
-            elseif edited[name] == block and value ~= "" then
-              checks.add_header(level.txn, "req", name, Request.header_value(value))
-            else
-              level:set_header(name, value)
-              reserve(level, name)
-            end
-            edited[name] = block
-          end
-        end
-
-        -- Applies the edits of a level that has admitted the request, and records them.
-        local function leave(level)
-          steps.check_blocks(level)
-          level:prepare_response()
-          local edits = prepare_response(level)
-          for _, more in ipairs({ level.response_edits, level.check_edits }) do
-            table.move(more, 1, rawlen(more), rawlen(edits) + 1, edits)
-          end
-          level.response_edits, level.cookies, level.cookie_edit = nil, {}, nil
-          level.txn:unset_var("txn.edits_response")
-          edit_request(level)
-          for _, name in ipairs(level.policy.address_header and { "x-forwarded-for", "x-real-ip" } or NONE) do reserve(level, name) end
-          restore_headers(level)
-          if level.number == 1 then level.default_headers = level.auth_headers end
-          level.kept_count = rawlen(level.authentications or NONE)
-          level.kept_headers = reserved_headers(level, level.kept_count)
-        end
-
-        -- Gives the rules the route's filters, without the checks that have run.
-        local function start_route(request)
-          local txn = request.txn
-          local filters = ("&" .. txn:get_var("txn.route_filters")):gsub("&([%l_]+)=[^&]*", function(name)
-            if name ~= "checks" and name ~= "firewall" then return nil end
-            local own = own_items(request, name)
-            return own and "&" .. name .. "=" .. own or ""
-          end)
-          use_filters(request, filters:sub(2), request.route_hsts)
-          txn:unset_var("txn.firewalls")
-          request.blocks, request.early_headers = NONE, nil
-          if request.descriptions[1].copy then copy_default_headers(request, request.policy.guards[1].auth.copy) end
-          request.started = true
-        end
-
-        local function pass_levels(request)
-          local firewalls = ""
-          for index = 1, rawlen(request.descriptions) do
-            local level = request.levels[index]
-            if index > request.passed then
-              enter(level)
-              steps.pass_level(level)
-              if level:filter("checks") then start_checks(level) end
-              leave(level)
-            end
-            if level:filter("firewall") then firewalls = firewalls .. level:filter("firewall") .. "," end
-          end
-          if firewalls == "" then return start_route(request) end
-          request.txn:set_var("txn.firewalls", "," .. firewalls)
-          wait_for(request, "firewall")
-        end
-
-        core.register_action("start_levels", { "http-req" }, function(txn)
-          txn:set_var("txn.route_filters", txn:get_var("txn.filters"))
-          local request = steps.start_request(txn)
-          request.descriptions, request.route_hsts = parse_levels(request:filter("levels")), txn:get_var("txn.hsts")
-          request.outer_edits, request.kept_headers, request.kept_count = {}, NONE, 0
-          divide_policy(request)
-          enter(request.levels[1])
-          if steps.start_limits(request, rawlen(request.descriptions)) then wait_for(request, "limits") end
-          pass_levels(request)
-        end)
-
-        core.register_action("continue_levels", { "http-req" }, function(txn)
-          local request, step = Request.resume(txn), txn:get_var("txn.waits")
-          txn:unset_var("txn.waits")
-          txn:unset_var("txn.rates")
-          if step == "firewall" then return start_route(request) end
-          if step ~= "limits" then
-            local level = request.levels[request.passed]
-            if not finish_checks(level) then return end
-            leave(level)
-          end
-          pass_levels(request)
-        end)
-
-        core.register_action("keep_request_headers", { "http-req" }, checks.editing(function(txn)
-          local request = Request.resume(txn)
-          restore_headers(request)
-          if request.kept_host then request:set_header("host", request.kept_host) end
-        end))
-
-        core.register_action("keep_response_headers", { "http-after-res" }, checks.editing(function(txn)
-          local request = Request.resume(txn)
-          for index = rawlen(request.outer_edits or NONE), 1, -1 do
-            -- No edit may make a response with the session cookie of an inner login cacheable.
-            local is_secret = txn.sf:res_fhdr("cache-control") == "no-store"
-            steps.apply_edits(request, request.outer_edits[index])
-            if is_secret and txn.f:res_fhdr("set-cookie") then txn.http:res_set_header("cache-control", "no-store") end
-          end
-          local caching = txn:get_var("txn.check_caching")
-          if caching then txn.http:res_set_header("cache-control", caching) end
-        end))
-    route-pages.lua:
-      template: |
-        -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
-        --
-        -- `txn:done(reply)` evaluates the `http-after-response` rules before it returns, and a script that they start cannot run in
-        -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
-        -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
-        core.register_action("send_error_page", { "http-res" }, function(txn)
-          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = txn:get_var("txn.reply") }))
-        end)
-
-        -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
-        -- process the finished response again, and crash.
-        core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
-    route-policy.lua:
-      template: |
-        -- The actions that apply a route's policy to a request and to its response.
-        local Request = require("haptic.request")
-        local access = require("haptic.access")
-        local checks = require("haptic.checks")
-        local rules = require("haptic.rules")
-
-        local AFFINITY_COOKIE = "haptic-affinity"
-        -- The number of Services for which one cookie names a server.
-        local MAX_AFFINITIES = 8
-        local UNSAFE_IN_PATH = '[\0- "#%%<>?\\^`{|}\127-\255]'
-        local MAX_TARGET_BYTES = tonumber("{{ max_header_bytes }}")
-        local ADD_HEADER_STATUSES = "200 201 204 206 301 302 303 304 307 308"
-        local NONE = {}
-
-        local function redirect_to_https(request)
-          local status = tonumber(request:filter("https")) or 0
-          local is_challenge = request.target:find("^/%.well%-known/acme%-challenge/")
-          if request.replied or status == 0 or is_challenge or request:variable("scheme") == "https" then return end
-          local host = request:variable("best_http_host"):gsub(":%d*$", "")
-          request:redirect(status, "https://" .. host .. (request:filter("https_port") or "") .. (request.sent_target or request.target))
-        end
-
-        local function read_client_address(request, header)
-          local sent = request.txn:get_var("txn.sent_" .. header:lower():gsub("%W", "_")) or request:header(header) or ""
-          local last = sent:sub(-256):match("([^, ]*) *$")
-          local address = last:match("^%[(.*)%]") or last:match("^([%d.]+):%d+$") or last
-          return access.address_bytes(address) and address:gsub("^::ffff:(%d+%.)", "%1") or nil
-        end
-
-        -- Copies a table. A field that is `false` is removed.
-        local function with_fields(original, fields)
-          local copy = {}
-          for _, source in ipairs({ original, fields }) do
-            for name, value in pairs(source) do copy[name] = value or nil end
-          end
-          return copy
-        end
-
-        -- A level is a view of the request with the policy of one object: each guard, and then the route.
-        local function start_request(txn)
-          local request = Request.new(txn)
-          local policy = request.policy
-          -- Only subrequests and copies need the loop guards.
-          if policy.auth or policy.guards or policy.errors or request:filter("mirror") then
-            txn:set_var("txn.depth", txn.sf:req_fhdr("x-haptic-depth"))
-            txn:set_var("txn.copy_marks", txn.sf:req_fhdr("x-haptic-copy"))
-          end
-          if policy.silent then txn:set_loglevel(-1) end
-          local view = { __index = request, __newindex = request }
-          request.levels, request.entered, request.passed = {}, 0, 0
-          for index = 1, rawlen(policy.guards or NONE) + 1 do
-            local own = policy.guards and policy.guards[index] or policy
-            request.levels[index] = setmetatable({ policy = own, number = index, limit = false, claim_headers = false }, view)
-          end
-          if (request:filter("levels") or ""):find('"has_blocks":true', 1, true) then
-            local first, route = request.levels[1], request.levels[rawlen(request.levels)]
-            first.policy = with_fields(first.policy, { server = policy.server, location = policy.location })
-            route.policy = with_fields(policy, { server = false, location = false })
-          end
-          request.check_level = math.min(tonumber(request:filter("checks_after")) or 1, rawlen(request.levels))
-          request.levels[request.check_level].claim_headers = request:filter("check_headers") or false
-          access.find_credentials(request)
-          return request
-        end
-
-        -- Takes a guard's password out of the request, so that no variable or service of an inner level can read it.
-        local function hide_password(level)
-          local header = level.txn.sf:req_fhdr("authorization")
-          if level.authorization or not header:lower():find("^basic ") then return end
-          level.authorization = header
-          rawset(level, "hidden_password", header)
-          level:set_header("authorization")
-        end
-
-        local function run_rules(level)
-          local policy = level.policy
-          if policy.pattern then
-            -- An encoded slash can make the decoded path leave the route.
-            level.groups = Request.match(policy.pattern, level.path, level.budget) or level:reply(400)
-          end
-          if not (policy.rules or policy.server or policy.location) then return end
-          if level.path:find("\0", 1, true) then level:reply(400) end
-          level.read_headers = {}
-          rules.apply(level)
-          level.early_headers, level.read_headers = level.read_headers, nil
-          if level.result then rules.respond(level) end
-          if level.server_path then access.check_rewrite(level, Request.encode(level.server_path, UNSAFE_IN_PATH)) end
-        end
-
-        -- Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
-        local function enter_level(level)
-          if level.entered >= level.number then return end
-          local policy = level.policy
-          level.entered, level.blocks = level.number, { policy }
-          level.auth_headers, level.early_headers, level.in_location, level.server_path = nil, nil, nil, nil
-          local address = policy.address_header and read_client_address(level, policy.address_header)
-          level.client = address or level.client
-          if policy.basic and level.number < rawlen(level.levels) then hide_password(level) end
-          access.hide_identity(level, level.claim_headers)
-          if address then
-            level:set_header("x-forwarded-for", address)
-            level:set_header("x-real-ip", address)
-          end
-          if policy.certificate then
-            redirect_to_https(level)
-            access.check_certificate(level, policy.certificate)
-          end
-          run_rules(level)
-          redirect_to_https(level)
-        end
-
-        -- Prepares the limits from the current level up to `last`, and returns whether there are any for HAProxy's rules to count.
-        -- All levels share one counter of connections. Each has its own line of rates.
-        local function start_limits(request, last)
-          local txn, client, lines = request.txn, request.client, {}
-          for index = request.entered, last do
-            local level = request.levels[index]
-            local header, limits = index > request.entered and level.policy.address_header, level.policy.limits
-            client = header and read_client_address(request, header) or client
-            if limits and not (limits.exempt and access.includes(limits.exempt, client)) then
-              local route = txn:get_var("txn.route")
-              if limits.connections and not txn:get_var("txn.connection_key") then
-                txn:set_var("txn.connection_key", txn.c:sha1(route .. "|" .. client))
-              end
-              table.insert(lines, route .. " " .. index .. "|" .. client .. "|" .. (limits.rates or ""))
-              level.limit = rawlen(lines)
-              if limits.rates then txn:set_var("txn.rates", table.concat(lines, "\n")) end
-            end
-          end
-          return lines[1] ~= nil
-        end
-
-        -- Runs the steps of a level up to its checks.
-        local function pass_level(level)
-          local txn, policy = level.txn, level.policy
-          enter_level(level)
-          if level.limit then
-            local most = policy.limits.connections
-            local is_full = most and (txn:get_var("txn.connection_count") or txn.f:sc_conn_cur(3)) > most
-            if is_full or txn:get_var("txn.limited") == level.limit then level:reply(policy.limits.status) end
-          end
-          access.enforce(level)
-          level.passed = level.number
-        end
-
-        -- Rejects a request that has passed the access control of a level, but that its blocks do not serve.
-        local function check_blocks(level)
-          -- Conditions see only the resolved path, but the backend may not resolve it.
-          if (level.policy.server or level.policy.location) and Request.decode(level.txn.sf:path() .. "/"):find("[/\\]%.%.[/\\;]") then
-            level:reply(400)
-          end
-          if level.not_found then level:reply(404) end
-        end
-
-        local function pass_levels(request, last)
-          for index = request.passed + 1, last do
-            local level = request.levels[index]
-            pass_level(level)
-            -- Without route-levels.lua, the edits of a guard's blocks follow those of the route.
-            if index < rawlen(request.levels) and (level.policy.server or level.policy.location) then
-              check_blocks(level)
-              request.outer_blocks = level.blocks
-            end
-          end
-        end
-
-        -- Continues after the levels that route-levels.lua has passed. Returns the request and whether it has limits.
-        local function start_policy(txn)
-          local is_known = txn:get_var("txn.route_filters")
-          local request = is_known and Request.resume(txn) or start_request(txn)
-          if is_known and not request.started then return request end
-          -- After an error, `finish_policy` must not admit the request.
-          request.started = false
-          enter_level(request.levels[request.passed + 1])
-          local has_limits = start_limits(request, rawlen(request.levels))
-          request.started = true
-          return request, has_limits
-        end
-
-        -- The request host's checks follow the other access control of their level.
-        core.register_action("reach_checks", { "http-req" }, function(txn)
-          local ids = txn:get_var("txn.check_ids")
-          txn:unset_var("txn.check_ids")
-          local request = Request.resume(txn)
-          if not request.started then return end
-          request.started = false
-          pass_levels(request, request.check_level)
-          request.started = true
-          txn:set_var("txn.check_client", request.client)
-          txn:set_var("txn.check_ids", ids)
-        end)
-
-        core.register_action("redirect_to_https", { "http-req" }, function(txn)
-          redirect_to_https(getmetatable(txn:get_priv()) == Request and Request.resume(txn) or Request.new(txn))
-        end)
-
-        local function selects_canary(request, canary)
-          local header = canary.header and request:header(canary.header)
-          if header then
-            if canary.value or canary.pattern then
-              if header == canary.value then return true end
-              if not canary.value and Request.match(canary.pattern, header, request.budget) then return true end
-            elseif header == "always" or header == "never" then
-              return header == "always"
-            end
-          end
-          local cookie = canary.cookie and request:cookie(canary.cookie)
-          if cookie == "always" or cookie == "never" then return cookie == "always" end
-          return math.random(canary.total) <= canary.weight
-        end
-
-        -- The cookie's suffix names one of the weighted backends of a rule, and wins over the weights.
-        local function keep_backend(request, suffix)
-          local drawn = request.txn:get_var("txn.backend")
-          for _, item in ipairs(request.policy.affinity.backends) do
-            local tag, backend = "." .. item[1], item[2]
-            if backend == drawn or tag == suffix then request.suffix = tag end
-            if tag == suffix then return request.txn:set_var("txn.backend", backend) end
-          end
-        end
-
-        -- Backends share one cookie name, so that the route's own needs no reload. The cookie lists the servers of all Services
-        -- that share it, the latest first, and a canary's has a suffix.
-        local function select_backend(request)
-          local txn, policy = request.txn, request.policy
-          if not (policy.affinity or policy.canary or policy.hash) then return end
-          local servers, suffix = (policy.affinity and request:cookie(policy.affinity.name) or ""):match("^([%x-]+)(%.?%x*)$")
-          local canary = policy.canary
-          if canary and suffix ~= ".c" then suffix = suffix and "" end
-          request.to_canary = canary and suffix ~= "" and (suffix and canary.sticky or selects_canary(request, canary))
-          if request.to_canary then txn:set_var("txn.backend", canary.backend) end
-          request.servers, request.suffix = {}, request.to_canary and ".c" or not canary and suffix or ""
-          if policy.affinity and policy.affinity.backends then keep_backend(request, suffix) end
-          for server in (servers or ""):gmatch("%x+") do
-            if rawlen(request.servers) < MAX_AFFINITIES and server:len() <= 16 then table.insert(request.servers, server) end
-          end
-          if request.servers[1] then
-            local cookies = AFFINITY_COOKIE .. "=" .. table.concat(request.servers, "; " .. AFFINITY_COOKIE .. "=")
-            request:set_header("cookie", cookies .. "; " .. request:header("cookie"))
-          end
-          local hash = policy.hash and request:expand(policy.hash) or ""
-          if hash ~= "" then txn:set_var("txn.hash", txn.c:hex(txn.c:sha1(hash))) end
-        end
-
-        local function edit_request(request)
-          local txn, policy, headers = request.txn, request.policy, {}
-          for _, block in ipairs(request.blocks) do
-            for _, header in ipairs(block.request or NONE) do table.insert(headers, { header[1], request:expand(header[2]) }) end
-          end
-          if policy.mirror then
-            local host, path, remote = request:locate(policy.mirror)
-            txn:set_var("txn.mirror_to", table.concat({ Request.header_value(host), path, remote or "", policy.mirror.body }, "\n"))
-          end
-          if policy.basic and not policy.basic.forward then request:set_header("authorization") end
-          for _, header in ipairs(headers) do request:set_header(header[1], header[2]) end
-          if not request.rewritten and not policy.replace_path then return end
-          local path = request.rewritten and Request.encode(request.path, UNSAFE_IN_PATH) or txn.sf:path()
-          for _, replacement in ipairs(policy.replace_path or NONE) do
-            local groups = Request.match(replacement[1], path, request.budget)
-            path = groups and Request.encode(request:expand(replacement[2], nil, groups), "[\0- #\127-\255]") or path
-            if groups and policy.replace_once then break end
-          end
-          local query = Request.encode(request.query, "[\0- #\127-\255]")
-          if query ~= "" then path = path .. (path:find("?", 1, true) and "&" or "?") .. query end
-          if path:len() > MAX_TARGET_BYTES then request:reply(414) end
-          txn:set_var("txn.new_target", (path:sub(1, 1) == "/" and "" or "/") .. path)
-        end
-
-        -- The request's headers are gone by the time of the response.
-        local function remember_request(request)
-          local policy = request.policy
-          request.variables_of_request = policy.replace and {}
-          for _, name in ipairs(policy.replace and policy.replace.variables or NONE) do
-            request.variables_of_request[name] = request:variable(name)
-          end
-          if not policy.errors then return end
-          request.txn:set_var("txn.replaces_errors", 1)
-          request.error_headers = request:forwardable_headers()
-          request.error_headers["accept-encoding"] = nil
-          for name, text in pairs({
-            host = "$http_host", ["x-format"] = "$http_accept", ["x-original-uri"] = "$request_uri", ["x-namespace"] = "$namespace",
-            ["x-ingress-name"] = "$ingress_name", ["x-request-id"] = "$request_id", ["x-forwarded-for"] = "$remote_addr",
-            ["x-service-name"] = policy.errors.service, ["x-service-port"] = policy.errors.port,
-          }) do
-            local value = request:expand(text)
-            request.error_headers[name] = value ~= "" and { value } or nil
-          end
-        end
-
-        local function finish_policy(request)
-          local txn, policy = request.txn, request.policy
-          if request.replied or not request.started then return end
-          -- After an error, a second call must not admit the request.
-          request.started = false
-          pass_levels(request, rawlen(request.levels))
-          if policy.guards then txn:set_var("txn.guards_passed", 1) end
-          check_blocks(request.levels[request.passed])
-          for _, block in ipairs(request.outer_blocks or NONE) do table.insert(request.blocks, block) end
-          request:prepare_response()
-          remember_request(request)
-          select_backend(request)
-          if policy.bandwidth then txn:set_var("txn.bandwidth", policy.bandwidth) end
-          edit_request(request)
-          txn:set_var("txn.admitted", 1)
-        end
-
-        core.register_action("finish_policy", { "http-req" }, function(txn) finish_policy(Request.resume(txn)) end)
-
-        -- Starts the policy, and also finishes it unless a limit or a check has rules that must run first.
-        core.register_action("apply_policy", { "http-req" }, function(txn)
-          local request, has_limits = start_policy(txn)
-          if not (has_limits or request:filter("checks")) then finish_policy(request) end
-        end)
-
-        core.register_action("replace_error", { "http-res" }, function(txn)
-          local request, original = Request.resume(txn), tostring(txn.f:status())
-          if not request.policy.errors.statuses:find(original, 1, true) then return end
-          request.error_headers["x-code"] = { original }
-          local status, headers, body = request:subrequest(request.policy.errors.destination, "GET", request.error_headers, true)
-          if not body then return end
-          for name in pairs(Request.HOP_HEADERS) do headers[name] = nil end
-          request:reply(status, headers, body)
-        end)
-
-        -- Applies the first replacement that matches.
-        local function replace(request, replacements, value)
-          local view = setmetatable({ variable = function(_, name) return request.variables_of_request[name] end }, Request)
-          for _, replacement in ipairs(replacements or {}) do
-            local groups = Request.match(replacement[1], value, request.budget)
-            if groups then return Request.header_value(view:expand(replacement[2], nil, groups)) end
-          end
-          return value
-        end
-
-        local function edit_cookie(request, cookie)
-          local affinity, replacements = request.policy.affinity, request.policy.replace or {}
-          if affinity and cookie:sub(1, AFFINITY_COOKIE:len() + 1) == AFFINITY_COOKIE .. "=" then
-            local secure = (affinity.secure or request.txn:get_var("txn.scheme") == "https") and "; Secure" or ""
-            local servers = { cookie:match("=(%x*)") }
-            for _, server in ipairs(request.servers) do
-              if server ~= servers[1] and rawlen(servers) < MAX_AFFINITIES then table.insert(servers, server) end
-            end
-            if affinity.private then checks.add_header(request.txn, "res", "cache-control", "private") end
-            local value = table.concat(servers, "-") .. request.suffix
-            return affinity.name .. "=" .. value .. affinity.attributes .. secure .. "; HttpOnly"
-          end
-          return (cookie:gsub("(;%s*(%a+)=)([^;]*)", function(start, name, value)
-            name = name:lower()
-            if name == "path" or name == "domain" then return start .. replace(request, replacements[name], value) end
-          end))
-        end
-
-        local function edit_backend_headers(request)
-          local http, locations = request.txn.http, request.policy.replace and request.policy.replace.location
-          request.budget = checks.budget()
-          local headers = http:res_get_headers()
-          for name, edit in pairs({
-            ["set-cookie"] = function(value) return edit_cookie(request, value) end,
-            location = function(value) return replace(request, locations, value) end,
-            refresh = function(value)
-              return (value:gsub("([Uu][Rr][Ll]=)(.*)", function(start, url) return start .. replace(request, locations, url) end))
-            end,
-          }) do
-            if headers[name] then
-              http:res_del_header(name)
-              for index = 0, rawlen(headers[name]) do
-                checks.add_header(request.txn, "res", name, edit(headers[name][index]))
-              end
-            end
-          end
-        end
-
-        local function apply_edits(request, edits)
-          local txn, reply = request.txn, request.replied
-          local is_success = ADD_HEADER_STATUSES:find(tostring(reply and reply.status or txn.f:status()), 1, true)
-          for _, edit in ipairs(edits) do
-            local operation, name, value = table.unpack(edit)
-            if operation == "set" or operation == "hide" and not reply then txn.http:res_del_header(name) end
-            if value ~= "" and (operation ~= "add" or is_success) then checks.add_header(txn, "res", name, value) end
-          end
-        end
-
-        core.register_action("edit_response", { "http-after-res" }, checks.editing(function(txn)
-          local request = Request.resume(txn)
-          if not request.replied and (request.policy.affinity or request.policy.replace) then edit_backend_headers(request) end
-          local reply = request.replied
-          if reply then
-            txn.http:res_set_status(reply.status)
-            for name, values in pairs(reply.headers) do
-              txn.http:res_del_header(name)
-              for _, value in ipairs(values) do checks.add_header(txn, "res", name, value) end
-            end
-          end
-          apply_edits(request, request.response_edits)
-        end))
-
-        -- For route-levels.lua.
-        package.loaded["haptic.steps"] = {
-          start_request = start_request, enter_level = enter_level, start_limits = start_limits, pass_level = pass_level,
-          check_blocks = check_blocks, apply_edits = apply_edits, with_fields = with_fields,
-        }
-
-        core.register_service("reply", "http", function(applet)
-          local body = applet:get_var("txn.reply")
-          applet:unset_var("txn.reply")
-          applet:unset_var("txn.replaces_errors")
-          applet:set_status(200)
-          applet:add_header("content-length", tostring(body:len()))
-          if body ~= "" then applet:add_header("content-type", "text/plain") end
-          applet:start_response()
-          if applet.method ~= "HEAD" then applet:send(body) end
-        end)
-
-        -- Passes on what the backend's rules need after the second hop.
-        core.register_action("describe_metered", { "http-req" }, function(txn)
-          local filters = {}
-          for item in (txn:get_var("txn.filters") .. "&"):gmatch("([^&]*)&") do
-            if item:find("^%l+=%d+$") then table.insert(filters, item) end
-          end
-          txn.http:req_del_header("x-haptic-internal")
-          checks.add_header(txn, "req", "x-haptic-internal", table.concat({
-            txn:get_var("proc.mirror_token"), txn:get_var("txn.backend"), table.concat(filters, "&"), txn:get_var("txn.hash") or "",
-            txn.sf:src(), txn.sf:src_port(), txn.sf:dst(), txn.sf:dst_port(),
-          }, "|"))
-        end)
-
+        -- Counts the bytes of a body whose size is not announced, on both sides of the hop of the backend `haptic-metered`.
         local BodyLimit = { id = "body limit", flags = filter.FLT_CFG_FL_HTX }
         BodyLimit.__index = BodyLimit
 
@@ -759,528 +33,61 @@ spec:
           prototype.action = arguments[1]
           return prototype
         end)
-    route-request.lua:
+    route-pages.lua:
       template: |
-        -- A request with its policy, and what all parts of a policy need: variables, patterns, replies and subrequests.
-        local checks = require("haptic.checks")
-
-        local SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
-        local SUBREQUEST_SOCKET = SOCKET:gsub("mirror", "subrequests")
-        local ERROR_PAGES = "{{ error_pages | join(' ') }}"
-        local MAX_CACHED_BYTES = 1024 * 1024
-        local MAX_EXPANDED_BYTES = 512 * 1024
-        local SUBREQUEST_TIMEOUT_MS = 60000
-        local ADDRESS_CACHE_SECONDS = 10
-        -- A loop of subrequests can pass through a server that drops the loop guards, so a namespace gets only this part of
-        -- the connections.
-        local SUBREQUEST_SHARE = 8
-
-        local NONE = {}
-
-        local Request = {}
-        Request.__index = Request
-        Request.HOP_HEADERS = {
-          connection = true, ["content-length"] = true, expect = true, host = true, ["keep-alive"] = true, te = true,
-          ["transfer-encoding"] = true, upgrade = true,
-        }
-        package.loaded["haptic.request"] = Request
-
-        local function decode_byte(hex) return string.char(tonumber(hex, 16)) end
-        local function encode_byte(character) return ("%%%02X"):format(character:byte()) end
-
-        function Request.decode(text)
-          return text:find("%", 1, true) and text:gsub("%%(%x%x)", decode_byte) or text
-        end
-
-        function Request.encode(text, characters)
-          return (text:gsub(characters, encode_byte))
-        end
-
-        -- Returns a function that remembers the results of `compute` by their text.
-        function Request.cached(compute)
-          local results, bytes = {}, 0
-          return function(text)
-            local result = results[text]
-            if result == nil then
-              result = compute(text)
-              if bytes > MAX_CACHED_BYTES then results, bytes = {}, 0 end
-              results[text], bytes = result, bytes + text:len() + 256
-            end
-            return result
-          end
-        end
-
-        local ESCAPES = { n = "\n", r = "\r", t = "\t", b = "\b", f = "\f" }
-
-        local function unescape(kind, digits)
-          return kind == "u" and utf8.char(tonumber(digits, 16)) or (ESCAPES[kind] or kind) .. digits
-        end
-
-        -- Parses valid JSON, and returns the value and the position after it. HAProxy's Lua has no JSON parser.
-        local function parse_json(text, position)
-          local start, first = text:match("^[ ,:]*()(.)", position)
-          if first == "]" or first == "}" then return nil, start + 1, true end
-          if first == '"' then
-            local stop = text:find('["\\]', start + 1)
-            while text:sub(stop, stop) == "\\" do stop = text:find('["\\]', stop + 2) end
-            return (text:sub(start + 1, stop - 1):gsub("\\(.)(%x?%x?%x?%x?)", unescape)), stop + 1
-          end
-          if first ~= "[" and first ~= "{" then
-            local word, after = text:match("^([%w.+-]+)()", start)
-            if word == "null" then return nil, after end
-            return tonumber(word) or word == "true", after
-          end
-          local items, after = {}, start + 1
-          while true do
-            local item, closed
-            item, after, closed = parse_json(text, after)
-            if closed then return items, after end
-            if first == "[" then table.insert(items, item) else items[item], after = parse_json(text, after) end
-          end
-        end
-
-        -- The fields of each type of the route model. `name:type` is a field with fields of its own, and `*` a list's items.
-        local TYPES = {
-          policy = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits bandwidth"
-            .. " server:block location:block rules:rules pattern path replace_path replace_once request response replace:replace"
-            .. " canary:canary affinity:affinity hash mirror:destination errors:errors silent variables guards:guards"
-            .. " api_key:apikey",
-          guards = "*:guard",
-          guard = "addresses address_header basic:basic auth:auth certificate:certificate satisfy_any limits:limits api_key:apikey",
-          apikey = "secret header consumer",
-          basic = "secret realm forward",
-          auth = "destination:destination method signin copy request block:block always_set_cookie redirects fail_any relay exempt only",
-          certificate = "ca required error_page subject",
-          limits = "status rates connections exempt",
-          replace = "location path domain variables",
-          canary = "backend weight total header value pattern cookie sticky",
-          affinity = "name attributes secure private backends",
-          destination = "backend host path name port address body",
-          errors = "statuses service port destination:destination",
-          block = "rules:rules access request response auth_set content_type proxy locations:locations",
-          rules = "*:rule",
-          rule = "1 2 3:block 4",
-          locations = "*:location",
-          location = "match path block:block",
-        }
-        for kind, names in pairs(TYPES) do
-          TYPES[kind] = {}
-          for name, inner in names:gmatch("([%w_*]+):?(%l*)") do TYPES[kind][tonumber(name) or name] = inner end
-        end
-
-        -- The fields of a guard that can deny a client. A new field counts unless it is excluded here.
-        Request.conditions = {}
-        for name in pairs(TYPES.guard) do
-          if name ~= "address_header" and name ~= "satisfy_any" and name ~= "limits" then table.insert(Request.conditions, name) end
-        end
-        table.sort(Request.conditions)
-
-        -- An unknown field may be a restriction, so it raises an error, and the request is rejected.
-        local function check_fields(value, kind)
-          for name, field in pairs(value) do
-            local inner = assert(TYPES[kind][name] or TYPES[kind]["*"], "a route's policy has an unknown field")
-            if inner ~= "" and type(field) == "table" then check_fields(field, inner) end
-          end
-          return value
-        end
-
-        Request.parse_policy = Request.cached(function(text) return check_fields(parse_json(Request.decode(text), 1), "policy") end)
-
-        -- Returns a pattern for each of the first groups, in which only that group captures.
-        local single_groups = Request.cached(function(pattern)
-          local function blank(text) return ("x"):rep(text:len()) end
-          local plain, openings, patterns = pattern:gsub("\\.", blank):gsub("%[%^?.[^%]]*%]", blank), {}, {}
-          for start in plain:gmatch("()%(") do
-            local opening = plain:match("^%(%?P?<[%a_][%w_]*>", start) or not plain:find("^%(%?", start) and "("
-            if opening then table.insert(openings, { start, start + opening:len() }) end
-          end
-          for kept = 1, pattern:find("\\[1-9gk]") and 0 or math.min(rawlen(openings), 9) do
-            local text = pattern
-            for index = rawlen(openings), 1, -1 do
-              if index ~= kept then text = text:sub(1, openings[index][1]) .. "?:" .. text:sub(openings[index][2]) end
-            end
-            patterns[kept] = text
-          end
-          return patterns
+        -- Sends an error page on HAProxy 3.0, whose rules cannot respond with arbitrary bytes.
+        --
+        -- `txn:done(reply)` evaluates the `http-after-response` rules before it returns, and a script that they start cannot run in
+        -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
+        -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
+        core.register_action("send_error_page", { "http-res" }, function(txn)
+          local body = txn.c:b64dec(txn:get_var("txn.error_page") or "")
+          txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = body or "" }))
         end)
 
-        -- Returns the match and its groups, or nil. Raises an error at the limit, which must not count as a mismatch.
-        function Request.match(pattern, subject, budget)
-          budget = budget or checks.budget()
-          local groups = checks.match(budget, pattern, subject)
-          if not groups then return nil end
-          -- HAProxy returns no group after one that took no part in the match.
-          local patterns = single_groups(pattern)
-          for index = rawlen(groups) + 1, rawlen(patterns) do
-            local single = checks.match(budget, patterns[index], subject)
-            groups[index + 1] = single and single[2]
-          end
-          return groups
-        end
-
-        -- Merges slashes and resolves dot segments.
-        function Request.normalize(path)
-          if path:find("^/") and not path:find("//", 1, true) and not path:find("/.", 1, true) then return path end
-          local segments, last = {}, nil
-          for segment in path:gmatch("/([^/]*)") do
-            last = segment
-            if segment == ".." then table.remove(segments) end
-            if segment ~= "" and segment ~= "." and segment ~= ".." then table.insert(segments, segment) end
-          end
-          if last == "" or last == "." or last == ".." then table.insert(segments, "") end
-          return "/" .. table.concat(segments, "/")
-        end
-
-        local find_namespace = Request.cached(checks.tenant)
-
-        local parse_filters = Request.cached(function(text)
-          local filters = {}
-          for name, value in text:gmatch("([^&=]*)=?([^&]*)") do filters[name] = filters[name] or value end
-          return filters
-        end)
-
-        -- For route-levels.lua.
-        Request.parse_json, Request.parse_filters = parse_json, parse_filters
-
-        function Request.new(txn)
-          local namespace, fetches = find_namespace(txn:get_var("txn.route") or ""), txn.sf
-          local request = setmetatable({
-            txn = txn, variables = {}, groups = {}, blocks = {}, cookies = {}, target = fetches:pathq(), query = fetches:query(),
-            filters = parse_filters(txn:get_var("txn.filters")), path = Request.normalize(Request.decode(fetches:path())),
-            client = fetches:src():gsub("^::ffff:(%d+%.)", "%1"), namespace = namespace, budget = checks.budget(namespace),
-          }, Request)
-          local policy = request.filters.policy
-          request.policy = policy and Request.parse_policy(policy) or {}
-          request.sent_target = txn:get_var("txn.normal_target") and txn:get_var("txn.sent_target")
-          for _, item in ipairs(request.policy.variables or NONE) do request.variables[item[1]] = item[2] end
-          txn:set_priv(request)
-          return request
-        end
-
-        function Request.resume(txn)
-          local request = txn:get_priv()
-          request.txn = txn
-          return request
-        end
-
-        function Request:filter(name)
-          return self.filters[name]
-        end
-
-        local function fetch(name, ...)
-          local arguments = table.pack(...)
-          return function(request) return request.txn.sf[name](request.txn.sf, table.unpack(arguments)) end
-        end
-
-        local function variable(name)
-          return function(request) return request.txn:get_var(name) end
-        end
-
-        local function of_certificate(read)
-          return function(request) return request.verified and read(request) end
-        end
-
-        local VARIABLES = {
-          host = variable("txn.host"), scheme = variable("txn.scheme"), request_id = variable("txn.request_id"),
-          http_host = fetch("req_fhdr", "host"), server_port = fetch("req_fhdr", "x-forwarded-port"),
-          content_type = fetch("req_fhdr", "content-type"), content_length = fetch("req_fhdr", "content-length"),
-          request_method = fetch("method"), ssl_protocol = fetch("ssl_fc_protocol"), ssl_cipher = fetch("ssl_fc_cipher"),
-          ssl_client_s_dn = of_certificate(fetch("ssl_c_s_dn", "", 0, "rfc2253")),
-          ssl_client_i_dn = of_certificate(fetch("ssl_c_i_dn", "", 0, "rfc2253")),
-          ssl_client_s_dn_cn = of_certificate(fetch("ssl_c_s_dn", "cn")),
-          ssl_client_der = of_certificate(function(request) return request.txn.c:base64(request.txn.f:ssl_c_der()) end),
-          ssl_client_serial = of_certificate(function(request) return request.txn.c:hex(request.txn.f:ssl_c_serial()) end),
-          ssl_client_fingerprint = of_certificate(function(request) return request.txn.c:hex(request.txn.f:ssl_c_sha1()):lower() end),
-          ssl_client_escaped_cert = of_certificate(function(request)
-            local lines = request.txn.c:base64(request.txn.f:ssl_c_der()):gsub(".?" .. (".?"):rep(63), "%0\n")
-            return Request.encode("-----BEGIN CERTIFICATE-----\n" .. lines .. "-----END CERTIFICATE-----\n", "[^%w._~-]")
-          end),
-        }
-        function VARIABLES.ssl_client_verify(request)
-          local has_failed = request.txn:get_var("txn.listener") and request.txn.sf:ssl_c_used() == "1"
-          return request.verified and "SUCCESS" or has_failed and "FAILED" or "NONE"
-        end
-        function VARIABLES.https(request) return request.txn:get_var("txn.scheme") == "https" and "on" end
-        function VARIABLES.server_protocol(request) return "HTTP/" .. request.txn.sf:req_ver() end
-        function VARIABLES.request_uri(request) return request.target end
-        function VARIABLES.escaped_request_uri(request) return Request.encode(request.target, "[^%w._~!*'()-]") end
-        function VARIABLES.uri(request) return request.path end
-        function VARIABLES.args(request) return request.query end
-        function VARIABLES.is_args(request) return request.query ~= "" and "?" end
-        function VARIABLES.remote_addr(request) return request.client end
-        function VARIABLES.remote_user(request) return request.user end
-        function VARIABLES.namespace(request) return request.namespace end
-        function VARIABLES.ingress_name(request) return request.txn:get_var("txn.route"):match("[^/]*$") end
-        function VARIABLES.best_http_host(request) return request.txn:get_var("txn.forwarded_host") or VARIABLES.http_host(request) end
-        -- HAProxy replaces these headers before the policy runs, but nginx's variables have the client's own.
-        for _, name in ipairs({
-          "forwarded_for", "forwarded_proto", "forwarded_host", "forwarded_port", "forwarded_method", "forwarded_uri", "forwarded_prefix",
-          "real_ip",
-        }) do
-          VARIABLES["http_x_" .. name] = function(request)
-            if request.txn:get_var("txn.nginx") then return request.txn:get_var("txn.original_x_" .. name) end
-            return request:header("x-" .. name:gsub("_", "-"))
-          end
-        end
-        for alias, name in pairs({
-          server_name = "host", pass_access_scheme = "scheme", document_uri = "uri",
-          query_string = "args", binary_remote_addr = "remote_addr", proxy_add_x_forwarded_for = "remote_addr", req_id = "request_id",
-        }) do
-          VARIABLES[alias] = VARIABLES[name]
-        end
-
-        -- The pattern must also match an item without `=`, or its search would take quadratic time.
-        local function find_pair(text, pattern, name)
-          for key, equals, value in text:gmatch(pattern) do
-            if equals ~= "" and key:lower() == name then return value end
-          end
-        end
-
-        -- Returns whether a header's name has `_`. Only then does a script need the table of all headers, which is expensive.
-        local function has_spellings(txn)
-          return txn.f:req_hdr_names():find("_", 1, true)
-        end
-
-        -- Returns a header that is spelt with `_`, which CGI-style servers read as `-`.
-        local function find_spelling(request, name)
-          for other, values in pairs(has_spellings(request.txn) and request.txn.http:req_get_headers() or NONE) do
-            if other:gsub("-", "_") == name then return table.concat(values, ", ", 0) end
-          end
-        end
-
-        function Request:header(name)
-          local fetches = self.txn.f
-          local first = name ~= "" and fetches:req_fhdr(name, 1) or nil
-          if not first or fetches:req_fhdr_cnt(name) == 1 then return first end
-          name = name:lower()
-          return table.concat(self.txn.http:req_get_headers()[name], name == "cookie" and "; " or ", ", 0)
-        end
-
-        function Request:cookie(name)
-          return find_pair(self:header("cookie") or "", "([^=;%s]+)%s*(=?)%s*([^;]*)", name:lower())
-        end
-
-        -- While rules run, `read_headers` records what they have read.
-        local function read_header(request, item)
-          local name = item:gsub("_", "-")
-          local value = request:header(name) or find_spelling(request, item)
-          if request.read_headers then request.read_headers[name] = value end
-          return value
-        end
-
-        function Request:variable(name)
-          if VARIABLES[name] then return VARIABLES[name](self) or "" end
-          if self.variables[name] then return self.variables[name] end
-          local family, item = name:match("^(upstream_%l+)_(.*)$")
-          if not family then family, item = name:match("^(%l+)_(.*)$") end
-          local upstream = self.auth_headers or {}
-          return family == "http" and read_header(self, item)
-            or family == "cookie" and self:cookie(item)
-            or family == "arg" and find_pair(self.query, "([^&=]+)(=?)([^&]*)", item)
-            or family == "upstream_http" and table.concat(upstream[item:gsub("_", "-")] or {}, ", ")
-            or family == "upstream_cookie"
-              and find_pair(table.concat(upstream["set-cookie"] or {}, "\n"), "([^=\n]+)(=?)([^;\n]*)[^\n]*", item)
-            or ""
-        end
-
-        -- Splits a text into literal parts, with the name of a variable or the number of a group between them.
-        local split_variables = Request.cached(function(text)
-          local parts, position = {}, 1
-          while true do
-            local dollar = text:find("$", position, true)
-            table.insert(parts, text:sub(position, dollar and dollar - 1))
-            if not dollar then return parts end
-            local name
-            for _, pattern in ipairs({ "^([$%d])()", "^([%w_]+)()", "^[{]([%w_]+)}()", "^(.?)()" }) do
-              name, position = text:match(pattern, dollar + 1)
-              if name then break end
-            end
-            table.insert(parts, tonumber(name) or name:lower())
-          end
-        end)
-
-        -- Expands the variables of a text. In groups, it percent-encodes the `encoded` characters.
-        function Request:expand(text, encoded, groups)
-          if not text:find("$", 1, true) then return text end
-          local parts = split_variables(text)
-          local pieces = { table.unpack(parts) }
-          for index = 2, rawlen(parts), 2 do
-            local name, value = parts[index], nil
-            if type(name) == "number" then
-              value = (groups or self.groups)[name + 1] or ""
-              if encoded then value = Request.encode(value, encoded) end
-            end
-            value = value or name == "$" and "$" or self:variable(name)
-            self.expanded = (self.expanded or 0) + value:len()
-            assert(self.expanded < MAX_EXPANDED_BYTES, "a route's variables expand to too much text")
-            pieces[index] = value
-          end
-          return table.concat(pieces)
-        end
-
-        -- Decoded paths and arguments may contain line breaks, which must not end a header.
-        function Request.header_value(text)
-          return text:find("^[ -~]*$") and text or Request.encode(text, "[\0-\8\10-\31\127]")
-        end
-
-        -- Replaces a request header, or removes it if the value is empty. CGI-style servers treat `_` as `-`.
-        function Request:set_header(name, value)
-          local http, wanted = self.txn.http, name:lower():gsub("_", "-")
-          if wanted ~= "host" then http:req_del_header(wanted) end
-          for other in pairs(wanted:find("-", 1, true) and has_spellings(self.txn) and http:req_get_headers() or NONE) do
-            if other ~= "host" and other:gsub("_", "-") == wanted then http:req_del_header(other) end
-          end
-          if not value or value == "" then return end
-          value = Request.header_value(value)
-          if wanted ~= "host" then return checks.add_header(self.txn, "req", name, value) end
-          http:req_set_header(name, value)
-          assert(self.txn.sf:req_fhdr("host") == value, "a route's Host header does not fit into the buffer")
-        end
-
-        local EDIT_ORDER = { "hide", "add", "set" }
-
-        -- Expands the response headers while the request is still there. As in nginx, `add` and `hide` lines replace those of
-        -- outer blocks.
-        function Request:prepare_response()
-          local edits, inherited = {}, {}
-          for _, block in ipairs(self.blocks) do
-            local own = block.response and {}
-            for _, edit in ipairs(block.response or NONE) do
-              local kind = edit[1] == "always" and "add" or edit[1]
-              own[kind] = own[kind] or (kind == "set" and inherited.set or {})
-              inherited[kind] = own[kind]
-              table.insert(own[kind], { edit[1], edit[2], Request.header_value(self:expand(edit[3])) })
-            end
-          end
-          for _, kind in ipairs(next(inherited) and EDIT_ORDER or NONE) do
-            for _, edit in ipairs(inherited[kind] or NONE) do table.insert(edits, edit) end
-          end
-          for _, cookie in ipairs(self.cookies) do table.insert(edits, { self.cookie_edit or "add", "set-cookie", cookie }) end
-          self.response_edits = edits
-          if edits[1] or self.policy.affinity or self.policy.replace then self.txn:set_var("txn.edits_response", 1) end
-        end
-
-        local REASONS = {
-          [400] = "bad request", [401] = "authentication required", [403] = "forbidden", [404] = "not found",
-          [421] = "misdirected request", [429] = "too many requests", [500] = "internal error", [503] = "service unavailable",
-        }
-
-        -- Stops the script, and lets the next rule respond. `txn:done` would run the response's scripts inside of this one.
-        function Request:reply(status, headers, body)
-          if not self.response_edits then self:prepare_response() end
-          self.replied = { status = status, headers = headers or {} }
-          self.txn:set_var("txn.edits_response", 1)
-          if not body and ERROR_PAGES:find(tostring(status), 1, true) then
-            self.txn:set_var("txn.error_page", status)
-          else
-            self.txn:set_var("txn.reply", body or REASONS[status] and REASONS[status] .. "\n" or "")
-          end
-          core.done()
-        end
-
-        function Request:redirect(status, location)
-          local is_relative = (self.txn:get_var("txn.nginx") or ""):find("relative") and not location:find("^/[/\\]")
-          if location:sub(1, 1) == "/" and not is_relative then location = self:expand("$scheme://$host") .. location end
-          self:reply(status, { location = { Request.encode(location, "[\0- \127-\255]") } })
-        end
-
-        -- Returns the request's headers for a subrequest. HAProxy's lists start at 0, and it would send that value last.
-        function Request:forwardable_headers()
-          local headers, is_hop = self.txn.http:req_get_headers(), Request.HOP_HEADERS
-          for name, values in pairs(headers) do
-            if is_hop[name] then
-              headers[name] = nil
-            elseif values[1] then
-              headers[name] = table.move(values, 0, rawlen(values), 1, {})
-            end
-          end
-          return headers
-        end
-
-        local addresses = Request.cached(function() return { expires = 0 } end)
-
-        -- Returns the Host header, the path and the header `x-haptic-remote` for a destination.
-        function Request:locate(destination)
-          local host, path = self:expand(destination.host), Request.encode(self:expand(destination.path), "[\0- #\127-\255]")
-          if path:sub(1, 1) ~= "/" then path = "/" .. path end
-          if not destination.name then return host, path end
-          local name = self:expand(destination.name)
-          assert(name:find("^[%w._:-]+$"), "the request's host is not a DNS name")
-          local known = addresses(name)
-          local address = destination.address or known.expires > core.now().sec and known.address or ""
-          return host, path, name .. "|" .. destination.port .. "|" .. address, address == "" and known
-        end
-
-        local max_subrequests
-
-        -- Sends a request without a body. Returns the status, the headers and, if `page` is set, a body that fits into a buffer;
-        -- or nil after a failure.
-        function Request:subrequest(destination, method, headers, page)
-          local host, path, remote, unresolved = self:locate(destination)
-          local token = self.txn:get_var("proc.mirror_token")
-          headers.host, headers["x-haptic-remote"] = headers.host or { host }, remote and { remote }
-          max_subrequests = max_subrequests or tostring(math.max(1, core.get_info().Maxconn // SUBREQUEST_SHARE))
-          headers["x-haptic-internal"] = {
-            token .. "|" .. destination.backend .. "|" .. method .. (page and "|page=1|" or "|-|") .. self.namespace .. "/|"
-              .. max_subrequests,
-          }
-          local marks = self.txn:get_var("txn.copy_marks") or ""
-          headers["x-haptic-copy"] = marks ~= "" and { marks } or nil
-          local response = core.httpclient():get({
-            url = "http://127.0.0.1" .. path, dst = SUBREQUEST_SOCKET, headers = headers, timeout = SUBREQUEST_TIMEOUT_MS,
-          })
-          local result = response and response.status == 200 and response.headers["x-haptic-result"]
-          if not result then return nil end
-          local status, address, complete = result[0]:match("^(%d+) (%S*) ?(%d)$")
-          if unresolved then unresolved.address, unresolved.expires = address, core.now().sec + ADDRESS_CACHE_SECONDS end
-          local fields, text = {}, Request.decode(response.body)
-          for name, value in ("\n" .. text):gmatch("\n([^:\r\n]+): ([^\r\n]*)\r") do
-            if fields[name] then table.insert(fields[name], value) else fields[name] = { value } end
-          end
-          return tonumber(status), fields, page and complete == "1" and self.txn.sc:b64dec(text:match("\n([^\n]*)$"))
-        end
-    route-trailers.lua:
-      template: |
-        -- Lets trailers that have arrived reach the rules. HAProxy 3.0 decodes those of HTTP/2 only after passing on the body.
-        core.register_action("await_trailers", { "http-req" }, function(txn)
-          for _ = 1, 3 do
-            if txn.sf:internal_htx_has_eom() == "1" then return end
-            core.msleep(1)
-          end
-        end)
-
-        -- Called for a request that ends with the marker of trailers, which a chunked body has even without any.
-        core.register_fetches("has_trailers", function(txn)
-          local last = txn.f:internal_htx_nbblks() - 1
-          local function block(position) return txn.sf:internal_htx_blk_type(tostring(position)) end
-          return block(last) ~= "HTX_BLK_EOT" or block(last - 1) == "HTX_BLK_TLR"
-        end)
+        -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then
+        -- process the finished response again, and crash.
+        core.register_action("end_response", { "http-res" }, function() return act.ABORT end)
   templateSnippets:
-    _own-pattern:
+    _policy-waits:
       template: |
-        {# No script is needed if the plain path belongs to a simple pattern without a rival. The parameter `claims` has the lengths
-           of its tail and of its prefix, which must be the longest one of the request. #}
-        {% macro line() %}lower,map_beg({{ map_file("path-regex.map") }}){% endmacro %}
-        acl haptic_longest_pattern 'var(txn.key),{{ line() }},field(1,:),concat(|,txn.backend)' -m reg '^(?<n>\d+)\|[^|?]*\|[^|]*\|(?:native=[^&]*&)?claims=\d:\k<n>&'
-        acl haptic_rival_pattern 'var(txn.backend),field(3,|),param(claims),field(1,:),concat(:,txn.key),{{ line() }}' -m found
-        http-request unset-var(txn.plain_keys) if { var(txn.plain_keys) -m found } haptic_longest_pattern !haptic_rival_pattern !{ var(txn.path) -m sub % // /. }
-    _request-host-edits:
-      template: |
-        {# Applies the checks' edits of the headers on `side`, with rules of the kind `rule`. #}
-        {% for edit, action in [["remove", "del"], ["add", "add"]] %}
-        {% set block = "var(txn.checks." ~ side ~ "_" ~ edit ~ ")" %}
-        {% if haproxy.at_least(3, 4) %}
-        {{ rule }} {{ action }}-headers-bin {{ block }} if { {{ block }} -m found }
-        {% else %}
-        {{ rule }} lua.{{ edit }}_checked_{{ side }}_headers if { {{ block }} -m found }
+        {# The steps that the engine cannot do. The rules have no loop, so each object that may need a step has its own rules. #}
+        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
+        {% set outer = (["default_annotations"] if default_annotations else []) + (["the Gateway", "the ListenerSet"] if has_listeners else []) %}
+        {% macro run_checks(object) %}
+        # The checks of {{ object | split | words }} run in the request host.
+        http-request wait-for-body time 10s if { var(txn.waits) -m str checks-with-body }
+        http-request send-spoe-group haptic-checks check if { var(txn.waits) -m beg checks }
+        http-request lua.decide if { var(txn.waits) -m beg checks }
+        {% endmacro %}
+        {% macro count_connection() %}
+        # The limit of concurrent requests.
+        http-request track-sc3 var(txn.connection_key) table haptic-connections
+        {# By the time of the action, the count could include later requests of other threads. #}
+        http-request set-var(txn.connection_count) sc_conn_cur(3) if { var(txn.waits) -m str connections }
+        http-request lua.decide if { var(txn.waits) -m str connections }
+        {% endmacro %}
+        {{ count_connection() }}
+        {% set has_checks = emitted_anywhere("_request-checks") %}
+        {% if has_checks %}
+        {% set messages %}{% include "_request-host-messages" %}{% endset %}
+        filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
+        {% for object in outer %}{{ run_checks(object) }}{% endfor %}
         {% endif %}
+        {% for name, agent in firewall_agents | default({}) | dictsort %}
+        {% set messages %}{% include "_firewall-messages" %}{% endset %}
+        filter spoe engine haptic-firewall-{{ name }} config {{ file("spoe-firewall-" ~ name ~ ".conf", messages) }}
         {% endfor %}
+        {% if outer %}{% include "_firewall-rules" ignore missing %}{% endif %}
+        {% if outer and (has_checks or firewall_agents is defined and firewall_agents) %}{{ count_connection() }}{% endif +%}
+        {% if has_checks %}{{ run_checks("the route") }}{% endif %}
+        {% include "_firewall-rules" ignore missing %}
     _request-host-messages:
       template: |
         {# The host enforces each check's deadline. `timeout processing` covers a host that does not respond. #}
         [haptic-checks]
         spoe-agent haptic-checks
-          groups check check-body
+          groups check
           option var-prefix checks
           timeout processing 15s
         {# From 3.2 on, a connection stalls if several large results arrive together. 3.0 needs pipelining to get past slow checks. #}
@@ -1291,41 +98,13 @@ spec:
           timeout idle 30s
         {% endif %}
           use-backend haptic-request-host
-        {% for name in ["check", "check-body"] %}
-        spoe-message {{ name }}
-          args checks=var(txn.check_ids) method=method scheme=var(txn.scheme) target=pathq headers=req.hdrs_bin
-          args client=var(txn.check_client) route=var(txn.route)
-          args more=var(txn.waits) claims=var(txn.checks.claims) log=var(txn.checks.log) time_us=var(txn.checks.time_us)
-          {% if name == "check-body" %}
-          args body=req.body complete=internal.htx.has_eom
-          {% endif %}
-        spoe-group {{ name }}
-          messages {{ name }}
-        {% endfor %}
-    _request-host-rules:
-      template: |
-        {# `txn.check_ids` is set only for a request that has reached its checks. SPOE fails open, so a rule denies a missing result. #}
-        {% set messages %}{% include "_request-host-messages" %}{% endset %}
-        filter spoe engine haptic-checks config {{ file("request-host.conf", messages) }}
-        acl haptic_checks var(txn.check_ids) -m found
-        acl haptic_checks_body var(txn.filters),param(checks_body) -m found
-        http-request set-var(txn.check_ids) var(txn.filters),param(checks) if !{ var(txn.reply) -m found } !{ var(txn.error_page) -m found }
-        http-request set-var(txn.check_client) src if haptic_checks
-        http-request lua.reach_checks if haptic_checks haptic_policy
-        http-request wait-for-body time 10s if haptic_checks haptic_checks_body
-        http-request send-spoe-group haptic-checks check-body if haptic_checks haptic_checks_body
-        http-request send-spoe-group haptic-checks check if haptic_checks !haptic_checks_body
-        http-request deny deny_status 503 if haptic_checks !{ var(txn.checks.result) -m found } !{ var(txn.filters),param(checks_optional) -m found }
-        http-request lua.respond_for_check if { var(txn.checks.result) -m str respond }
-        http-request use-service lua.reply if { var(txn.checks.body) -m found } { var(txn.reply) -m found }
-        http-request unset-var(txn.check_ids) if { var(txn.checks.result) -m str respond }
-        {% with rule = "http-request", side = "request" %}{% include "_request-host-edits" %}{% endwith %}
-
-        {# The host edits `connection` if a client lists an edited header there, but the actions above skip that name. #}
-        {% if haproxy.at_least(3, 4) %}
-        http-request del-header connection if { var(txn.checks.request_remove) -m sub connection }
-        http-request set-header connection upgrade if { var(txn.checks.request_remove) -m sub connection } { req.fhdr(upgrade) -m found }
-        {% endif %}
+        {# The headers have the edits of the policy so far. Without `txn.check_body_bytes`, the body is omitted. #}
+        spoe-message check
+          args checks=var(txn.check_ids) method=method scheme=var(txn.scheme) target=pathq headers=var(txn.check_headers)
+          args client=var(txn.check_client) route=var(txn.route) body=req.body,bytes(0,txn.check_body_bytes) complete=internal.htx.has_eom
+          args more=var(txn.check_more) claims=var(txn.checks.claims) log=var(txn.checks.log) time_us=var(txn.checks.time_us)
+        spoe-group check
+          messages check
     backends/35-request-host:
       template: |
         {# Without `pool-low-conn`, HAProxy reconnects for most calls when several frontends share the backend. #}
@@ -1340,188 +119,61 @@ spec:
         {% if haproxy.at_least(3, 2) %}
         option http-drop-request-trailers
         {% endif %}
-    filters/00-deny-trailers:
-      template: |
-        {# HAProxy 3.0 cannot remove trailers, and a rule sees only those that have arrived. Watching for later ones would need a
-           hop, in which streams hold each other up. A route does not say which headers its checks set, so every check counts. #}
-        {% if not haproxy.at_least(3, 2) %}
-        acl haptic_sets_identity var(txn.filters),param(policy) -m sub '"consumer":' '"copy":' '"auth_set":' '"certificate":' remote_user
-        acl haptic_sets_identity var(txn.filters),param(checks) -m found
-        http-request lua.await_trailers if { internal.htx.has_eom -m int 0 } { fc_http_major ge 2 } haptic_sets_identity
-        http-request deny deny_status 400 if { req.fhdr(trailer) -m found } haptic_sets_identity
-        http-request deny deny_status 400 if { internal.htx_blk.type(tail) -m str HTX_BLK_EOT } haptic_sets_identity !{ lua.has_trailers -m int 0 }
-        {% endif %}
-    filters/00-early-policy:
-      template: |
-        {# If `plain` could skip a route's other filters, the policy runs first, and a request that needs no edit skips the rest. #}
-        {% if "http-request" in (_skips or []) %}
-        {% set skippable = "policy|guard|claims|body|hsts|https|https_port|timeout|tunnel|connect|queue|nginx" %}
-        http-request set-var(req.early_policy) int(1) if { var(txn.filters) -m reg '^(?:(?:{{ skippable }})=[^&]*+&?)++\z' } { var(txn.filters),param(policy) -m found } { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(sess.ca_version) -m found } !{ capture.req.method -m reg [a-z] }
-        http-request lua.apply_policy if { var(req.early_policy) -m found }
-        http-request unset-var(txn.filtered) if { var(txn.admitted) -m found } !{ var(txn.new_target) -m found } !{ var(txn.edits_response) -m found } !{ var(txn.replaces_errors) -m found }
-        http-request allow if { var(txn.admitted) -m found } !{ var(txn.filtered) -m found }
-        {% endif %}
     filters/60-client-ca:
       template: |
-        {# A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again. #}
+        {% if emitted_anywhere("_client-cas") %}
+        # A connection outlives its handshake. After a change of the CA or its revocation list, the client must connect again.
         {% set current = "map_str(" ~ map_file("client-ca-versions.map") ~ "),strcmp(sess.ca_version)" %}
         acl haptic_current_ca var(sess.client_ca),{{ current }} eq 0
         acl haptic_current_ca var(sess.wildcard_ca),{{ current }} eq 0
         http-request deny deny_status 421 hdr Connection close if { var(sess.ca_version) -m found } !haptic_current_ca
-    filters/60-containing-levels:
-      template: |
-        {# The policies around a route run before all of its filters. `txn.waits` names what the script needs from these rules. #}
-        http-request lua.start_levels if { var(txn.filters),param(levels) -m found }
-        acl haptic_outer_limits var(txn.waits) -m str limits
-        http-request track-sc3 var(txn.connection_key) table haptic-connections if haptic_outer_limits
-        http-request set-var(txn.connection_count) sc_conn_cur(3) if haptic_outer_limits { var(txn.connection_key) -m found }
-        http-request lua.limit_rate if haptic_outer_limits { var(txn.rates) -m found }
-        http-request lua.continue_levels if haptic_outer_limits
-        {% if emitted_anywhere("_request-checks") %}
-        {% for object in ["default_annotations", "Gateway", "ListenerSet"] %}
-        http-request wait-for-body time 10s if { var(txn.waits) -m str check-body }
-        http-request send-spoe-group haptic-checks check-body if { var(txn.waits) -m str check-body }
-        http-request send-spoe-group haptic-checks check if { var(txn.waits) -m str check }
-        http-request lua.continue_levels if { var(txn.waits) -m beg check }
-        {% endfor %}
         {% endif %}
-        {% if firewall_agents is defined and firewall_agents %}
-        {% include "_firewall-rules" %}
-        http-request lua.continue_levels if { var(txn.waits) -m str firewall } { var(txn.firewalls) -m len 1 }
-        {% endif %}
-    filters/61-body-size:
+    filters/66-haptic-error-pages:
       template: |
-        http-request set-var(txn.body_limit) var(txn.filters),param(body) if !{ internal.htx.has_eom } || { req.body_len gt 0 }
-        acl haptic_too_large req.body_size,sub(txn.body_limit) gt 0
-        acl haptic_too_large req.body_len,sub(txn.body_limit) gt 0
-        acl haptic_too_large req.hdr_val(content-length),sub(txn.body_limit) gt 0
-        http-request deny deny_status 413 if { var(txn.body_limit) -m found } haptic_too_large
-        http-request unset-var(txn.body_limit) if { var(txn.body_limit) -m found } { req.hdr(content-length) -m found } || { var(txn.body_limit) -m found } { internal.htx.has_eom }
-    filters/64-native:
-      template: |
-        {# Applies the result of `00-native` in the place of the policy's script. #}
-        {% macro field(name) %}var(req.native),param({{ name }},+){% endmacro %}
-        {% macro has_part(letter) %}{ var(req.native_parts) -m sub {{ letter }} }{% endmacro %}
-        acl haptic_native var(req.native) -m found
-        http-request set-var(req.native_parts) {{ field("parts") }} if haptic_native !{ {{ field("root") }} -m found } || haptic_native { path / }
-        http-request set-var(req.native_scheme) var(txn.scheme) if {{ has_part("s") }}
-        http-request set-var(req.native_host) req.fhdr(host) if {{ has_part("h") }}
-        http-request set-var(req.native_host) var(txn.host) if {{ has_part("n") }}
-        http-request set-var(req.native_rest) pathq if {{ has_part("u") }}
-        http-request set-var(req.native_rest) pathq,regsub('^[^?]*','') if {{ has_part("q") }}
-        acl haptic_native_return var(req.native_parts) -m found
-        http-request set-var-fmt(req.native_location) %[var(req.native_scheme)]%[{{ field("start") }},url_dec]%[var(req.native_host)]%[{{ field("end") }},url_dec]%[var(req.native_rest)] if haptic_native_return
-        http-request set-var(req.native_status) {{ field("status") }} if haptic_native_return
-
-        {# The filter `https` needs no script if the policy needs none. #}
-        http-request set-var(req.native_status) var(txn.filters),param(https) if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 } !haptic_native_return
-        http-request set-var-fmt(req.native_location) 'https://%[req.fhdr(host),regsub(":\d*$","")]%[var(txn.filters),param(https_port)]%[pathq]' if { var(req.native_status) -m found } !haptic_native_return { path_beg / } !{ path_beg /.well-known/acme-challenge/ }
-
-        {# The script escapes other characters, and knows the target and host that the client has sent. #}
-        acl haptic_native_location var(req.native_location) -m reg '^[!-~]{1,4096}\z'
-        http-request unset-var(req.native_location) if { var(req.native_location) -m found } !haptic_native_location || { var(req.native_location) -m found } { var(txn.needs_filters) -m found } || { var(req.native_location) -m found } !haptic_native { var(txn.filters),param(policy) -m found }
-        {% for status in [301, 302, 303, 307, 308] %}
-        http-request return status {{ status }} hdr location %[var(req.native_location)] if { var(req.native_location) -m found } { var(req.native_status) -m str {{ status }} }
-        {% endfor %}
-        http-request unset-var(req.native) if { var(req.native_status) -m found }
-
-        http-request return status 403 {% if "403" in error_pages %}default-errorfiles{% else %}content-type text/plain string "forbidden\n"{% endif %} if haptic_native { var(req.native_denied) -m found }
-        http-request set-var(txn.new_target) var(req.native_target) if haptic_native !{ {{ field("filter") }} -m found }
-        http-request set-var(txn.backend) var(req.native_backend) if haptic_native
-        {# The later rules see a route without a policy. #}
-        http-request set-var(txn.filters) var(txn.filters),regsub(&policy=,&applied=) if haptic_native
-    filters/65-policy-pages:
-      template: |
-        {# From 3.2 on, `65-policy` sends an error page itself. In both cases, `edit_response` sets its status and headers. #}
-        {% if not haproxy.at_least(3, 2) %}
-        http-response lua.send_error_page if { var(txn.reply) -m found }
-        http-response lua.end_response if { var(txn.reply) -m found }
-        {% endif %}
-    filters/65-policy:
-      template: |
-        {# HAProxy continues after an error in Lua, so the last rule rejects every request that the script did not admit. #}
-        acl haptic_policy var(txn.filters),param(policy) -m found
-        http-request lua.apply_policy if haptic_policy !{ var(req.early_policy) -m found }
-        http-request lua.redirect_to_https if { var(txn.scheme) -m str http } { var(txn.filters),param(https) -m int gt 0 }
-        http-request track-sc3 var(txn.connection_key) table haptic-connections
-        {# By the time of the script, the count could include later requests of other threads. #}
-        http-request set-var(txn.connection_count) sc_conn_cur(3) if { var(txn.connection_key) -m found }
-        http-request lua.limit_rate if { var(txn.rates) -m found }
-        {% if emitted_anywhere("_request-checks") %}
-        {% include "_request-host-rules" %}
-        {% endif %}
-        http-request lua.finish_policy if haptic_policy !{ var(txn.admitted) -m found }
-        {% for status in error_pages | sort %}
-        http-request return status {{ status }} default-errorfiles if { var(txn.error_page) -m int {{ status }} }
-        {% endfor %}
-        {# A rule needs a fixed status, so `edit_response` sets the real one. 3.0 percent-encodes an lf-string's line breaks. #}
-        {% if haproxy.at_least(3, 2) %}
-        http-request return status 500 content-type text/plain lf-string %[var(txn.reply)] if { var(txn.reply) -m found }
-        {% else %}
-        http-request use-service lua.reply if { var(txn.reply) -m found }
-        {% endif %}
-        http-request deny deny_status 500 if haptic_policy !{ var(txn.admitted) -m found }
+        {% set is_replaced %}{ var(txn.replaces_errors) -m found } { var(txn.decision) -m beg reply= }{% endset %}
+        # A Service may have the pages for the backend's errors.
         http-response lua.replace_error if { var(txn.replaces_errors) -m found }
         {% if haproxy.at_least(3, 2) %}
-        http-response return status 500 content-type text/plain lf-string %[var(txn.reply)] if { var(txn.reply) -m found }
+        http-response return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.error_page),b64dec] if {{ is_replaced }}
+        {% else %}
+        http-response lua.send_error_page if {{ is_replaced }}
+        http-response lua.end_response if {{ is_replaced }}
         {% endif %}
-        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
-    filters/66-target:
-      template: |
-        {# Lua's `req_set_uri` would make the target of an HTTP/2 request an absolute URL. #}
-        http-request set-pathq %[var(txn.new_target)] if { var(txn.new_target) -m found }
-    filters/67-guards:
-      template: |
-        {# A script may have failed before the guards of a policy. #}
-        http-request deny deny_status 500 if { var(txn.filters),param(policy) -m sub '"guards":' } !{ var(txn.guards_passed) -m found }
-    filters/68-checks:
-      template: |
-        {# A script may have failed before the checks, and an old worker may lack their rules. #}
-        http-request deny deny_status 500 if { var(txn.filters),param(checks) -m found } !{ var(txn.check_ids) -m found }
-    filters/77-checked-responses:
-      template: |
-        {# These follow the route's own edits, which could make a response with a session cookie cacheable. #}
-        {% if emitted_anywhere("_request-checks") %}
-        {% with rule = "http-after-response", side = "response" %}{% include "_request-host-edits" %}{% endwith %}
-
-        http-after-response set-header cache-control %[var(txn.check_caching)] if { var(txn.check_caching) -m found }
-        {% endif %}
-    filters/77-containing-levels:
-      template: |
-        {# The headers of the policies around a route win over the edits of its filters and checks. #}
-        http-request lua.keep_request_headers if { var(txn.route_filters) -m found }
-        http-after-response lua.keep_response_headers if { var(txn.route_filters) -m found }
     filters/86-metered-tunnels:
       template: |
-        {# The backend `haptic-metered` has filters, so HAProxy 3.0 applies the client and server timeouts to its tunnels. #}
+        {% if not haproxy.at_least(3, 2) %}
+        # The backend haptic-metered has filters, so HAProxy 3.0 applies the client timeout to its tunnels.
         http-response set-timeout client var(txn.tunnel_timeout) if { var(txn.tunnel_timeout) -m found }
+        {% endif %}
     frontend/00-accept-tls:
       template: |
         {# HAProxy shares its session cache between host names. A resumed session counts only if a full handshake has verified the
            same certificate with the same version of the same CA. A wildcard's CA is irrelevant if the host's own certificate was served. #}
+        {% if emitted_anywhere("_client-cas") and not _lacks_ingresses %}
         {% set cas = map_file("client-cas.map") %}
-        acl haptic_client_certificate ssl_c_used
-        tcp-request session set-var(sess.client_ca) ssl_fc_sni,lower,map_str({{ cas }},-) if haptic_client_certificate { fe_name -m str https }
-        tcp-request session set-var(sess.wildcard_ca) ssl_fc_sni,lower,regsub('^[^.]*','*'),map_str({{ cas }},-) if haptic_client_certificate
-        tcp-request session set-var(sess.served) ssl_f_der,sha2(256),hex if haptic_client_certificate
-        tcp-request session set-var(sess.wildcard_ca) str(-) if haptic_client_certificate { ssl_fc_sni,concat(|,sess.served),lower,map_str({{ cas }}) -m found }
+        # Client certificates: the CA that has verified the connection.
+        tcp-request session set-var(sess.client_ca) ssl_fc_sni,lower,map_str({{ cas }},-) if { ssl_c_used } { fe_name -m str https }
+        tcp-request session set-var(sess.wildcard_ca) ssl_fc_sni,lower,regsub('^[^.]*','*'),map_str({{ cas }},-) if { ssl_c_used }
+        tcp-request session set-var(sess.served) ssl_f_der,sha2(256),hex if { ssl_c_used }
+        tcp-request session set-var(sess.wildcard_ca) str(-) if { ssl_c_used } { ssl_fc_sni,concat(|,sess.served),lower,map_str({{ cas }}) -m found }
         {% set versions = map_file("client-ca-versions.map") %}
         tcp-request session set-var(sess.ca_version) var(sess.wildcard_ca),map_str({{ versions }})
         tcp-request session set-var(sess.ca_version) var(sess.client_ca),map_str({{ versions }})
         tcp-request session track-sc4 ssl_c_sha1,hex,concat(|,sess.client_ca),concat(|,sess.wildcard_ca),concat(|,sess.ca_version),sha2 table haptic-client-certificates if { var(sess.client_ca) -m found }
         tcp-request session sc-set-gpt0(4) 1 if { var(sess.client_ca) -m found } !{ ssl_fc_is_resumed }
         tcp-request session set-var(sess.client_verified) int(1) if { var(sess.client_ca) -m found } { sc_get_gpt0(4) eq 1 } { ssl_c_verify 0 }
+        {% endif %}
     frontend/09-address-headers:
       template: |
-        {# The next snippets replace these headers, but the option `client-address-header` may name one of them. #}
-        {% if not trusted_proxies %}
-        http-request set-var(txn.sent_x_forwarded_for) req.hdr(x-forwarded-for,-1)
-        http-request set-var(txn.sent_x_real_ip) req.hdr(x-real-ip,-1)
-        {% endif %}
+        {# The order is that of `Forwarding::NAMES` in the engine. #}
+        # The next rules replace the forwarding headers, but some options read those of the client.
+        http-request set-var-fmt(txn.sent_forwarding) "{% for name in ["forwarded-for", "forwarded-proto", "forwarded-port", "real-ip",
+            "forwarded-host", "forwarded-method", "forwarded-uri", "forwarded-prefix"] -%}
+          %[req.fhdr(x-{{ name }})]\r{% endfor %}" if { req.hdr_names -m sub x-forwarded x-real-ip }
     frontends/96-route-policies:
       template: |
         {# Any local process can connect to these sockets, so each request carries the worker's token. #}
-        {% from "_routing-hops" import outlast_attempts, report_server, read_report %}
+        {% from "_routing-hops" import describe_request, outlast_attempts, report_server, read_report %}
         {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
         {# Lua would keep a whole response in memory, so it gets a copy that fits into one buffer. #}
@@ -1580,7 +232,7 @@ spec:
           http-error status 502 content-type text/plain string "the request body is too large, or the backend failed\n"
           http-response return status 413 default-errorfiles if { var(txn.too_large) -m found }
           http-after-response set-status 413 if { var(txn.too_large) -m found }
-          http-request lua.describe_metered
+          {{ describe_request() }}
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
           {% include "routing-backend" %}
@@ -1633,24 +285,12 @@ spec:
           stick-table type binary len 32 size 100k expire 1h store gpt0
     global/91-route-policies:
       template: |
+        {% do map_file("credentials.map", sensitive=true) %}
         {# The stick counters 0 to 2 stay free for the configuration's own rules. #}
-        {% set maps = [map_file("credentials.map", sensitive=true), map_file("path-regex-targets.map"), map_file("decoded-hosts.map")] %}
         tune.stick-counters 5
-        {% for name in ["request", "patterns", "rules", "passwords", "access", "policy"] %}
-        lua-load-per-thread general/route-{{ name }}.lua
-        {% endfor %}
-        {% if emitted_anywhere("_request-checks") %}
-        lua-load-per-thread general/route-host.lua
-        {% endif %}
-        lua-load general/route-rates.lua
-    global/92-route-levels:
-      template: |
-        lua-load-per-thread general/route-levels.lua
-    global/93-haproxy-3-0:
-      template: |
+        lua-load-per-thread general/route-body.lua
         {% if not haproxy.at_least(3, 2) %}
         lua-load general/route-pages.lua
-        lua-load-per-thread general/route-trailers.lua
         {% endif %}
     route-policies-backend:
       template: |
@@ -1659,27 +299,15 @@ spec:
         {% for name in ["tunnel"] + (["connect", "queue"] if haproxy.at_least(3, 4) else []) %}
         http-request set-timeout {{ name }} var(txn.filters),param({{ name }}) if { var(txn.filters),param({{ name }}) -m found }
         {% endfor %}
-    routed/00-match-patterns:
-      template: |
-        {# Regex paths are filed under their literal prefix, so other requests never call Lua. `txn.key` is the last key that
-           frontend/50-routing looked up, and `txn.wildcard` is set if the exact host had no route. #}
-        {% set found = "lower,map_beg(" ~ map_file("path-regex.map") ~ ")" %}
-        acl haptic_patterns var(txn.key),{{ found }} -m found
-        acl haptic_patterns var(txn.wildcard),concat(,txn.path),{{ found }} -m found
-        acl haptic_patterns var(txn.wildcard),regsub(.*,),concat(,txn.host),concat(,txn.path),{{ found }} -m found
-        http-request set-var-fmt(txn.plain_keys) '%[var(txn.key),map_str_key(maps/path-exact.map)]?%[var(txn.key),map_str_key(maps/path-prefix-exact.map)]?%[var(txn.key),map_beg_key(maps/path-prefix.map)]' if haptic_patterns !{ var(txn.listener) -m found }
-        {% include "_own-pattern" ignore missing %}
-        http-request lua.match_patterns if { var(txn.plain_keys) -m found }
     routed/31-hsts:
       template: |
         http-request set-var(txn.hsts) var(txn.filters),param(hsts),url_dec if { var(txn.scheme) -m str https }
     routed/99-metered:
       template: |
-        {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. Requests
-           whose bytes must be counted therefore take a second hop inside HAProxy. #}
-        use_backend haptic-metered if { var(txn.body_limit) -m found } || { var(txn.bandwidth) -m found } || { var(txn.buffered) -m found }
+        {# A filter would slow down every request of its section, and a backend that has one cannot be added at run time. #}
+        # Backend: a request whose bytes are counted, or that has a deadline, takes a second hop inside HAProxy.
+        use_backend haptic-metered if { var(txn.metered) -m found }
     routing-path/50-decode-slashes:
       template: |
-        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`.
-           Raw bytes above 127 get the route of their escapes. #}
-        http-request lua.decode_slashes if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }
+        {# A backend may decode `/public/..%2Fadmin`, so on hosts with access control that path gets the route of `/admin`. #}
+        http-request set-var(txn.path) var(txn.path),concat(/,txn.host),lua.routing_path if { var(txn.path) -m reg '%2[Ff]|[\x80-\xff]' }

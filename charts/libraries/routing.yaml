@@ -11,151 +11,87 @@ spec:
     libraries:
     - base
   files:
-    route-checks.lua:
+    request-engine.lua:
       template: |
-        -- The calls into HAProxy that could otherwise block a thread or fail unnoticed: matching patterns and adding headers.
-        local checks = {}
-        package.loaded["haptic.checks"] = checks
+        -- Connects HAProxy to the request engine, which the agent provides. The engine cannot wait, so it returns each wait.
+        local MODULE = os.getenv("HAPTIC_REQUEST_ENGINE") or "./request-engine.so"
+        local SETTINGS = [[{% include "_engine-settings" %}]]
+        local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
+        local SUBREQUEST_SOCKET = MIRROR_SOCKET:gsub("mirror", "subrequests")
+        local SUBREQUEST_TIMEOUT_MS = 60000
+        local MIRROR_TIMEOUT_MS = 10000
+        -- The limit for each namespace and thread.
+        local MAX_MIRRORS_IN_FLIGHT = 128
+        local AGENT_TIMEOUT_SECONDS = 10
 
-        -- PCRE counts backtracking steps, and each of them may scan the whole subject. This limits their product.
-        local MAX_SCANNED_BYTES = 1 << 26
-        local MAX_STEPS = 100000
-        local MAX_CACHED_PATTERNS = 8192
-        -- A request that has matched for a slice, or has a long subject, waits for its namespace's share of the thread.
-        local SLICE_MS = 5
-        local SHORT_SUBJECT_BYTES = 128
-        local CPU_SHARE = 0.25
-        local MAX_WAIT_MS = 2000
-        local MAX_MS_WITHOUT_WAITING = 200
+        local module = assert(package.loadlib(MODULE, "luaopen_haptic_engine"))()
+        assert(module.interface == 1, "the request engine belongs to another release of haptic")
+        local engine = module.start(SETTINGS)
 
-        local busy_until, compiled, compiled_count = {}, {}, 0
+        local waits, mirrors_in_flight = { sleep = core.msleep }, {}
 
-        local function milliseconds()
-          local now = core.now()
-          return now.sec * 1000 + now.usec // 1000
+        function waits.fetch(request)
+          request.dst, request.timeout = SUBREQUEST_SOCKET, SUBREQUEST_TIMEOUT_MS
+          return core.httpclient():get(request)
         end
 
-        -- Returns the namespace in `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
-        function checks.tenant(route)
-          return (route or ""):match("([^/]*)/[^/]*$") or ""
+        function waits.verify(line)
+          local socket = core.tcp()
+          socket:settimeout(AGENT_TIMEOUT_SECONDS)
+          local response = socket:connect(os.getenv("HAPTIC_PASSWORD_SOCKET")) and socket:send(line) and socket:receive("*l")
+          socket:close()
+          return response
         end
 
-        -- Returns the time budget of one request. Without a tenant, it never waits, as scripts on a finished response must not.
-        function checks.budget(tenant)
-          return { tenant = tenant, spent = 0 }
+        function waits.mirror(request)
+          local tenant = request.tenant
+          if (mirrors_in_flight[tenant] or 0) >= MAX_MIRRORS_IN_FLIGHT then return end
+          mirrors_in_flight[tenant] = (mirrors_in_flight[tenant] or 0) + 1
+          request.tenant, request.dst, request.timeout = nil, MIRROR_SOCKET, MIRROR_TIMEOUT_MS
+          core.register_task(function()
+            -- A copy that fails is dropped.
+            pcall(function()
+              local client = core.httpclient()
+              client[request.body and "post" or "get"](client, request)
+            end)
+            mirrors_in_flight[tenant] = mirrors_in_flight[tenant] > 1 and mirrors_in_flight[tenant] - 1 or nil
+          end)
         end
 
-        local function wait_for_turn(budget)
-          budget.deadline = budget.deadline or milliseconds() + MAX_WAIT_MS
-          while (busy_until[budget.tenant] or 0) > milliseconds() do
-            assert(busy_until[budget.tenant] < budget.deadline, "the regular expressions of a namespace take too much time")
-            core.msleep(busy_until[budget.tenant] - milliseconds())
-          end
-        end
-
-        local function charge(budget, seconds)
-          budget.spent = budget.spent + seconds * 1000
-          if not budget.tenant then
-            assert(budget.spent < MAX_MS_WITHOUT_WAITING, "a route's regular expressions take too much time")
-          elseif budget.spent > SLICE_MS then
-            local start = math.max(milliseconds(), busy_until[budget.tenant] or 0)
-            busy_until[budget.tenant], budget.spent, budget.is_slow = start + math.ceil(budget.spent / CPU_SHARE), 0, true
-          end
-        end
-
-        -- Charges other work than matching to a tenant's budget, and waits if it has used up its slice.
-        function checks.spend(budget, seconds)
-          charge(budget, seconds)
-          if budget.is_slow then wait_for_turn(budget) end
-        end
-
-        local function is_anchored(pattern)
-          local outer = pattern:gsub("^%(%?i%)", ""):gsub("\\.", "x"):gsub("%[%^?.[^%]]*%]", "x")
-          return outer:find("^%^[^?*{]") and not outer:gsub("%b()", ""):find("|", 1, true) and not pattern:find("\\Q", 1, true)
-        end
-
-        -- PCRE applies its limit to each start position, so the pattern itself does the search.
-        local function compile(pattern, steps, suffix)
-          local key = steps .. suffix .. " " .. pattern
-          if not compiled[key] then
-            -- A Unicode property costs several times as much for each byte.
-            local limit = math.min(MAX_STEPS, pattern:find("\\[pPX]") and steps // 16 or steps)
-            local start = is_anchored(pattern) and "" or "(?s:.*?)\\K"
-            local valid, regex = Regex.new(("(*LIMIT_MATCH=%d)\\A(?:%s(?:%s)%s)"):format(limit, start, pattern, suffix), true)
-            assert(valid, "a route has an invalid regular expression")
-            if compiled_count >= MAX_CACHED_PATTERNS then compiled, compiled_count = {}, 0 end
-            compiled[key], compiled_count = regex, compiled_count + 1
-          end
-          return compiled[key]
-        end
-
-        local function run(budget, pattern, suffix, subject)
-          if budget.tenant and (budget.is_slow or subject:len() > SHORT_SUBJECT_BYTES) then wait_for_turn(budget) end
-          local length, before = 512, os.clock()
-          while length < subject:len() do length = length * 2 end
-          local matched, groups = compile(pattern, MAX_SCANNED_BYTES // length, suffix):match(subject)
-          charge(budget, os.clock() - before)
-          return matched and groups or nil
-        end
-
-        -- Returns the first match and its groups, or nil. Raises an error at a limit, which must not count as a mismatch.
-        function checks.match(budget, pattern, subject)
-          local groups = run(budget, pattern, "", subject)
-          -- HAProxy reports a limit as a mismatch. With an empty alternative, a pattern can fail in no other way.
-          assert(groups or run(budget, pattern, "|", subject), "a route's regular expression backtracks too much")
-          return groups
-        end
-
-        -- Adds a header to the message `req` or `res`. HAProxy does not report that the buffer is full.
-        function checks.add_header(txn, message, name, value)
-          local count = txn.f[message .. "_fhdr_cnt"]
-          local before = count(txn.f, name)
-          txn.http[message .. "_add_header"](txn.http, name, value)
-          assert(count(txn.f, name) > before, "a route's headers do not fit into the buffer")
-        end
-
-        -- Iterates over the names of a header block, and over its values if it `has_values`. Each string has its length in HAProxy's
-        -- variable-length encoding.
-        function checks.read_headers(block, has_values)
-          local position = 1
-          local function read()
-            local length, shift = block:byte(position), 4
-            position = position + 1
-            local more = length >= 240
-            while more do
-              local byte = block:byte(position)
-              length, shift, position, more = length + (byte << shift), shift + 7, position + 1, byte >= 128
-            end
-            position = position + length
-            return block:sub(position - length, position - 1)
-          end
-          return function()
-            local name = read()
-            if name ~= "" then return name, has_values and read() end
-          end
-        end
-
-        function checks.remove_headers(txn, message, block)
-          for name in checks.read_headers(block) do txn.http[message .. "_del_header"](txn.http, name) end
-        end
-
-        function checks.add_headers(txn, message, block)
-          for name, value in checks.read_headers(block, true) do checks.add_header(txn, message, name, value) end
-        end
-
-        -- Runs `edit`, and makes the rules fail the request unless it returns. A response with status 500 is left as it is.
-        function checks.editing(edit)
+        local function action(step)
           return function(txn)
-            if txn:get_var("txn.editing") then return end
-            txn:set_var("txn.editing", 1)
-            edit(txn)
-            txn:unset_var("txn.editing")
+            local wait, argument = step(txn, false)
+            while wait do
+              if wait == "close" then return txn:done() end
+              wait, argument = step(txn, true, waits[wait](argument))
+            end
           end
         end
+
+        for _, name in ipairs({ "routing_path", "find_holder", "try_route", "try_decision" }) do
+          core.register_converters(name, engine[name])
+        end
+        core.register_action("find_route", { "http-req", "tcp-req" }, action(engine.find_route))
+        core.register_action("decide", { "http-req" }, action(engine.decide))
+        core.register_action("replace_error", { "http-res" }, action(engine.replace_error))
+        core.register_action("edit_response", { "http-after-res" }, engine.edit_response)
+
+        core.register_action("set_reply_status", { "http-after-res" }, function(txn)
+          txn.http:res_set_status(tonumber(txn:get_var("txn.decision"):match("%d+")))
+        end)
+
+        -- Sends a body on HAProxy 3.0, whose rules would percent-encode its line breaks.
+        core.register_service("reply", "http", function(applet)
+          local body = applet.c:b64dec(applet:get_var("txn.reply"))
+          applet:set_status(200)
+          applet:add_header("content-length", tostring(body:len()))
+          applet:add_header("content-type", "text/plain")
+          applet:start_response()
+          if applet.method ~= "HEAD" then applet:send(body) end
+        end)
     route-deadlines.lua:
       template: |
-        -- Deadlines and retries behind the hop of frontends/95-routing-timed, and a bounded wait for a body.
-        -- All times are in milliseconds.
+        -- Deadlines and retries behind the hop of frontends/95-routing-timed. All times are in milliseconds.
 
         -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
         local FAR_AHEAD = 20 * 24 * 3600 * 1000
@@ -163,8 +99,6 @@ spec:
         local ABANDONED_AFTER = 100
         local RETRY_STATUS = 425
         local HOP_SHARE = 0.9
-        -- A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading.
-        local NEARLY_FULL_BYTES = 17 * 1024
 
         local function parameter(txn, name)
           return ("&" .. (txn:get_var("txn.filters") or "")):match("&" .. name .. "=(%d+)")
@@ -216,21 +150,6 @@ spec:
           if is_retriable(txn, txn.sf:res_fhdr("x-haptic-hop"):match("%d+$")) then txn.http:res_set_status(RETRY_STATUS) end
         end)
 
-        -- Waits until the request is complete or nearly fills its buffer, and otherwise sets `txn.slow_body` after `limit`.
-        -- The rule `wait-for-body` would respond with 408. This polls, because HAProxy does not attach a backend's Lua filter after
-        -- an action has returned a value such as `act.YIELD`.
-        core.register_action("await_body", { "http-req" }, function(txn, limit)
-          local started = now(txn)
-          while txn.sf:internal_htx_has_eom() ~= "1" and txn.f:internal_htx_free_data() > NEARLY_FULL_BYTES do
-            local elapsed = math.abs(now(txn) - started)
-            if elapsed >= tonumber(limit) then
-              txn:set_var("txn.slow_body", 1)
-              break
-            end
-            core.msleep(math.min(1 + elapsed // 8, 100))
-          end
-        end, 1)
-
         -- Ends a response that is incomplete at its deadline. Until the headers arrive, HAProxy's server timeouts apply.
         local Deadlines = { id = "deadlines", flags = filter.FLT_CFG_FL_HTX }
         Deadlines.__index = Deadlines
@@ -274,673 +193,46 @@ spec:
         end
 
         core.register_filter("deadlines", Deadlines, function(prototype) return prototype end)
-    route-filters.lua:
-      template: |
-        -- The route filters that HAProxy's rules cannot express: CORS, mirroring, and header edits before HAProxy 3.4.
-        local checks = require("haptic.checks")
-
-        local MIRROR_SOCKET = "{% set socket %}{% include '_routing-mirror-socket' %}{% endset %}{{ socket }}"
-        -- The limit for each namespace and thread.
-        local MAX_MIRRORS_IN_FLIGHT = 128
-        local MIRROR_TIMEOUT_MS = 10000
-
-        local function decode(text)
-          return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
-        end
-
-        local function parameter(txn, name)
-          return ("&" .. txn:get_var("txn.filters")):match("&" .. name .. "=([^&]*)")
-        end
-
-        for side, message in pairs({ request = "req", response = "res" }) do
-          for _, edit in ipairs({ "remove", "add" }) do
-            local phase = { side == "request" and "http-req" or "http-after-res" }
-            core.register_action(edit .. "_" .. side .. "_headers", phase, checks.editing(function(txn)
-              checks[edit .. "_headers"](txn, message, txn.c:b64dec(parameter(txn, side .. "_" .. edit)))
-            end))
-          end
-        end
-
-        local function allows_origin(allowed, origin, wildcard)
-          for item in allowed:gmatch("[^,]+") do
-            local pattern = decode(item)
-            local before, after = pattern:match("^(.*)%*(.*)$")
-            if pattern == "*" or pattern == origin then return true end
-            if before and origin:sub(1, before:len()) == before and origin:sub(origin:len() - after:len() + 1) == after
-                and origin:sub(before:len() + 1, -after:len() - 1):match(wildcard) then
-              return true
-            end
-          end
-          return false
-        end
-
-        -- Browsers take `*` literally in requests with credentials, so the response repeats what was requested.
-        local function allowed_list(txn, name, requested)
-          local list = decode(parameter(txn, name) or "")
-          if ("," .. list .. ","):find(",*,", 1, true) then return txn.sf:req_fhdr(requested) end
-          return (list:gsub(",", ", "))
-        end
-
-        local function matches_origin(txn, pattern, origin)
-          return checks.match(checks.budget(checks.tenant(txn:get_var("txn.route"))), decode(pattern), origin)
-        end
-
-        -- Without a mode, this follows Gateway API. With one, `*` is sent as it is, a wildcard stands for one label, and every
-        -- response has all headers. In the mode `options`, any OPTIONS request counts as a preflight, and in `pass` none does.
-        local cors_request = checks.editing(function(txn)
-          local origin, mode, allowed, lines = txn.f:req_fhdr("origin"), parameter(txn, "cors_mode"), parameter(txn, "cors"), {}
-          local function add(name, value)
-            if value and value ~= "" then table.insert(lines, "access-control-" .. name .. ":" .. value) end
-          end
-          local pattern = parameter(txn, "cors_pattern")
-          local granted = mode and ("," .. allowed .. ","):find(",%2A,", 1, true) and "*"
-            or origin and allows_origin(allowed, origin:lower(), mode and "^[%w_-]+$" or "^[%w._-]+$") and origin
-            or origin and pattern and matches_origin(txn, pattern, origin) and origin
-          local preflight = txn.f:method() == "OPTIONS"
-            and (mode == "options" and granted or not mode and origin and txn.f:req_fhdr("access-control-request-method"))
-          if granted then
-            add("allow-origin", granted)
-            add("allow-credentials", parameter(txn, "cors_credentials"))
-            add("expose-headers", (decode(parameter(txn, "cors_expose") or ""):gsub(",", ", ")))
-            if preflight or mode then
-              add("allow-methods", allowed_list(txn, "cors_methods", "access-control-request-method"))
-              add("allow-headers", allowed_list(txn, "cors_headers", "access-control-request-headers"))
-              add("max-age", parameter(txn, "cors_max_age"))
-            end
-          end
-          table.insert(lines, "vary:Origin")
-          txn:set_var("txn.cors_headers", table.concat(lines, "\n"))
-          if preflight then txn:set_var("txn.cors_preflight", 1) end
-        end)
-        core.register_action("cors_request", { "http-req" }, cors_request)
-        -- For route-levels.lua.
-        package.loaded["haptic.cors"] = cors_request
-
-        -- The route's policy replaces that of the backend. As in nginx, its routes keep the exposed headers unless they name any.
-        core.register_action("cors_response", { "http-after-res" }, checks.editing(function(txn)
-          for _, name in ipairs({ "allow-origin", "allow-credentials", not txn:get_var("txn.nginx") and "expose-headers" or nil }) do
-            txn.http:res_del_header("access-control-" .. name)
-          end
-          for name, value in txn:get_var("txn.cors_headers"):gmatch("([^:\n]+):([^\n]*)") do
-            if name ~= "vary" then txn.http:res_del_header(name) end
-            checks.add_header(txn, "res", name, value)
-          end
-        end))
-
-        local BODILESS_METHODS = { GET = true, HEAD = true, DELETE = true, OPTIONS = true }
-        local HOP_HEADERS = { "connection", "content-length", "expect", "te", "upgrade" }
-        local mirrors_in_flight = {}
-
-        -- Returns nil unless the whole body is in the buffer, because a truncated copy would be another request.
-        local function whole_body(txn)
-          local length = tonumber(txn.sf:req_fhdr("content-length"))
-          if length then
-            local body = txn.sf:req_body()
-            return body:len() == length and body or nil
-          end
-          if txn.f:req_fhdr("transfer-encoding") then return nil end
-          return (txn.sf:req_ver():sub(1, 1) == "1" or BODILESS_METHODS[txn.f:method()]) and "" or nil
-        end
-
-        -- A policy may set another destination in `txn.mirror_to`, which may lead back to this route. `txn.depth` and
-        -- `txn.copy_marks` hold the loop guards from before the route's header edits.
-        local function send_copy(txn, tenant, backend, body, host, path, remote)
-          local headers = {}
-          for name, values in pairs(txn.http:req_get_headers()) do
-            headers[name] = table.move(values, 0, rawlen(values), 1, {})
-          end
-          for _, name in ipairs(HOP_HEADERS) do headers[name] = nil end
-          local depth = txn:get_var("txn.depth")
-          if depth then headers["x-haptic-depth"] = depth ~= "" and { tostring(depth) } or nil end
-          if host then
-            -- Only the route's own mark prevents a copy. Neither a client nor another route's mirror can compute it.
-            local marks = txn:get_var("txn.copy_marks") or txn.sf:req_fhdr("x-haptic-copy")
-            local mark = txn.sc:hex(txn.sc:sha2(txn:get_var("proc.mirror_token") .. "|copy|" .. txn:get_var("txn.route"))):sub(1, 16)
-            if marks:find(mark, 1, true) then return end
-            headers.host, headers["x-haptic-remote"], headers["x-haptic-copy"] = { host }, { remote }, { marks .. mark }
-          end
-          -- The client has few methods, so the receiving frontend restores the real one.
-          headers["x-haptic-mirror"] = { txn:get_var("proc.mirror_token") .. "|" .. backend .. "|" .. txn.f:method() }
-          local request = {
-            url = "http://127.0.0.1" .. (path or txn.sf:pathq()), dst = MIRROR_SOCKET, timeout = MIRROR_TIMEOUT_MS,
-            headers = headers, body = body ~= "" and body or nil,
-          }
-          mirrors_in_flight[tenant] = (mirrors_in_flight[tenant] or 0) + 1
-          core.register_task(function()
-            pcall(function()
-              local client = core.httpclient()
-              client[request.body and "post" or "get"](client, request)
-            end)
-            mirrors_in_flight[tenant] = mirrors_in_flight[tenant] > 1 and mirrors_in_flight[tenant] - 1 or nil
-          end)
-        end
-
-        core.register_action("mirror", { "http-req" }, function(txn)
-          local host, path, remote, with_body = (txn:get_var("txn.mirror_to") or ""):match("^(.*)\n(.*)\n(.*)\n(.*)$")
-          local body = with_body == "" and "" or whole_body(txn)
-          if not body then return end
-          local tenant = checks.tenant(txn:get_var("txn.route"))
-          for per_million, backend in decode(parameter(txn, "mirror")):gmatch("(%d+):([^,]+)") do
-            if (mirrors_in_flight[tenant] or 0) < MAX_MIRRORS_IN_FLIGHT and math.random(1000000) <= tonumber(per_million) then
-              send_copy(txn, tenant, backend, body, host, path, remote)
-            end
-          end
-        end)
-    route-readings.lua:
-      template: |
-        -- Applies the access control of every path that a backend may take the request's path for.
-        local readings = {}
-        package.loaded["haptic.readings"] = readings
-
-        local function decode(path)
-          return (path:gsub("%%([2-7]%x)", function(hex)
-            return string.char(tonumber(hex, 16)):match("[%w/\\;@:!$&'()*+,=._~^|%[%]-]")
-          end))
-        end
-
-        -- The maps have bytes above 127 as escapes.
-        function readings.escape(path)
-          return (path:gsub("[\128-\255]", function(byte) return ("%%%02X"):format(byte:byte()) end))
-        end
-
-        local function strip_parameters(path)
-          return (path:gsub(";[^/]*", ""))
-        end
-
-        local function resolve_dots(path)
-          local segments, last = {}, nil
-          for segment in path:gmatch("/([^/]*)") do
-            last = segment
-            if segment == ".." then
-              table.remove(segments)
-            elseif segment ~= "" and segment ~= "." then
-              table.insert(segments, segment)
-            end
-          end
-          if last == "" or last == "." or last == ".." then table.insert(segments, "") end
-          return "/" .. table.concat(segments, "/")
-        end
-
-        -- Returns the distinct readings of a path, except the one that has selected the route.
-        local function other_readings(path, routed)
-          path = readings.escape(path)
-          local found, seen, decoded = {}, { [routed] = true }, decode(path)
-          -- A URL parser takes `//a/b` and `/\a/b` for the host `a`.
-          local without_host = path:gsub("\\", "/"):match("^//+[^/]*(/.*)")
-          for _, base in ipairs({ path, decoded, (decoded:gsub("\\", "/")), decode(strip_parameters(path)), without_host }) do
-            for _, reading in ipairs({ base, strip_parameters(base) }) do
-              for _, form in ipairs({ reading, (reading:gsub("//+", "/")), resolve_dots(reading) }) do
-                if not seen[form] then table.insert(found, form) end
-                seen[form] = true
-              end
-            end
-          end
-          return found
-        end
-
-        -- Returns a text that is equal for targets with the same access control, or nil for a target without any. The route
-        -- for a host's remaining paths protects no backend, but a redirect may replace a protected path.
-        local function guard_of(target)
-          if target:find("^haptic%-closed") then return "closed" end
-          if target:find("^haptic%-default|") and not target:find('"return"', 1, true) then return nil end
-          if not target:find("[|&]guard=1") then return nil end
-          local guard = ""
-          for _, name in ipairs({ "policy", "checks", "firewall" }) do
-            guard = guard .. (target:match("[|&](" .. name .. "=[^&]*)") or "")
-          end
-          -- Empty guards only give the levels their places.
-          guard = guard:gsub('^policy={"guards":%[[{},]*%]}', "")
-          return guard ~= "" and guard or target
-        end
-
-        local function select_target(txn, target)
-          local backend, route, filters = target:match("^([^|]*)|?([^|]*)|?(.*)$")
-          txn:set_var("txn.route", route)
-          if filters == "" then txn:unset_var("txn.filters") else txn:set_var("txn.filters", filters) end
-          txn:set_var("txn.backend", backend)
-        end
-
-        -- The scripts that own the tables set `readings.listener` and `readings.ingress`, which return the target of a path.
-        core.register_action("check_readings", { "http-req" }, function(txn)
-          local find = readings[txn:get_var("txn.listener") and "listener" or "ingress"]
-          local target = txn:get_var("txn.target") or txn:get_var("txn.backend")
-          if not find or not target or target:find("^haptic%-default|") then return end
-          local guard, routed = guard_of(target), txn:get_var("txn.listener") and txn.sf:path() or txn:get_var("txn.path")
-          select_target(txn, "haptic-invalid")
-          for _, path in ipairs(other_readings(txn.sf:path(), routed)) do
-            local other = guard ~= "closed" and find(txn, path, target)
-            local other_guard = other and guard_of(other)
-            if other_guard and (not guard or other_guard == "closed") then
-              target, guard = other, other_guard
-            elseif other_guard and other_guard ~= guard then
-              return select_target(txn, "haptic-ambiguous")
-            end
-          end
-          select_target(txn, target)
-        end)
-
-        -- Sets `txn.normal_target` if the backend may get the path as the client has sent it: no reading of it has other access
-        -- control than the route, or lies elsewhere than the normalised path, which is all that a user's own rules have tested.
-        -- Snippets, checks and authentication services get the normalised path too, so they allow no `.` segments either.
-        core.register_action("check_sent_target", { "http-req" }, function(txn)
-          local sent, normal = txn:get_var("txn.sent_target"), txn.sf:pathq()
-          if sent == normal then return end
-          local path, guard = sent:match("^[^?]*"), guard_of(txn:get_var("txn.backend") .. "||" .. txn:get_var("txn.filters"))
-          local segments = strip_parameters(decode(path)):gsub("\\", "/") .. "/"
-          local reads_path = guard and (guard:find('"auth":') or guard:find('"server":') or guard:find('"location":')
-            or guard:find("checks=") or guard:find("firewall="))
-          -- A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
-          if segments:find("/%.%./") or segments:find("^//+[^/]+/+[^/]") or reads_path and segments:find("/%./") then return end
-          for _, reading in ipairs(other_readings(path, txn:get_var("txn.path"))) do
-            local other = guard_of(readings.ingress(txn, reading) or "")
-            if other and other ~= guard then return end
-          end
-          txn:set_var("txn.normal_target", normal)
-          txn:set_var("txn.needs_filters", 1)
-        end)
-    route-spellings.lua:
-      template: |
-        -- CGI-style servers treat `_` as `-`, so a route that removes or replaces a header removes all its spellings.
-        local checks = require("haptic.checks")
-
-        core.register_action("remove_spellings", { "http-req" }, checks.editing(function(txn)
-          local block = txn.c:b64dec(("&" .. txn:get_var("txn.filters")):match("&request_remove=([^&]*)"))
-          local names = {}
-          -- The block has each name after its length, which takes one byte below 240 and two above.
-          local position = 1
-          while block:byte(position) ~= 0 do
-            local length = block:byte(position)
-            if length >= 240 then length, position = length + (block:byte(position + 1) << 4), position + 1 end
-            names[block:sub(position + 1, position + length):lower():gsub("_", "-")] = true
-            position = position + length + 1
-          end
-          for name in pairs(txn.http:req_get_headers()) do
-            if names[name:gsub("_", "-")] then txn.http:req_del_header(name) end
-          end
-        end))
-    routing.lua:
-      template: |
-        -- Finds the listener and the target where map lookups alone cannot: deep wildcards, tests and weights.
-        local checks = require("haptic.checks")
-        local listeners = Map.new("maps/listeners.map", Map._str)
-        local routes = Map.new("maps/routes.map", Map._beg)
-
-        local MAX_HOST = 253
-        local MAX_KEY_PATH = 4096
-        local MAX_CACHED_BYTES = 8 * 1024 * 1024
-        -- The limit for the texts that one lookup uses, cached or not. They must fit into the cache, or each request would parse them.
-        local MAX_READ_BYTES = 3 * 1024 * 1024
-        -- Estimates of the work. A clock would also count the requests that run while a script pauses.
-        local SECONDS_PER_PARSED_BYTE = 1e-7
-        local SECONDS_PER_TEST = 2e-6
-        local MIN_CHARGED_SECONDS = 0.001
-        -- Up to this number of candidates, trying each is cheaper than an index.
-        local FEW_CANDIDATES = 8
-        -- Every buffer holds a target of this size.
-        local SHORT_TARGET_BYTES = 4096
-        local DIGEST_BYTES = 16
-        local MAX_ATTEMPTS = 4
-        local STALE = "the route has changed during the lookup"
-
-        local escapes = setmetatable({}, {
-          __index = function(known, escape)
-            known[escape] = string.char(tonumber(escape:sub(2), 16))
-            return known[escape]
-          end,
-        })
-
-        local function decode(text) return (text:gsub("%%%x%x", escapes)) end
-
-        -- Returns the host names that match a host, the most specific first.
-        local function host_names(host)
-          local names = { host }
-          local dot = host:find(".", math.max(1, host:len() - MAX_HOST), true)
-          while dot do
-            table.insert(names, "*" .. host:sub(dot))
-            dot = host:find(".", dot + 1, true)
-          end
-          table.insert(names, "")
-          return names
-        end
-
-        local function find_listener(socket, host)
-          for _, name in ipairs(host_names(host)) do
-            local listener = listeners:lookup(socket .. "|" .. name)
-            if listener and listener ~= "?" then return listener end
-          end
-          return "-"
-        end
-
-        local function budget_of(request, tenant)
-          request.budgets = request.budgets or {}
-          request.budgets[tenant] = request.budgets[tenant] or checks.budget(tenant)
-          return request.budgets[tenant]
-        end
-
-        -- Charges the request's work to a tenant once it is worth counting.
-        local function charge(request, tenant)
-          if request.work < MIN_CHARGED_SECONDS then return end
-          checks.spend(budget_of(request, tenant), request.work)
-          request.work = 0
-        end
-
-        local function count_bytes(request, bytes)
-          request.read_bytes = request.read_bytes + bytes
-          assert(request.read_bytes <= MAX_READ_BYTES, "the routes of a path are too large")
-        end
-
-        -- Replaces each key of a fragment with its text.
-        local function read_fragments(request, text)
-          if not text:find("@", 1, true) then return text end
-          return (text:gsub("@%x+", function(key)
-            local fragment = routes:lookup(key) or error(STALE, 0)
-            count_bytes(request, fragment:len())
-            return fragment
-          end))
-        end
-
-        local cache, cached_bytes = {}, 0
-
-        -- Parses a text, or the fragments whose keys it starts with. A key is a digest, so no result becomes outdated.
-        local function parsed(request, text, parse)
-          local result, before = cache[text], request.read_bytes
-          count_bytes(request, result and result.bytes or text:len())
-          if result then return result end
-          result = parse(text:find("^@") and read_fragments(request, text:match("^[^|]*")) or text, request)
-          result.bytes = request.read_bytes - before
-          request.work = request.work + result.bytes * SECONDS_PER_PARSED_BYTE
-          if cached_bytes > MAX_CACHED_BYTES then cache, cached_bytes = {}, 0 end
-          cache[text], cached_bytes = result, cached_bytes + result.bytes
-          return result
-        end
-
-        local function parse_pattern(text) return { pattern = "^(?:" .. decode(text) .. ")\\z" } end
-
-        -- Reads no stored value. An equality compares its digest, and a pattern is read when a request has its subject.
-        local function parse_test(text, request)
-          local source, subject, name, operator, value, digest = text:match("^((%a+):([^:]*)):(%a+):([^:]*):?(.*)$")
-          local test = { source = source, subject = subject, name = decode(read_fragments(request, name)) }
-          if digest ~= "" then
-            test.source, test.value, test.is_digest = source .. ":digest", decode((digest:gsub("..", "%%%0"))), true
-          elseif operator == "equals" then
-            test.value = decode(value)
-          elseif value:find("^@") then
-            test.stored = value
-          else
-            test.pattern = parse_pattern(value).pattern
-          end
-          return test
-        end
-
-        local function parse_targets(text)
-          local targets = { total = 0 }
-          for weight, target in text:gmatch("(%d+)%*([^!]+)") do
-            targets.total = targets.total + tonumber(weight)
-            table.insert(targets, { limit = targets.total, target = target })
-          end
-          return targets
-        end
-
-        -- Returns a list of tests, with the candidate's other fields.
-        local function parse_candidate(text, request)
-          if text:find("^%?@") then return { page = text:sub(2) } end
-          local length, tests, targets = text:match("^%?%??(%d+)([^>]*)>(.*)$")
-          if not length then return { target = text } end
-          local candidate = { key_length = tonumber(length), targets = targets, tenant = checks.tenant(targets:match("|([^|!]*)")) }
-          candidate.is_pointer, candidate.tests_path = targets:find("^|"), tests:find("&path:", 1, true)
-          for test in tests:gmatch("[^&]+") do table.insert(candidate, parse_test(test, request)) end
-          return candidate
-        end
-
-        -- Returns the candidates of a line or a page. Their positions are in `index`, by a value that they need, or in `others`.
-        -- `tenant` has the largest share of the text.
-        local function parse_candidates(text, request)
-          local candidates, by_source, shares = { index = {}, others = {}, tenant = "" }, {}, { [""] = 0 }
-          for part in (text == "?" and "" or text):gmatch("[^^]+") do
-            local candidate = parse_candidate(part, request)
-            local tenant = candidate.tenant or ""
-            shares[tenant] = (shares[tenant] or 0) + part:len()
-            if shares[tenant] > shares[candidates.tenant] then candidates.tenant = tenant end
-            table.insert(candidates, candidate)
-          end
-          for position, candidate in ipairs(candidates) do
-            local positions, equality = candidates.others, nil
-            for _, test in ipairs(candidate) do equality = test.value and test or equality end
-            if equality and candidates[FEW_CANDIDATES + 1] then
-              if not by_source[equality.source] then
-                by_source[equality.source] = {}
-                table.insert(candidates.index, { test = equality, by_value = by_source[equality.source] })
-              end
-              positions = by_source[equality.source][equality.value] or {}
-              by_source[equality.source][equality.value] = positions
-            end
-            table.insert(positions, position)
-          end
-          return candidates
-        end
-
-        local subjects = {}
-
-        function subjects.method(txn) return txn.sf:method():upper() end
-        function subjects.path(txn, _, request) return request.path or txn.f:path() end
-        function subjects.header(txn, name) return txn.f:req_fhdr(name, 1) end
-
-        function subjects.query(txn, name, request)
-          if not request.query then
-            request.query = {}
-            for key, value in (txn.f:query() or ""):gmatch("([^&=]+)=?([^&]*)") do
-              key = decode(key)
-              request.query[key] = request.query[key] or value
-            end
-          end
-          local value = request.query[name]
-          return value and decode((value:gsub("%+", " ")))
-        end
-
-        local function value_of(txn, test, request)
-          if request[test.source] == nil then
-            local value = subjects[test.subject](txn, test.name, request)
-            request[test.source] = value and test.is_digest and txn.sc:sha2(value):sub(1, DIGEST_BYTES) or value or false
-          end
-          return request[test.source]
-        end
-
-        local function passes(txn, candidate, request)
-          for _, test in ipairs(candidate) do
-            request.work = request.work + SECONDS_PER_TEST
-            local value = value_of(txn, test, request)
-            if not value then return false end
-            local pattern = test.stored and parsed(request, test.stored, parse_pattern).pattern or test.pattern
-            if pattern then
-              charge(request, candidate.tenant)
-              if not checks.match(budget_of(request, candidate.tenant), pattern, value) then return false end
-            elseif value ~= test.value then
-              return false
-            end
-          end
-          return true
-        end
-
-        -- Returns the positions of the candidates that may pass their tests, in order.
-        local function shortlist(txn, candidates, request)
-          local positions
-          request.work = request.work + rawlen(candidates.index) * SECONDS_PER_TEST
-          for _, group in ipairs(candidates.index) do
-            local found = group.by_value[value_of(txn, group.test, request)]
-            if found then
-              positions = positions or table.move(candidates.others, 1, rawlen(candidates.others), 1, {})
-              table.move(found, 1, rawlen(found), rawlen(positions) + 1, positions)
-            end
-          end
-          if positions then table.sort(positions) end
-          return positions or candidates.others
-        end
-
-        local function draw_target(targets, request)
-          local draw = math.random(targets.total)
-          for _, weighted in ipairs(targets) do
-            if draw <= weighted.limit then return read_fragments(request, weighted.target) end
-          end
-        end
-
-        local function is_guarded(target) return target:find("[|&]guard=1") or target:find("^haptic%-closed") end
-
-        -- Returns the target whose access control applies to another reading of the path, so that it does not depend on a draw.
-        local function guarded_target(targets, request)
-          local backend, same_backend, other = request.routed:match("^[^|]*"), nil, nil
-          for _, weighted in ipairs(targets) do
-            local target = weighted.target
-            if target:match("^[^|]*") == backend then
-              if read_fragments(request, target) == request.routed then return request.routed end
-              same_backend = same_backend or is_guarded(target) and target
-            end
-            other = other or is_guarded(target) and target
-          end
-          return read_fragments(request, same_backend or other or targets[1].target)
-        end
-
-        -- Returns a target of the first candidate that passes its tests, or nil and the length of the entry's path.
-        -- It adds the line's pointers to the list `pointers`. Without a list, it tries only candidates that test the path.
-        local function choose(txn, value, request, pointers)
-          local candidates = parsed(request, value, parse_candidates)
-          charge(request, candidates.tenant)
-          local length, target = candidates[1] and candidates[1].key_length or 0, nil
-          for _, position in ipairs(shortlist(txn, candidates, request)) do
-            local candidate = candidates[position]
-            if candidate.page then
-              target, length = choose(txn, candidate.page, request, pointers)
-            elseif candidate.is_pointer then
-              request.work = request.work + SECONDS_PER_TEST
-              table.insert(pointers, candidate)
-            elseif candidate.target then
-              target = pointers and candidate.target
-            elseif (pointers or candidate.tests_path) and passes(txn, candidate, request) then
-              local targets = parsed(request, candidate.targets, parse_targets)
-              target = (request.routed and guarded_target or draw_target)(targets, request)
-            end
-            if target then break end
-          end
-          charge(request, candidates.tenant)
-          return target, length
-        end
-
-        -- Returns the set of conditions that a request must meet for a target with access control. Limits are not among them.
-        local function restrictions_of(target)
-          local function items(filter) return (target:match("[|&]" .. filter .. "=([^&]*)") or ""):gmatch("[^,]+") end
-          local found, policy = {}, target:match("[|&]policy=([^&]*)")
-          -- The library route-access may not be loaded.
-          local list = (package.loaded["haptic.access"] or {}).restrictions
-          for _, item in ipairs(policy and list and list(policy) or { policy }) do found[item] = true end
-          for application in items("firewall") do found[application] = true end
-          if not next(found) and not items("checks")() then found[target:match("^[^|]*")] = true end
-          local next_name = items("check_names")
-          for id in items("checks") do found[id] = next_name() ~= "rate-limit" or nil end
-          return found
-        end
-
-        local function includes(set, other)
-          for item in pairs(other) do
-            if not set[item] then return false end
-          end
-          return true
-        end
-
-        -- Returns the target for a request that both match. It has the access control of both, or rejects the request.
-        local function select_stricter(pattern, prefix)
-          if not is_guarded(prefix) or pattern:find("^haptic%-closed") then return pattern end
-          if not is_guarded(pattern) or prefix:find("^haptic%-closed") then return prefix end
-          local of_pattern, of_prefix = restrictions_of(pattern), restrictions_of(prefix)
-          return includes(of_pattern, of_prefix) and pattern or includes(of_prefix, of_pattern) and prefix
-            or "haptic-ambiguous||guard=1"
-        end
-
-        -- If a pointer of a prefix passes its tests, the host's first pattern that does competes with the prefix's target.
-        local function follow(txn, root, request, pointers, target)
-          for _, pointer in ipairs(pointers) do
-            if passes(txn, pointer, request) then
-              local patterns = routes:lookup(root)
-              local other = patterns and choose(txn, patterns, request)
-              return other and select_stricter(other, target) or target
-            end
-            charge(request, pointer.tenant)
-          end
-          return target
-        end
-
-        local function try_line(txn, value, request)
-          local line = { value = value, pointers = {} }
-          line.target, line.length = choose(txn, value, request, line.pointers)
-          return line
-        end
-
-        -- Tries shorter paths and then wider host names. It steps from entry to entry, so a long path costs no more.
-        local function search(txn, listener, request, tried)
-          local full_path = (request.path and request.path .. "/?" or txn:get_var("txn.route_path") or ""):sub(1, MAX_KEY_PATH)
-          for _, name in ipairs(host_names(txn:get_var("txn.host") or "")) do
-            local host, path = listener .. "|" .. name .. "|", full_path
-            while path ~= "" do
-              local value = routes:lookup(host .. path)
-              if not value then break end
-              local line = value == tried.value and tried or try_line(txn, value, request)
-              if line.target then return follow(txn, host .. "/", request, line.pointers, line.target) end
-              path = path:sub(1, math.max(0, math.min(line.length, path:len()) - 1))
-            end
-          end
-        end
-
-        -- `value` is the line that the rules have found, if any. Its pointers need the host name, which only the search knows.
-        local function choose_or_search(txn, listener, request, value)
-          request.read_bytes, request.work = 0, 0
-          local tried = value and try_line(txn, value, request) or {}
-          if tried.target and not tried.pointers[1] then return tried.target end
-          return listener and search(txn, listener, request, tried)
-        end
-
-        -- A script can pause, and a change can delete a fragment of its line meanwhile. The search then starts again.
-        local function find_target(txn, request, value)
-          for attempt = 1, MAX_ATTEMPTS do
-            local succeeded, result = pcall(choose_or_search, txn, txn:get_var("txn.listener"), request, attempt == 1 and value)
-            if succeeded and result and result:len() > SHORT_TARGET_BYTES then
-              -- Converters fail silently on a text that exceeds a buffer, or cut it off.
-              assert(txn.sc:lower(result):len() == result:len(), "a route's filters and policy do not fit into tune.bufsize")
-            end
-            if succeeded then return result end
-            if result ~= STALE then error(result, 0) end
-          end
-          error("routes.map lacks a fragment")
-        end
-
-        -- `routed` is the target of the path that the client has sent.
-        require("haptic.readings").listener = function(txn, path, routed)
-          return find_target(txn, { path = path, routed = routed or "" })
-        end
-
-        core.register_action("find_listener", { "http-req", "tcp-req" }, function(txn)
-          txn:set_var("txn.listener", find_listener(txn:get_var("txn.socket"), txn:get_var("txn.host") or ""))
-        end)
-
-        -- A connection belongs to the listener of its SNI name, and may not reach another one through the Host header.
-        core.register_action("detect_misdirected", { "http-req" }, function(txn)
-          local listener = txn:get_var("txn.listener")
-          if listener ~= "-" and listener ~= find_listener(txn:get_var("txn.socket"), txn.sf:ssl_fc_sni():lower()) then
-            txn:set_var("txn.misdirected", 1)
-          end
-        end)
-
-        -- After an error, the request must not reach another route.
-        core.register_action("select_target", { "http-req", "tcp-req" }, function(txn, otherwise)
-          local value = txn:get_var("txn.backend")
-          txn:set_var("txn.backend", "haptic-invalid")
-          txn:set_var("txn.backend", find_target(txn, {}, value) or otherwise)
-        end, 1)
   templateSnippets:
+    _closed-by-engine:
+      template: |
+        {# The engine reads closed-paths.map. The backend's own response would not suffice, since a user's rule may select another. #}
+        http-request deny deny_status 403 if { var(txn.backend) -m str haptic-closed-path }
+    _engine-facts:
+      template: |
+        {# The input of the request engine, with one fact on each line. plugins/request-engine/module/src/facts.rs reads it. #}
+        {% macro lines(samples) %}{% for sample in samples %}{% if sample %}%[{{ sample }}]{% endif %}\n{% endfor %}{% endmacro %}
+
+        {# A text that may contain a line break follows its length. #}
+        {% macro counted(samples) %}{% for sample in samples %}%[{{ sample }},length]:%[{{ sample }}]\n{% endfor %}{% endmacro %}
+
+        {% macro route_facts(has_patterns) %}
+          {%- set key = "map_beg_key(" ~ map_file("path-prefix.map") ~ "),length" %}
+          {%- set keys = ["var(txn.host),concat(,txn.path)," ~ key, "var(txn.wildcard),concat(,txn.path)," ~ key, "var(txn.path)," ~ key] -%}
+        "{{ lines(["rand", "var(txn.socket)", "var(txn.listener)", "ssl_fc", "var(req.holder)", "method"] + (keys if has_patterns else ["", "", ""])
+            + ["var(txn.backend)", "pathq"]) }}{{ counted(["var(txn.host)", "var(txn.path)", "ssl_fc_sni,lower"]) }}%[req.hdrs]"
+        {%- endmacro %}
+
+        {% macro connection_facts() -%}
+        "{{ lines(["rand", "var(txn.socket)", "var(txn.listener)"] + [""] * 7) }}/\n{{ counted(["var(txn.host)"]) }}:\n:\n\r\n"
+        {%- endmacro %}
+
+        {% macro request_facts() -%}
+        "{{ lines(["rand", "src", "var(txn.scheme)", "method", "req.ver", "var(txn.request_id)", "var(txn.listener)", "var(req.hop)",
+            "internal.htx.has_eom", "req.body_size", "req.body_len", "cur_client_timeout", "var(txn.backend)", "var(txn.route)",
+            "var(txn.filters)", "pathq", "var(txn.sent_target)", "var(txn.sent_forwarding)"]) }}{{ counted(["var(txn.host)"]) }}%[req.hdrs]"
+        {%- endmacro %}
+    _engine-settings:
+      template: |
+        {{- {"max_header_bytes": max_header_bytes, "error_pages": error_pages | map("int") | sort,
+            "has_trusted_proxies": trusted_proxies | length > 0, "has_credentials": annotation_vocabularies is defined,
+            "relays_forwarded_host": nginx_defaults is defined and nginx_defaults.forwarded_host is true,
+            "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
+            "has_header_blocks": haproxy.at_least(3, 4)} | tojson -}}
     _listener-lookup:
       template: |
         {% from "_routing-rules" import find_route, http_rule %}
         {{ find_route(http_rule(), "req.hdr(host),field(1,:),rtrim(.),lower", "path", "haptic-default") }}
-        {# On the ports of the Ingresses, a connection can serve any host, also while that host moves. #}
-        http-request lua.detect_misdirected if { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }
-        http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.misdirected) -m found }
     _route-support:
       template: |
         {# What `declare_route` may use with this library. #}
@@ -966,6 +258,12 @@ spec:
         http-request set-var(req.limit) {{ parameter("deadline") }},add(20)
         http-request set-var(req.limit) int(2147483647) if { var(req.limit) -m int gt 2147483647 }
         http-request set-timeout server var(req.limit) if { var(txn.timed) -m found }
+        {% endmacro %}
+
+        {# For the backend before a hop. The rules behind it need only the filters that are numbers. #}
+        {% macro describe_request() %}
+        http-request set-var(req.numbers) "var(txn.filters),regsub('(^|&)[^&=]*=[0-9]*[^0-9&][^&]*','',g)"
+        http-request set-header x-haptic-internal %[var(proc.mirror_token)]|%[var(txn.backend)]|%[var(req.numbers)]|%[var(txn.hash)]|%[src]|%[src_port]|%[dst]|%[dst_port]|%[var(req.received)]|%[var(req.id)]
         {% endmacro %}
 
         {# What the access log reads from `txn.hop_NAME` instead of the fetch. #}
@@ -998,38 +296,46 @@ spec:
         abns@haptic-mirror-{{ ((bind_address or "") ~ ":" ~ http_port) | sha256 | regex_search("^.{16}") -}}
     _routing-rules:
       template: |
-        {# Macros that print the rules. `rule` is `http-request` or `tcp-request content`. #}
-        {# Looks up the exact host name and a wildcard for its first label. Deeper wildcards are left to Lua. #}
+        {# Macros that print the lookups on a listener. `rule` is `http-request` or `tcp-request content`. #}
+        {% from "_engine-facts" import connection_facts %}
+
+        {# Looks up the host name, a wildcard for its first label, the marker of deeper wildcards, and any host. #}
         {% macro find_route(rule, host, path, otherwise) %}
-        {% set listeners = map_file("listeners.map") %}
-        {% set routes = map_file("routes.map") %}
+        {% set listeners, routes = "map_str(" ~ map_file("listeners.map") ~ ")", "map_beg(" ~ map_file("routes.map") ~ ")" %}
+        {% set on_listener %}if { var(txn.socket) -m found }{% endset %}
+        # Listener: the first entry for the socket and the host name selects the listener, and the first for the path the route.
         {{ rule }} set-var(txn.socket) so_name if { so_name -m beg routes: }
-        {{ rule }} set-var(txn.host) {{ host | literal }} if { var(txn.socket) -m found }
-        {{ rule }} set-var(txn.parent) var(txn.host),field(2,.,0)
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|,txn.host),map_str({{ listeners }})
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|*.,txn.parent),map_str({{ listeners }}) unless { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|/),map_str({{ listeners }}) unless { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.listener) var(txn.socket),concat(|),map_str({{ listeners }},-) unless { var(txn.listener) -m found }
-        {{ rule }} lua.find_listener if { var(txn.listener) -m str ? }
-        {{ rule }} set-var(txn.route_path) {{ path | literal }},concat(/?) if { var(txn.listener) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|,txn.host,|),concat(,txn.route_path),map_beg({{ routes }})
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|*.,txn.parent,|),concat(,txn.route_path),map_beg({{ routes }}) unless { var(txn.backend) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(|/),map_beg({{ routes }}) unless { var(txn.backend) -m found }
-        {{ rule }} set-var(txn.backend) var(txn.listener),concat(||,txn.route_path),map_beg({{ routes }},{{ otherwise }}) unless { var(txn.backend) -m found }
+        {{ rule }} set-var(txn.host) {{ host | literal }} {{ on_listener }}
+        {{ rule }} set-var(req.parent) var(txn.host),field(2,.,0)
+        {{ rule }} set-var-fmt(req.listeners) '{% for key in ["|,txn.host", "|*.,req.parent", "|/", "|"] -%}
+          %[var(txn.socket),concat({{ key }}),{{ listeners }}]^{% endfor %}-' {{ on_listener }}
+        {{ rule }} set-var(txn.listener) var(req.listeners),word(1,^)
+        {{ rule }} set-var(req.route_path) {{ path | literal }},concat(/?) {{ on_listener }}
+        {{ rule }} set-var-fmt(req.routes) '{% for key in ["concat(|,txn.host,|),concat(,req.route_path)",
+            "concat(|*.,req.parent,|),concat(,req.route_path)", "concat(|/)", "concat(||,req.route_path)"] -%}
+          %[var(txn.listener),{{ key }},{{ routes }}]^{% if loop.first %}%[var(txn.backend)]^{% endif %}{% endfor %}{{ otherwise }}' {{ on_listener }}
+        {{ rule }} set-var(txn.backend) var(req.routes),word(1,^)
         {% endmacro %}
 
-        {# Splits a map value into `txn.backend`, `txn.route` and `txn.filters`. A plain backend name stays as it is.
-           On long text, `regsub` is faster than `field`. #}
-        {% macro select_target(rule, otherwise) %}
-        {{ rule }} lua.select_target {{ otherwise }} if { var(txn.backend) -m beg ? }
-        {{ rule }} set-var(txn.target) var(txn.backend),regsub('\^.*','') if { var(txn.backend) -m sub | } !{ var(txn.backend) -m beg ? }
-        {{ rule }} set-var(txn.backend) var(txn.target),field(1,|)
-        {{ rule }} set-var(txn.route) var(txn.target),field(2,|)
-        {{ rule }} set-var(txn.filters,ifnotempty) 'var(txn.target),regsub("^[^|]*+[|][^|]*+[|]?","")'
+        {# Runs the engine if `req.lookup` is set, and splits the target. Without a result, the backend is `failed`. #}
+        {% macro select_target(rule, failed) %}
+        {{ rule }} set-var-fmt(txn.backend) %[var(req.lookup),lua.try_route]|{{ failed }} if { var(req.lookup) -m found }
+        {{ rule }} lua.find_route if { var(txn.backend) -m beg | }
+        # A target is BACKEND|ROUTE|FILTERS.
+        {{ rule }} set-var(txn.route,ifnotempty) var(txn.backend),field(2,|)
+        {{ rule }} set-var(txn.filters,ifnotempty) var(txn.backend),field(3,|)
+        {{ rule }} set-var(txn.backend) var(txn.backend),word(1,|)
         {% endmacro %}
 
         {% macro http_rule() %}http-request{% endmacro %}
         {% macro tcp_rule() %}tcp-request content{% endmacro %}
+
+        {% macro route_connection(host) %}
+        {{ find_route(tcp_rule(), host, "str(/)", "none") }}
+        # Engine: weights and deep wildcards.
+        tcp-request content set-var-fmt(req.lookup) {{ connection_facts() }} if { var(txn.backend) -m beg ? } || { var(txn.listener) -m str ? }
+        {{ select_target(tcp_rule(), "none") }}
+        {% endmacro %}
     backends/30-routing:
       template: |
         {% for name, code, text in [["haptic-invalid", 500, "invalid"], ["haptic-unavailable", 503, "unavailable"]] %}
@@ -1055,131 +361,51 @@ spec:
         {% if haproxy.at_least(3, 4) %}
         option use-small-buffers l7-retries
         {% endif %}
-    filters/00-native:
+    filters/65-haptic-engine:
       template: |
-        {# Evaluates the parameter `native`, which docs/development/routing.md describes. Without `req.native`, the scripts decide.
-           Only `req.native_direct` has an effect here. Other requests pass the filters, and `64-native` applies the result. #}
-        {% macro field(name) %}var(req.native),param({{ name }},+){% endmacro %}
-        http-request set-var(req.native) var(txn.filters),param(native) if { var(txn.filters) -m beg native= } { capture.req.method -m str GET HEAD POST PUT PATCH DELETE OPTIONS } { src -m found } !{ var(sess.ca_version) -m found }
-
-        {# The subject is the client's address in hexadecimal digits, followed by the list. Only a match admits. #}
-        {% macro is_listed(allow, deny) %}(?!(?=[^+]*,{{ deny }})(?<d>\w*)[^+]*,{{ deny }}\k<d>,)(?<a>\w*)[^+]*,{{ allow }}\k<a>,{% endmacro %}
-        acl haptic_native_client 'src,hex,concat(,req.native)' -m reg '^(?:0{20}FFFF)?(?=\w{8},){{ is_listed("a", "d") }}'
-        acl haptic_native_client 'src,hex,concat(,req.native)' -m reg '^(?!0{20}FFFF)(?=\w{32},){{ is_listed("A", "D") }}'
-        http-request set-var(req.native_denied) int(1) if { var(req.native) -m beg , } !haptic_native_client
-
-        {# The subject is `MODE,FROM,TO,` and the target. It stays as it is if the target needs decoding or lacks the start. #}
-        {% macro is_simple() %}(?=.{1,4096}\z)(?=(?:/(?![/.])|\.(?!\.)|[\w~!&()*+,=:@-])++(?:\?[!$-~]++)?\z){% endmacro %}
-        http-request set-var-fmt(req.native_target) %[{{ field("rewrite") }}]%[pathq] if { {{ field("rewrite") }} -m found }
-        http-request set-var(req.native_target) 'var(req.native_target),regsub("^(?:k|(s)|(w)|(d)),([^,]*),([^,]*),{{ is_simple() }}\4(?(1)(?![^/?]))(?(2)/?+)(?(3)[^?]*+)","\5")'
-        acl haptic_native_target var(req.native_target) -m found
-        http-request unset-var(req.native) if haptic_native_target !{ var(req.native_target) -m beg / } || haptic_native_target !{ path,strcmp(txn.path) eq 0 }
-
-        {# The script answers preflight requests. #}
-        acl haptic_native_preflight method OPTIONS
-        acl haptic_native_preflight req.fhdr(access-control-request-method) -m found
-        acl haptic_native_preflight req.fhdr(access-control-request-headers) -m found
-        acl haptic_native_preflight req.fhdr(origin) -m len 0
-        http-request unset-var(req.native) if { {{ field("origins") }} -m found } haptic_native_preflight
-        http-request set-var(txn.native_cors) var(req.native) if { {{ field("origins") }} -m found }
-        acl haptic_native_origin var(txn.native_cors),param(origins,+) -m str echo
-        acl haptic_native_origin 'req.fhdr(origin,-1),lower,hex,concat(:,txn.native_cors)' -m reg '^(?<o>\w+):.*\+origins=[\w,]*,\k<o>,'
-        http-request set-var(txn.native_origin) str(*) if { var(txn.native_cors),param(origins,+) -m str star }
-        http-request set-var(txn.native_origin) req.fhdr(origin,-1) if { var(txn.native_cors) -m found } !{ var(txn.native_origin) -m found } haptic_native_origin
-
-        http-request set-var(req.native_draw) rand(1000000000) if { {{ field("share") }} -m found }
-        http-request set-var(req.native_backend) {{ field("canary") }} if { var(req.native_draw) -m found } { {{ field("share") }},sub(req.native_draw) gt 0 }
-
-        {% if "http-request" in (_skips or []) %}
-        acl haptic_native_direct {{ field("direct") }} -m str any
-        acl haptic_native_direct {{ field("direct") }},strcmp(txn.scheme) eq 0
-        http-request set-var(req.native_direct) int(1) if haptic_native_direct { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found } !{ var(req.native_denied) -m found } !{ {{ field("root") }},concat(,txn.path) -m str 1/ }
-        http-request set-pathq %[var(req.native_target)] if haptic_native_target { var(req.native_direct) -m found }
-        http-request set-var(txn.backend) var(req.native_backend) if { var(req.native_backend) -m found } { var(req.native_direct) -m found }
-        http-request unset-var(txn.filtered) if { var(req.native_direct) -m found } !{ var(txn.native_cors) -m found }
-        http-request allow if { var(req.native_direct) -m found }
-        {% endif %}
-    filters/59-method:
-      template: |
-        {# Some frameworks read `delete` as `DELETE`, which a route's conditions would not. #}
-        http-request deny deny_status 400 if { var(txn.filters) -m found } { capture.req.method -m reg [a-z] }
-    filters/60-cors:
-      template: |
-        http-request lua.cors_request if { var(txn.filters),param(cors) -m found } !{ var(txn.native_cors) -m found }
-        http-request return status 204 if { var(txn.cors_preflight) -m found }
-        http-after-response lua.cors_response if { var(txn.cors_headers) -m found }
-        {# These do the same as the script, with the result of `00-native`. #}
-        acl haptic_native_cors var(txn.native_cors) -m found
-        http-after-response del-header access-control-allow-origin if haptic_native_cors
-        http-after-response del-header access-control-allow-credentials if haptic_native_cors
-        http-after-response del-header access-control-expose-headers if haptic_native_cors !{ var(txn.nginx) -m found }
-        http-after-response add-header access-control-allow-origin %[var(txn.native_origin)] if { var(txn.native_origin) -m found }
-        {% for name in ["allow-credentials", "expose-headers", "allow-methods", "allow-headers", "max-age"] %}
-        {% set value = "var(txn.native_cors),param(" ~ name ~ ",+)" %}
-        http-after-response set-header access-control-{{ name }} %[{{ value }},url_dec] if { var(txn.native_origin) -m found } { {{ value }} -m found }
-        {% endfor %}
-        http-after-response add-header vary Origin if haptic_native_cors
-    filters/62-quiet-streams:
-      template: |
-        {# The client of a gRPC stream may be as quiet as its server. The timeout belongs to this request, not to the connection. #}
-        http-request set-var(req.quiet) var(txn.filters),param(timeout) if !{ internal.htx.has_eom } { req.fhdr(content-type) -m beg application/grpc application/connect+ } !{ req.fhdr(content-length) -m found }
-        http-request set-timeout client var(req.quiet) if { var(req.quiet) -m found } { cur_client_timeout,sub(req.quiet) lt 0 }
-    filters/70-rewrite:
-      template: |
-        {# `path` replaces the whole path, and `prefix` its first `cut` bytes. #}
-        http-request set-header Host %[var(txn.filters),param(host)] if { var(txn.filters),param(host) -m found }
-        http-request set-path %[var(txn.filters),param(path),url_dec] if { var(txn.filters),param(path) -m found }
-        http-request set-var(txn.cut) var(txn.filters),param(cut)
-        http-request set-var-fmt(txn.new_path) %[var(txn.filters),param(prefix),url_dec]%[path,bytes(txn.cut)] if { var(txn.cut) -m found }
-        http-request set-path /%[var(txn.new_path),bytes(1)] if { var(txn.cut) -m found }
-    filters/71-redirect:
-      template: |
-        {# Redirects to the rewritten host and path. #}
-        http-request set-var(txn.redirect) var(txn.filters),param(redirect)
-        http-request set-var(txn.redirect_scheme) var(txn.scheme) if { var(txn.redirect) -m found }
-        http-request set-var(txn.redirect_scheme) var(txn.filters),param(scheme)
-        http-request set-var-fmt(txn.location) %[var(txn.redirect_scheme)]://%[req.hdr(host),host_only]%[var(txn.filters),param(port)]%[pathq] if { var(txn.redirect) -m found }
-        {% for code in [301, 302, 303, 307, 308] %}
-        http-request redirect location %[var(txn.location)] code {{ code }} if { var(txn.redirect) -m str {{ code }} }
-        {% endfor %}
-    filters/72-dot-segments:
-      template: |
-        {# A rewrite can turn `/files../admin` into `/public/../admin`. #}
-        acl haptic_rewritten var(txn.new_path) -m found
-        acl haptic_rewritten var(txn.new_target) -m found
-        http-request deny deny_status 400 if haptic_rewritten { path -m reg -i '(/|%2f|\\|%5c)(\.|%2e){2}(/|%2f|\\|%5c|;|%3b|$)' }
-    filters/74-header-spellings:
-      template: |
-        http-request lua.remove_spellings if { var(txn.filters),param(request_remove) -m found } { req.hdr_names -m sub _ }
-    filters/75-headers:
-      template: |
-        {% for rule, side in [["http-request", "request"], ["http-after-response", "response"]] %}
-        {% for edit, action in [["remove", "del"], ["add", "add"]] %}
-        {% set block = "var(txn.filters),param(" ~ side ~ "_" ~ edit ~ ")" %}
-        {% if haproxy.at_least(3, 4) %}
-        {{ rule }} {{ action }}-headers-bin {{ block }},b64dec if { {{ block }} -m found }
+        {% from "_engine-facts" import request_facts %}
+        {% macro parameter(name) %}var(txn.decision),param({{ name }}," "){% endmacro %}
+        # Decision: the converter decides if it can. Otherwise the action does, and names in txn.waits what it needs from the rules.
+        http-request set-var-fmt(req.facts) {{ request_facts() }} if { var(txn.filtered) -m found }
+        http-request set-var(txn.decision,ifnotempty) var(req.facts),lua.try_decision
+        http-request lua.decide if !{ var(txn.decision) -m found } { var(txn.filtered) -m found }
+        {% include "_policy-waits" ignore missing %}
+        # Replies and denials. A request without a decision is denied too.
+        {% for status in ([400, 403, 413, 503] if firewall_agents is defined and firewall_agents else [400, 413, 503]) | chain(error_pages | map("int")) | reject("eq", 500) | unique | sort %}
+        {% if status | string in error_pages and status not in [400, 413] %}
+        http-request return status {{ status }} default-errorfiles if { var(txn.decision) -m beg page={{ status }} }
         {% else %}
-        {{ rule }} lua.{{ edit }}_{{ side }}_headers if { {{ block }} -m found }
+        http-request deny deny_status {{ status }} if { var(txn.decision) -m beg page={{ status }} }
         {% endif %}
         {% endfor %}
+        {% if not haproxy.at_least(3, 2) %}
+        http-request use-service lua.reply if { var(txn.reply) -m found }
+        {% endif %}
+        http-request return status 500 content-type text/plain lf-string %{+bin}o%[var(txn.reply),b64dec] if { var(txn.decision) -m beg reply= }
+        http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward } { var(txn.filtered) -m found }
+        # Edits of an admitted request, and of the response.
+        http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
+        http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
+        {% for rule, message in [["http-request", "request"], ["http-after-response", "response"]] if haproxy.at_least(3, 4) %}
+        {% for action, block in [["del", parameter(message ~ "_remove")], ["add", parameter(message ~ "_add")]] %}
+        {{ rule }} {{ action }}-headers-bin '{{ block }},b64dec' if { '{{ block }}' -m found }
         {% endfor %}
-    filters/79-failed-edits:
-      template: |
-        {# A script that edits headers sets `txn.editing` until it has finished. No rule can deny a finished response, but HAProxy
-           replaces it with 500 if an edit fails, and it cannot store a header name of 256 characters. #}
-        http-request deny deny_status 500 if { var(txn.editing) -m found }
-        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.editing) -m found } !{ status 500 }
-    filters/80-mirror:
-      template: |
-        http-request wait-for-body time 1s if { var(txn.filters),param(mirror) -m found } { req.hdr_val(content-length) 1:{{ max_header_bytes }} }
-        http-request lua.mirror if { var(txn.filters),param(mirror) -m found }
+        {% endfor %}
+        http-after-response lua.edit_response if { var(txn.edits_response) -m found }
+        # If that action fails, so must the response. No rule can deny one, but HAProxy cannot store a name of 256 characters.
+        http-after-response add-header {{ "x" * 256 }} 1 if { var(txn.edits_response) -m found } !{ status 500 }
+        # A request whose body is buffered or mirrored may expect 100 Continue first.
+        http-request wait-for-body time {{ tunnel_timeout }} at-least 1 if { var(txn.waits) -m str body }
+        http-request lua.decide if { var(txn.waits) -m str body }
     filters/85-timed:
       template: |
-        {# A deadline must not end an upgraded connection. #}
-        {% for name in ["deadline", "attempt", "retries"] %}
-        acl haptic_timed var(txn.filters),param({{ name }}) -m found
-        {% endfor %}
-        http-request set-var(txn.timed) int(1) if haptic_timed !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
+        # Deadlines and retries need a hop. A deadline must not end an upgraded connection.
+        http-request set-var(txn.timed) int(1) if { var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)=' } !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
+    frontend/00-haptic-reply-status:
+      template: |
+        {# This precedes all other rules for responses, so that they see the real status. #}
+        # A rule needs a fixed status, so a reply of the engine gets its own afterwards.
+        http-after-response lua.set_reply_status if { var(txn.decision) -m beg reply= }
     frontend/49-route-tables:
       template: |
         {# Looks up the requests of binds whose name starts with `routes:`. With shared Gateways, the next snippet does. #}
@@ -1203,7 +429,7 @@ spec:
       template: |
         {# The hop for deadlines, and for the retries that a backend cannot do. For those, the backend `haptic-timed` sends the request
            again whenever the frontend responds with 425, and the frontend counts the attempts and waits between them. #}
-        {% from "_routing-hops" import parameter, wait_for_small_body, outlast_attempts, report_server, read_report %}
+        {% from "_routing-hops" import describe_request, parameter, wait_for_small_body, outlast_attempts, report_server, read_report %}
         {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         {% set socket = socket | string | replace("mirror", "timed") %}
         {# Only the library route-policies adds stick counters, and only with it can a route's backend use the first three. #}
@@ -1219,9 +445,7 @@ spec:
           http-request set-var(req.id) uuid if { var(req.received) -m found } { {{ parameter("retries") }} -m found }
           http-request disable-l7-retry unless { var(req.id) -m found }
           {{ outlast_attempts() }}
-          {# A backend's rules need only the filters that are numbers. #}
-          http-request set-var(req.numbers) "var(txn.filters),regsub('(^|&)[^&=]*=[0-9]*[^0-9&][^&]*','',g)"
-          http-request set-header x-haptic-internal %[var(proc.mirror_token)]|%[var(txn.backend)]|%[var(req.numbers)]|%[var(txn.hash)]|%[src]|%[src_port]|%[dst]|%[dst_port]|%[var(req.received)]|%[var(req.id)]
+          {{ describe_request() }}
           {{ read_report() }}
           {# A server's own 425 crosses the hop as 500. #}
           http-response set-status 503 if { status 425 }
@@ -1286,57 +510,59 @@ spec:
         {% if haproxy.at_least(3, 2) %}
         tune.max-rules-at-once 100000
         {% endif %}
-    global/89-route-checks:
-      template: |
-        {% for name in ["checks", "readings", "spellings"] %}
-        lua-load-per-thread general/route-{{ name }}.lua
-        {% endfor %}
     global/90-routing:
       template: |
-        {% set maps = [map_file("listeners.map"), map_file("routes.map")] %}
-        lua-load-per-thread general/routing.lua
-        lua-load-per-thread general/route-filters.lua
+        {# The engine loads these maps even if no rule and no route uses them. #}
+        {% for name in ["path-exact", "path-prefix-exact", "path-prefix", "host-default", "path-regex", "path-regex-targets", "decoded-hosts",
+            "closed-namespaces", "closed-paths", "listeners", "routes", "shared-domains", "auth-endpoints"] %}
+          {% do map_file(name ~ ".map") %}
+        {% endfor %}
+        lua-load-per-thread general/request-engine.lua
+        lua-load-per-thread general/route-deadlines.lua
         set-var proc.mirror_token uuid
         {# During a reload, either worker may accept a request that the other has sent to a local socket. #}
         .if defined(HAPTIC_LOCAL_TOKEN)
         set-var proc.mirror_token env(HAPTIC_LOCAL_TOKEN)
         .endif
-    global/92-deadlines:
-      template: |
-        lua-load-per-thread general/route-deadlines.lua
-    routed/00-native-weights:
-      template: |
-        {# Draws one of two weighted targets if the first candidate has no tests and no fragments. A negative number selects the first. #}
-        http-request set-var(req.native_weight) var(txn.backend),field(2,>),field(1,*) if { var(txn.backend) -m beg ? } { var(txn.backend) -m reg '^\?\d+>\d+\*[^!^@]{1,2000}+!\d+\*[^!^@]{1,2000}+(?:\^|\z)' }
-        http-request set-var(req.native_total) var(txn.backend),field(2,!),field(1,*),add(req.native_weight) if { var(req.native_weight) -m found }
-        http-request set-var(txn.backend) 'rand,mod(req.native_total),sub(req.native_weight),concat(,txn.backend),regsub("^(?:-|[^!]*!)[^*]*\*([^!^]*).*","\1")' if { var(req.native_total) -m found }
     routed/00-select-target:
       template: |
-        {% from "_routing-rules" import select_target, http_rule %}
-        {{ select_target(http_rule(), "haptic-default") }}
-    routed/01-readings:
-      template: |
-        {# A backend may read `/public/..%2Fadmin` or `/admin;x` as `/admin`, so the access control of that path applies too. #}
-        {% set found = "map_str(" ~ map_file("decoded-hosts.map") ~ ")" %}
-        {% for key in ["var(txn.host)", "var(txn.host),field(2,.,0),regsub(^,*.)", "str(*)", "var(txn.listener),concat(|)"] %}
-        acl haptic_guarded_host {{ key | literal }},{{ found }} -m found
-        {% endfor %}
-        http-request lua.check_readings if { path -m reg '[%;\\\x80-\xff]|/[/.]' } haptic_guarded_host
+        {% from "_routing-rules" import http_rule, select_target %}
+        {% from "_engine-facts" import route_facts %}
+        {% set has_listeners = not _lacks_listeners or gateway_controller is defined and shared_gateways %}
+        {% set has_patterns = annotation_vocabularies is defined and not _lacks_ingresses %}
+        {% set is_closed, has_pattern = "map_str(" ~ map_file("closed-namespaces.map") ~ ")", "lower,map_beg(" ~ map_file("path-regex.map") ~ ")" %}
+        # Engine: it finds the route if that has tests or weights, the path has several readings, the namespace has closed paths, or
+        # a pattern or a deep wildcard may match.
+        acl haptic_needs_lookup var(txn.backend) -m beg ?
+        acl haptic_needs_lookup path -m reg '[;\\\x80-\xff]|%(2[^0]|[3-7])|//|/\.\.?(/|$)'
+        acl haptic_needs_lookup var(txn.backend),field(1,_),{{ is_closed }} -m found
+        {% if has_patterns %}
+        acl haptic_needs_lookup var(txn.host),concat(,txn.path),{{ has_pattern }} -m found
+        acl haptic_needs_lookup var(txn.wildcard),concat(,txn.path),{{ has_pattern }} -m found
+        {% endif %}
+        {% if has_listeners %}
+        acl haptic_needs_lookup var(txn.backend),field(2,|),field(2,/),{{ is_closed }} -m found
+        acl haptic_needs_lookup var(txn.listener) -m str ?
+        {% endif %}
+        http-request set-var-fmt(req.lookup) {{ route_facts(has_patterns) }} if haptic_needs_lookup
+          {%- if has_patterns %} || { var(req.of_any_host) -m found } { var(txn.path),{{ has_pattern }} -m found }{% endif %}
+          {#- A connection must not reach another listener than that of its SNI name. #}
+          {%- if has_listeners %} || { var(txn.listener) -m found } { ssl_fc } !{ ssl_fc_sni,lower,strcmp(txn.host) eq 0 } !{ var(req.holder) -m found }{% endif +%}
+        {{ select_target(http_rule(), "haptic-invalid") }}
+        {% if has_listeners %}
+        http-request return status 421 content-type text/plain string "misdirected request\n" if { var(txn.backend) -m str haptic-misdirected }
+        {% endif %}
     routed/60-filters:
       template: |
         {# The filter `plain` marks a route whose filters concern only requests with a body, and for `https` also those over HTTP.
            An earlier rule can set `txn.needs_filters` for a request that needs them anyway. #}
-        acl haptic_filters var(txn.filters) -m found
-        acl haptic_plain var(txn.filters),param(plain) -m str any
-        acl haptic_plain var(txn.filters),param(plain),strcmp(txn.scheme) eq 0
-        {% if "http-request" in (_skips or []) %}
-        http-request allow if !haptic_filters || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
-        {% endif %}
-        http-request set-var(txn.filtered) int(1)
-        {% for kind in _skips or [] if kind != "http-request" %}
+        # Plain routes skip the filters, unless the request has a body.
+        acl haptic_plain var(txn.filters),param(plain),concat(:,txn.scheme) -m str any:http any:https https:https
+        http-request set-var(txn.filtered) int(1) unless !{ var(txn.filters) -m found } || haptic_plain { internal.htx.has_eom } { req.body_len 0 } !{ req.fhdr(transfer-encoding) -m found } !{ var(txn.needs_filters) -m found }
+        {% for kind in _skips or [] %}
         {{ kind }} allow unless { var(txn.filtered) -m found }
         {% endfor %}
-        {{ hook("filters", variables={"_skips": _skips}) }}
+        {{ hook("filters", variables={"_lacks_listeners": _lacks_listeners}) }}
     routed/99-more-hops:
       template: |
         {# Only a filter can end a response that keeps sending, and a backend that has one cannot be added at run time.

@@ -106,7 +106,6 @@ class Binary:
 def plan(binaries: list[Binary], tier: Tier, prefixes: list[str], filters: list[str]) -> list[Suite]:
     """Returns the suites whose name has one of the prefixes. Filters select tests of any tier."""
     others = [
-        (Tier.CHECK, Suite("libraries/lua", ["tests/tools/test-lua.sh"])),
         (Tier.TEST, Suite("gateway/conformance", ["tests/tools/conformance.sh", "run", *GATEWAY_TESTS])),
         (Tier.LONG, Suite("workspace/doc", [CARGO, "test", "--workspace", "--doc"])),
     ]

@@ -1,4 +1,4 @@
-# The part of the library `annotations` for regex paths, rewrites, redirects and locations.
+# The request engine has replaced the scripts of this library. It remains for configurations that name it.
 apiVersion: haptic.rs/v1alpha1
 kind: HAProxyTemplateLibrary
 metadata:

@@ -12,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use haptic_pipeline::explain::{Explainer, LineResult, RouteQuery, RouteResult};
+use haptic_pipeline::explain::{Explainer, InvalidRequest, LineResult, RouteQuery, RouteResult};
 use haptic_util::html_escape;
 use minijinja::{Environment, Value, context, value::Serde};
 use serde::{Deserialize, Serialize};
@@ -52,13 +52,15 @@ struct PageState {
 
 /// The search form's fields. Empty fields are ignored.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
 struct Search {
-    #[serde(default)]
     line: String,
-    #[serde(default)]
     host: String,
-    #[serde(default)]
     path: String,
+    method: String,
+    /// One `NAME: VALUE` on each line.
+    headers: String,
+    client: String,
 }
 
 /// The search text and the page of the route list.
@@ -105,7 +107,10 @@ async fn page(
     };
     let html = spawn_blocking(move || {
         let status = state.document(request_checks);
-        let answers = query.answers(&state.overview);
+        let (answers, error) = match query.answers(&state.overview) {
+            Ok(answers) => (answers, None),
+            Err(error) => (None, Some(error.to_string())),
+        };
         let template = PAGES.get_template("page.html")?;
         template.render(context! {
             status => Value::from(Serde(&status)),
@@ -113,6 +118,7 @@ async fn page(
             query => list.text(),
             search => Value::from(Serde(query.truncated())),
             answers => Value::from(Serde(&answers)),
+            search_error => error,
         })
     })
     .await;
@@ -154,8 +160,9 @@ async fn explain(State(state): State<PageState>, Query(search): Query<Search>) -
     }
     let answers = spawn_blocking(move || search.answers(&state.overview)).await;
     match answers {
-        Ok(Some(answers)) => Json(answers).into_response(),
-        Ok(None) => nothing_rendered(),
+        Ok(Ok(Some(answers))) => Json(answers).into_response(),
+        Ok(Ok(None)) => nothing_rendered(),
+        Ok(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
         Err(error) => internal_error(&error),
     }
 }
@@ -188,21 +195,30 @@ impl Search {
     /// Truncates each field to a length that no real line, host or path exceeds.
     fn truncated(&self) -> Self {
         let cut = |text: &str| text.chars().take(MAX_SEARCH_CHARS).collect();
-        Self { line: cut(&self.line), host: cut(&self.host), path: cut(&self.path) }
+        Self {
+            line: cut(&self.line),
+            host: cut(&self.host),
+            path: cut(&self.path),
+            method: cut(&self.method),
+            headers: cut(&self.headers),
+            client: cut(&self.client),
+        }
     }
 
     /// Runs the search. Returns `None` if it is empty or nothing has been rendered yet.
-    fn answers(&self, overview: &Overview) -> Option<SearchResults> {
+    fn answers(&self, overview: &Overview) -> Result<Option<SearchResults>, InvalidRequest> {
         if self.is_empty() {
-            return None;
+            return Ok(None);
         }
         let search = self.truncated();
         let search_line = !search.line.trim().is_empty();
         let search_route = !search.host.trim().is_empty() || !search.path.trim().is_empty();
-        overview.explain(|explained: Explainer<'_>, tracer| SearchResults {
+        let request = RouteQuery::new(&search.host, &search.path);
+        let request = request.with(&search.method, &search.client, search.headers.lines())?;
+        Ok(overview.explain(|explained: Explainer<'_>, tracer| SearchResults {
             lines: search_line.then(|| explained.lines(&search.line)),
-            route: search_route.then(|| explained.route(tracer, &RouteQuery::new(&search.host, &search.path))),
-        })
+            route: search_route.then(|| explained.route(tracer, &request)),
+        }))
     }
 }
 

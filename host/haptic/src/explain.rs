@@ -17,8 +17,8 @@ use crate::{
 /// `--line maps/path-prefix.map:3` does the same for another file, and `--line TEXT` for every line that contains the
 /// text.
 ///
-/// `haptic explain DIR --host shop.example --path /cart` looks up the route maps as the frontend would,
-/// and shows the matching entry, its object, policies and servers, and why a route is closed or an object ignored.
+/// `haptic explain DIR --host shop.example --path /cart` runs the request engine on the route maps. It shows the
+/// matching entry, its object, policies and servers, each step of the decision, and why an object is ignored.
 ///
 /// Passwords are masked, and files with private keys are not searched. A running controller offers the same queries on
 /// its status page and at /debug/explain.
@@ -32,7 +32,7 @@ pub(crate) struct ExplainOptions {
     #[command(flatten)]
     haproxy: HaproxyChoice,
     /// Line number in haproxy.cfg, FILE:LINE, or text to find in the configuration, maps and crt-lists
-    #[arg(long, value_name = "LINE|TEXT", conflicts_with_all = ["host", "path"])]
+    #[arg(long, value_name = "LINE|TEXT", conflicts_with_all = ["host", "path", "method", "header", "client"])]
     line: Option<String>,
     /// Host or URL of the request [default: any host]
     #[arg(long, value_name = "HOST")]
@@ -40,6 +40,15 @@ pub(crate) struct ExplainOptions {
     /// Path of the request [default: the path of the URL, or /]
     #[arg(long, value_name = "PATH")]
     path: Option<String>,
+    /// Method of the request [default: GET]
+    #[arg(long, value_name = "METHOD")]
+    method: Option<String>,
+    /// Header of the request, as `NAME: VALUE`; can be repeated
+    #[arg(long, value_name = "HEADER")]
+    header: Vec<String>,
+    /// IP address of the client [default: 203.0.113.1]
+    #[arg(long, value_name = "ADDRESS")]
+    client: Option<String>,
     #[command(flatten)]
     output: OutputOption,
 }
@@ -48,6 +57,9 @@ pub(crate) struct ExplainOptions {
 
 impl ExplainOptions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
+        let [host, path, method, client] =
+            [&self.host, &self.path, &self.method, &self.client].map(|text| text.as_deref().unwrap_or_default());
+        let request = RouteQuery::new(host, path).with(method, client, self.header.iter().map(String::as_str))?;
         let binary = self.haproxy.find()?;
         let minor = binary.minor;
         let loaded = self.manifests.load()?.map_err(CheckFailed::from)?;
@@ -64,8 +76,7 @@ impl ExplainOptions {
             (result.total > 0, result.to_string(), serde_json::to_string_pretty(&result)?)
         } else {
             let tracer = RouteTracer::new(&offline::plugin_loader()?);
-            let host = self.host.as_deref().unwrap_or_default();
-            let result = explained.route(&tracer, &RouteQuery::new(host, self.path.as_deref().unwrap_or_default()));
+            let result = explained.route(&tracer, &request);
             (
                 result.trace.entry.is_some() || !result.trace.listeners.is_empty(),
                 result.to_string(),

@@ -1,5 +1,5 @@
-//! Explains a render: which object and template line produced a configuration line, where a request for a host and
-//! path is routed, and which routes exist.
+//! Explains a render: which object and template line produced a configuration line, what happens to a request, and
+//! which routes exist.
 //!
 //! The queries use the render's source map and plan records. HAProxy configuration text is searched and displayed but
 //! never parsed. Results contain no secrets: passwords are redacted *before* searching, so they cannot be guessed
@@ -10,6 +10,7 @@ mod lines;
 mod list;
 mod lookups;
 mod notes;
+mod query;
 mod route;
 mod text;
 
@@ -20,7 +21,8 @@ use haptic_render::Renderer;
 use haptic_store::Snapshot;
 pub use lines::{LineMatch, LineResult, MAX_MATCHES};
 pub use list::{ListedRoute, ListedTarget, RouteCertificate, RouteList, RouteState};
-pub use route::{RouteQuery, RouteResult, RouteTracer};
+pub use query::{InvalidRequest, RouteQuery};
+pub use route::{RouteResult, RouteTracer};
 use serde::Serialize;
 
 use self::lines::{declared_part, generating_call};

@@ -192,6 +192,12 @@ impl Renderer {
         &self.compiled.write_access
     }
 
+    /// Returns a top-level value of the `extraContext`, or null.
+    pub fn setting(&self, name: &str) -> serde_json::Value {
+        let value = self.compiled.env.globals().find(|(global, _)| *global == name).map(|(_, value)| value);
+        serde_json::to_value(value).unwrap_or_default()
+    }
+
     /// Returns a top-level string of the `extraContext`.
     pub fn text_setting(&self, name: &str) -> Option<String> {
         let (_, value) = self.compiled.env.globals().find(|(global, _)| *global == name)?;

@@ -1,10 +1,11 @@
 //! The filters with which `haptic explain` and the status page read the route maps of the bundled libraries.
 #![forbid(unsafe_code)]
 
+mod decision;
+mod environment;
+mod frontend;
 mod ignored;
 mod list;
-mod paths;
-mod patterns;
 mod render;
 mod request;
 mod tables;

@@ -11,8 +11,10 @@ mod targets;
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use translation::Translation;
 
-use crate::{paths, render::Render};
+use crate::render::Render;
 
+pub(crate) const PATH_MAPS: [&str; 4] =
+    ["maps/path-exact.map", "maps/path-prefix-exact.map", "maps/path-prefix.map", "maps/host-default.map"];
 const CLOSED_PATHS: &str = "maps/closed-paths.map";
 const PATTERNS: &str = "maps/path-regex-targets.map";
 const ROUTES: &str = "maps/routes.map";
@@ -87,7 +89,7 @@ pub(crate) fn sources(translation: &mut Translation, _: IgnoredAny) -> translati
         })
     };
     Ok(Sources {
-        maps: paths::MAPS.into_iter().chain([PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS]).collect(),
+        maps: PATH_MAPS.into_iter().chain([PATTERNS, ROUTES, TLS_HOSTS, CLOSED_PATHS]).collect(),
         routes: Render(translation).binds("tcp:").into_iter().filter_map(service).collect(),
     })
 }

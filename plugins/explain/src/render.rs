@@ -1,5 +1,6 @@
 //! The lookups in a render. `host/pipeline/src/explain/lookups.rs` performs them.
 
+use request_engine::{EngineError, GroupRanges};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use translation::{Query, Translation};
@@ -41,6 +42,19 @@ impl Render<'_> {
 
     pub(crate) fn config_contains(&mut self, text: &str) -> bool {
         self.0.value(Query::new("config-contains", text, json!([]))) == true
+    }
+
+    pub(crate) fn setting(&mut self, name: &str) -> Value {
+        self.0.value(Query::setting(name))
+    }
+
+    /// Matches with PCRE2, which only the host has. Each character of the lookup's key stands for one byte.
+    pub(crate) fn search(&mut self, pattern: &str, subject: &[u8]) -> Result<Option<GroupRanges>, EngineError> {
+        let subject: String = subject.iter().copied().map(char::from).collect();
+        match self.0.value(Query::new("pcre", pattern, json!([subject]))) {
+            result if result == "limit" => Err(EngineError::Backtracking),
+            result => serde_json::from_value(result).map_err(|_| EngineError::InvalidPattern),
+        }
     }
 
     pub(crate) fn entry(&mut self, map: &str, key: &str) -> Option<MapEntry> {

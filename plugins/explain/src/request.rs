@@ -1,23 +1,24 @@
 //! Traces a request, and summarizes the result.
 
-use route_model::{CLOSED_BACKEND, Target, text};
-use serde::{Deserialize, Serialize};
+use request_engine::{FoundRoute, host_names};
+use route_model::{CLOSED_BACKEND, Target};
+use serde::Serialize;
 use translation::Translation;
 
 use crate::{
-    paths::{self, Lookup},
-    patterns::{self, PatternMatch},
+    decision::{Action, Decision, Protocol, Run, Socket},
+    environment::Lookup,
+    frontend::{Frontend, SentRequest},
+    list::PATH_MAPS,
     render::{Backend, MapEntry, Render},
     tables::{self, ListenerRoutes},
     words,
 };
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Request {
-    pub(crate) host: String,
-    pub(crate) path: String,
-}
+const CLOSED: &str = "is closed with 403, because a route of this namespace cannot enforce its access control";
+const NO_ROUTE: &str = "no route: the frontend's default backend handles the request (a 404 in the `base` library)";
+const NO_MAPS: &str = "this configuration has none of the route maps of the `base` library and uses its own routing \
+                       rules; search for them by text";
 
 #[derive(Default, Serialize)]
 pub(crate) struct Trace {
@@ -30,95 +31,92 @@ pub(crate) struct Trace {
     pattern: Option<String>,
     policies: Vec<String>,
     backend: Option<Backend>,
+    /// The decision on the ports of the Ingresses. `None` if only listeners have routes.
+    decision: Option<Decision>,
     listeners: Vec<ListenerRoutes>,
 }
 
-pub(crate) fn trace(translation: &mut Translation, mut request: Request) -> translation::Result<Trace> {
+pub(crate) fn trace(translation: &mut Translation, request: SentRequest) -> translation::Result<Trace> {
     let render = &mut Render(translation);
-    let normalizes = render.config_contains("normalize-uri path-strip-dotdot");
-    // The maps have bytes above 127 as escapes.
-    request.path = text::encode_path(&request.path);
-    let has_maps = paths::MAPS.map(|map| render.has_map(map)).contains(&true);
-    render.0.wait()?;
-    if normalizes {
-        request.path = text::normalize_path(&request.path);
-    }
-    let mut trace = Trace {
-        path: request.path.clone(),
-        names: tables::host_names(&request.host).into_iter().filter(|name| !name.is_empty()).collect(),
-        listeners: tables::listener_routes(render, &request),
-        ..Trace::default()
+    let has_maps = PATH_MAPS.map(|map| render.has_map(map)).contains(&true);
+    let frontend = Frontend::new(render, request)?;
+    let names = host_names(frontend.sent.host.as_bytes()).map(|name| String::from_utf8_lossy(&name).into_owned());
+    let mut names = translation::distinct(names.collect());
+    let holder = frontend.find_holder(render).unwrap_or_default();
+    let listeners = tables::listener_routes(render, &frontend, &names, holder.as_deref());
+    names.retain(|name| !name.is_empty());
+    let summary = match listeners.len() {
+        _ if !has_maps => NO_MAPS.to_owned(),
+        0 => NO_ROUTE.to_owned(),
+        _ if listeners
+            .iter()
+            .all(|listener| listener.decision.as_ref().is_some_and(|it| it.is_closed_by_namespace)) =>
+        {
+            CLOSED.to_owned()
+        }
+        1 => "has routes on 1 listener".to_owned(),
+        count => format!("has routes on {count} listeners"),
     };
-    if has_maps {
-        trace.find_route(render, &request);
-    } else {
-        "this configuration has none of the route maps of the `base` library and uses its own routing rules; search for \
-         them by text"
-            .clone_into(&mut trace.summary);
+    let mut trace = Trace { path: frontend.path.clone(), summary, names, listeners, ..Trace::default() };
+    if has_maps && holder.is_none() {
+        let protocol = if frontend.sent.is_https { Protocol::Https } else { Protocol::Http };
+        let run = frontend.run(render, Socket { name: None, protocol });
+        trace.add_ingress(render, run);
     }
     Ok(trace)
 }
 
 impl Trace {
-    fn find_route(&mut self, render: &mut Render<'_>, request: &Request) {
-        let plain = paths::look_up(render, request, &mut self.tried);
-        let mut unevaluated = Vec::new();
-        let matched = patterns::find(render, request, plain.as_ref(), &mut unevaluated);
-        let key_host = plain.as_ref().map_or("", |plain| &plain.host).to_owned();
-        self.entry = plain.map(|plain| plain.entry);
-        if let Some(PatternMatch { pattern, entry }) = matched {
-            self.tried.push(Lookup::of_pattern(&entry));
-            (self.pattern, self.entry) = (Some(pattern), Some(entry));
+    fn add_ingress(&mut self, render: &mut Render<'_>, Run { decision, found, mut tried }: Run) {
+        if let Some(position) = selecting_lookup(&tried, &found) {
+            tried.truncate(position + 1);
+            (self.entry, self.pattern) = (tried[position].entry.take(), tried[position].pattern.take());
         }
-        self.summary = match (self.entry.clone(), self.listeners.len()) {
-            (Some(entry), _) if paths::is_closed(render, request, &key_host, &entry.value) => paths::CLOSED.into(),
-            (Some(entry), _) => self.follow(render, &entry),
-            (None, 0) => {
-                "no route: the frontend's default backend handles the request (a 404 in the `base` library)".into()
-            }
-            (None, _) if self.listeners.iter().all(ListenerRoutes::is_closed) => paths::CLOSED.into(),
-            (None, 1) => "has routes on 1 listener".into(),
-            (None, count) => format!("has routes on {count} listeners"),
-        };
-        for pattern in unevaluated {
-            self.summary += &format!("; it may match the pattern {pattern} instead, which only HAProxy can evaluate");
+        self.tried = tried;
+        if let Some(entry) = self.entry.as_ref().filter(|entry| entry.value.starts_with('?')) {
+            self.listeners.insert(0, tables::of_default_listener(render, entry));
         }
+        match &found.target {
+            Some(target) => self.summary = self.follow(render, target, &decision),
+            None if !self.listeners.is_empty() => return,
+            None => {}
+        }
+        self.decision = Some(decision);
     }
 
-    /// Describes the target of an entry, and returns the summary.
-    fn follow(&mut self, render: &mut Render<'_>, entry: &MapEntry) -> String {
-        if entry.value.starts_with('?') {
-            self.listeners.insert(0, tables::of_default_listener(render, entry));
-            return "has a route with conditions or several backends".to_owned();
-        }
-        let Some((target, _)) = Target::decode(&entry.value) else {
+    /// Describes a target, and returns the summary.
+    fn follow(&mut self, render: &mut Render<'_>, target: &str, decision: &Decision) -> String {
+        let Some((target, _)) = Target::decode(target) else {
             return "has a map value that is not a valid target".to_owned();
         };
         self.policies = words::describe(&target);
-        let name = &target.backend;
-        if name == CLOSED_BACKEND {
-            return "is closed with 403".to_owned();
+        if decision.is_closed_by_namespace || target.backend == CLOSED_BACKEND {
+            return if decision.is_closed_by_namespace { CLOSED } else { "is closed with 403" }.to_owned();
         }
+        let name = if let Action::Forward { backend, .. } = &decision.action { backend } else { &target.backend };
         self.backend = render.backend(name);
-        let servers = match self.backend.as_ref().map(|backend| (backend.total, backend.enabled)) {
-            _ if target.filters.redirect.is_some() => return "is redirected".to_owned(),
-            None => {
+        let servers = match (&decision.action, self.backend.as_ref().map(|backend| (backend.total, backend.enabled))) {
+            (Action::Reply { location: Some(_), .. }, _) => return "is redirected".to_owned(),
+            (Action::Reply { status, .. }, _) => return format!("gets status {status}"),
+            (Action::Close, _) => return "gets no response".to_owned(),
+            (_, None) => {
                 "no template declares with backend(): either haproxy.cfg defines it directly, or the default backend \
                      handles the request"
                     .to_owned()
             }
-            Some((0, _)) => "has no servers, so clients get 503".to_owned(),
-            Some((_, 0)) => "has only disabled servers, so clients get 503".to_owned(),
-            Some((1, _)) => "has 1 server".to_owned(),
-            Some((total, _)) => format!("has {total} servers"),
+            (_, Some((0, _))) => "has no servers, so clients get 503".to_owned(),
+            (_, Some((_, 0))) => "has only disabled servers, so clients get 503".to_owned(),
+            (_, Some((1, _))) => "has 1 server".to_owned(),
+            (_, Some((total, _))) => format!("has {total} servers"),
         };
         format!("goes to backend {name}, which {servers}")
     }
 }
 
-impl Request {
-    /// Returns the hosts of the path maps in lookup order: the name, its wildcard, and the empty one for any host.
-    pub(crate) fn hosts(&self) -> [String; 3] {
-        [self.host.clone(), format!("*.{}", self.host.split_once('.').map_or("", |(_, parent)| parent)), String::new()]
-    }
+/// Returns the position of the lookup that has found the route. The lookups for other readings of the path follow those
+/// for the path itself, and one of them may have replaced its target.
+fn selecting_lookup(tried: &[Lookup], found: &FoundRoute) -> Option<usize> {
+    let own = tried.iter().position(|it| it.entry.is_some() && it.pattern == found.pattern)?;
+    let has_target = |it: &Lookup| it.entry.as_ref().map(|entry| &*entry.value) == found.target.as_deref();
+    Some(own + tried[own..].iter().position(has_target).unwrap_or(0))
 }

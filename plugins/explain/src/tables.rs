@@ -1,20 +1,21 @@
-//! Resolves a host and path in the route tables of the library `routing`. docs/development/routing.md has the formats.
+//! Lists the candidates for a host and path in the route tables. docs/development/routing.md has the formats.
 //!
-//! A query has no method, headers or port. The result therefore lists every listener for the host, and for each one the
-//! candidates in the order in which HAProxy tries them, up to the first without conditions.
+//! A request has no port. The result therefore has every listener for the host, each with the engine's decision and with the
+//! candidates up to the first without conditions.
 
 use std::{collections::BTreeMap, iter::repeat};
 
-use route_model::{CLOSED_BACKEND, DERIVED_PARAMETERS, Fragments, Restrictions, Target, Winner, text};
+use route_model::{Fragments, Target, text};
 use serde::Serialize;
 
 use crate::{
-    paths,
+    decision::{Decision, Protocol, Socket},
+    frontend::Frontend,
     render::{Backend, MapEntry, Render},
-    request::Request,
     words,
 };
 
+const LISTENERS: &str = "maps/listeners.map";
 const ROUTES: &str = "maps/routes.map";
 
 #[derive(Serialize)]
@@ -22,6 +23,8 @@ pub(crate) struct ListenerRoutes {
     listener: String,
     socket: String,
     candidates: Vec<Candidate>,
+    /// `None` if the listener gets no requests for the host.
+    pub(crate) decision: Option<Decision>,
 }
 
 #[derive(Serialize)]
@@ -30,11 +33,6 @@ struct Candidate {
     conditions: Vec<String>,
     /// A pointer to a pattern has none.
     targets: Vec<WeightedTarget>,
-    #[serde(skip)]
-    is_guarded: bool,
-    /// Whether another object of its namespace has closed it.
-    #[serde(skip)]
-    is_closed: bool,
     entry: MapEntry,
 }
 
@@ -45,27 +43,41 @@ struct WeightedTarget {
     filters: Vec<String>,
     policies: Vec<String>,
     backend: Option<Backend>,
-    #[serde(skip)]
-    restrictions: Restrictions,
 }
 
-pub(crate) fn listener_routes(render: &mut Render<'_>, request: &Request) -> Vec<ListenerRoutes> {
-    let names = host_names(&request.host);
+/// `names` are the host names that match the request, and `holder` is the shared Gateway that holds its host.
+pub(crate) fn listener_routes(
+    render: &mut Render<'_>,
+    frontend: &Frontend,
+    names: &[String],
+    holder: Option<&str>,
+) -> Vec<ListenerRoutes> {
     let mut sockets = BTreeMap::new();
-    for name in &names {
-        for entry in render.ending_with("maps/listeners.map", &format!("|{name}")) {
+    for name in names {
+        for entry in render.ending_with(LISTENERS, &format!("|{name}")) {
             let socket = entry.key.split('|').next().unwrap_or_default();
-            sockets.entry(socket.trim_start_matches("routes:").to_owned()).or_insert((name, entry.value));
+            sockets.entry(socket.to_owned()).or_insert((name, entry.value));
         }
     }
-    let routes = |(socket, (name, listener)): (String, (&String, String))| {
-        let mut candidates = candidates(render, &listener, &names, &request.path);
+    let routes = |(bind, (name, listener)): (String, (&String, String))| {
+        let mut candidates = candidates(render, &listener, names, &frontend.path);
         // A TCP route without host names would otherwise be part of every result.
-        candidates.retain(|candidate| !name.is_empty() || !candidate.is_plain_tcp());
-        for candidate in &mut candidates {
-            candidate.apply_closed_paths(render, &listener, request);
-        }
-        (!candidates.is_empty()).then_some(ListenerRoutes { listener, socket, candidates })
+        candidates.retain(|candidate| !(name.is_empty() && candidate.entry.key.contains("||") && candidate.is_tcp()));
+        candidates.first()?;
+        let socket = bind.trim_start_matches("routes:").to_owned();
+        // The socket of a Gateway is `NAMESPACE/NAME:PORT`. That of a shared one has the scheme in place of the port.
+        let (is_https, is_reached) = match socket.split_once(':') {
+            Some((gateway, scheme @ ("http" | "https"))) => (scheme == "https", holder == Some(gateway)),
+            Some(_) => (render.entry(LISTENERS, &format!("{bind}/sni|{name}")).is_some(), true),
+            None => (frontend.sent.is_https, true),
+        };
+        let protocol = match is_https {
+            _ if candidates.iter().any(Candidate::is_tcp) => Protocol::Stream,
+            true => Protocol::Https,
+            false => Protocol::Http,
+        };
+        let decision = is_reached.then(|| frontend.run(render, Socket { name: Some(&bind), protocol }).decision);
+        Some(ListenerRoutes { listener, socket, candidates, decision })
     };
     sockets.into_iter().filter_map(routes).collect()
 }
@@ -73,13 +85,12 @@ pub(crate) fn listener_routes(render: &mut Render<'_>, request: &Request) -> Vec
 /// Returns the candidates of an entry in the path maps.
 pub(crate) fn of_default_listener(render: &mut Render<'_>, entry: &MapEntry) -> ListenerRoutes {
     let candidates = Candidate::parse(render, &entry.value, entry).into_iter().collect();
-    ListenerRoutes { listener: "default".to_owned(), socket: "the HTTP and HTTPS ports".to_owned(), candidates }
-}
-
-/// Returns the host names that match a host, the most specific first.
-pub(crate) fn host_names(host: &str) -> Vec<String> {
-    let wildcards = host.match_indices('.').map(|(dot, _)| format!("*{}", &host[dot..]));
-    [host.to_owned()].into_iter().chain(wildcards).chain((!host.is_empty()).then(String::new)).collect()
+    ListenerRoutes {
+        listener: "default".to_owned(),
+        socket: "the HTTP and HTTPS ports".to_owned(),
+        candidates,
+        decision: None,
+    }
 }
 
 fn candidates(render: &mut Render<'_>, listener: &str, names: &[String], path: &str) -> Vec<Candidate> {
@@ -116,16 +127,12 @@ fn of_line(render: &mut Render<'_>, entry: &MapEntry) -> Vec<Candidate> {
     candidates
 }
 
-/// Returns the patterns of the line `root` that can take requests from a prefix with these pointers.
+/// Returns the patterns of the line `root` that compete with a prefix with these pointers.
 fn patterns_before(render: &mut Render<'_>, root: &str, pointers: &[Candidate], prefix: &Candidate) -> Vec<Candidate> {
     let mut patterns = render.entry(ROUTES, root).map(|entry| of_line(render, &entry)).unwrap_or_default();
     let is_pointed_at = |pattern: &Candidate| pointers.iter().any(|it| it.conditions == pattern.conditions);
     patterns.truncate(patterns.iter().rposition(is_pointed_at).map_or(0, |last| last + 1));
-    patterns.retain(|pattern| pattern.against_prefix(prefix) != Winner::Prefix);
     for pattern in &mut patterns {
-        if pattern.against_prefix(prefix) == Winner::Neither {
-            pattern.targets = vec![WeightedTarget::parse(render, 1, "haptic-ambiguous")];
-        }
         if !is_pointed_at(pattern) {
             pattern.conditions.push("a pattern that names the prefix matches too".to_owned());
         }
@@ -157,12 +164,6 @@ pub(crate) fn decode(encoded: &str) -> String {
     words::printable(&text::decode(encoded).unwrap_or_default())
 }
 
-impl ListenerRoutes {
-    pub(crate) fn is_closed(&self) -> bool {
-        self.candidates.iter().all(|candidate| candidate.is_closed)
-    }
-}
-
 impl Candidate {
     /// Returns `None` for a value that names no route, such as the hop to another frontend.
     fn parse(render: &mut Render<'_>, text: &str, entry: &MapEntry) -> Option<Self> {
@@ -175,44 +176,20 @@ impl Candidate {
             let target = expand(render, target);
             WeightedTarget::parse(render, weight.parse().unwrap_or(0), &target)
         };
-        let is_guarded = list.split(['!', '*', '|', '&']).any(|part| part == "guard=1" || part == CLOSED_BACKEND);
         let targets = list.split('!').filter(|text| !text.starts_with('|')).map(weighted).collect();
         // A fifth field is the digest of the value.
         let words = |test: &str| test.split(':').take(4).filter(|it| !it.is_empty()).map(decode).collect::<Vec<_>>();
         Some(Self {
             route,
-            is_guarded,
-            is_closed: false,
             conditions: tests.split('&').skip(1).map(|test| words(&expand(render, test)).join(" ")).collect(),
             targets,
             entry: MapEntry { map: entry.map.clone(), line: entry.line, key: entry.key.clone(), value: String::new() },
         })
     }
 
-    /// Replaces the targets if the frontend denies the request after it has chosen this route.
-    fn apply_closed_paths(&mut self, render: &mut Render<'_>, listener: &str, Request { host, path }: &Request) {
-        let [kind, namespace, _] = self.route.split('/').collect::<Vec<_>>()[..] else { return };
-        let is_stream = ["TCPRoute", "TLSRoute"].contains(&kind);
-        self.is_closed = !is_stream && paths::is_closed_for(render, namespace, Some(listener), host, path);
-        if self.is_closed {
-            let policies = vec![paths::CLOSED.to_owned()];
-            self.targets = vec![WeightedTarget { policies, ..WeightedTarget::parse(render, 1, CLOSED_BACKEND) }];
-        }
-    }
-
-    /// Returns who gets the requests that this pattern and a prefix both match.
-    fn against_prefix(&self, prefix: &Self) -> Winner {
-        match (self.targets.first(), prefix.targets.first()) {
-            (Some(own), _) if own.name == CLOSED_BACKEND || !prefix.is_guarded => Winner::Pattern,
-            (Some(own), Some(other)) if self.is_guarded && other.name != CLOSED_BACKEND => {
-                own.restrictions.against_prefix(&other.restrictions)
-            }
-            _ => Winner::Prefix,
-        }
-    }
-
-    fn is_plain_tcp(&self) -> bool {
-        self.entry.key.contains("||") && self.targets.iter().flat_map(|it| &it.backend).any(|it| it.mode == "tcp")
+    fn is_tcp(&self) -> bool {
+        ["TCPRoute/", "TLSRoute/"].iter().any(|kind| self.route.starts_with(kind))
+            || self.targets.iter().flat_map(|target| &target.backend).any(|backend| backend.mode == "tcp")
     }
 }
 
@@ -232,11 +209,10 @@ impl WeightedTarget {
             weight,
             filters: parameters
                 .filter_map(|parameter| parameter.split_once('='))
-                .filter(|(name, _)| !name.starts_with("check") && !DERIVED_PARAMETERS.contains(name))
+                .filter(|(name, _)| !name.starts_with("check"))
                 .map(describe)
                 .collect(),
             policies: words::of_access(&target),
-            restrictions: Restrictions::of(&target),
             backend: render.backend(name),
         }
     }

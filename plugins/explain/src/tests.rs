@@ -8,9 +8,34 @@ use serde_json::{Value, json};
 
 use crate::Explain;
 
+/// The values of the maps, by map and key.
+type Entries = BTreeMap<(String, String), String>;
+
 /// Traces a request through the entries of these routes, which are listed from the oldest.
 fn trace(routes: &Value, host: &str, path: &str) -> Value {
-    let mut entries = BTreeMap::<(String, String), String>::new();
+    trace_entries(&entries_of(routes), &request(host, path))
+}
+
+fn request(host: &str, path: &str) -> Value {
+    json!({
+        "method": "GET", "isHttps": false, "authority": host, "host": host, "path": path, "query": "", "headers": [],
+        "client": "203.0.113.1",
+    })
+}
+
+/// Returns the trace of a request for `shop.example/` with other values in some fields.
+fn trace_with(entries: &Entries, fields: Value) -> Value {
+    let mut request = request("shop.example", "/");
+    request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    trace_entries(entries, &request)
+}
+
+fn entries_of_lines(lines: &[(&str, &str, &str)]) -> Entries {
+    lines.iter().map(|(map, key, value)| ((format!("maps/{map}"), (*key).to_owned()), (*value).to_owned())).collect()
+}
+
+fn entries_of(routes: &Value) -> Entries {
+    let mut entries = Entries::new();
     for route in serde_json::from_value::<Vec<Route>>(routes.clone()).unwrap() {
         let encoded = route.entries(&route.matching.lookup()).unwrap();
         for entry in encoded.entries {
@@ -19,16 +44,17 @@ fn trace(routes: &Value, host: &str, path: &str) -> Value {
             line.and_modify(|line| line.extend(entry.join.map(|it| format!("{it}{value}")))).or_insert(value);
         }
     }
-    trace_entries(&entries, host, path)
+    entries
 }
 
-fn trace_entries(entries: &BTreeMap<(String, String), String>, host: &str, path: &str) -> Value {
+fn trace_entries(entries: &Entries, request: &Value) -> Value {
     let mut found = Vec::new();
     loop {
-        let input = json!([{ "host": host, "path": path }, found]);
+        let input = json!([request, found]);
         let response = call_filter::<Explain>(json!({}), "haptic_explain_request", input, &[], &[]).unwrap();
         let Some(queries) = response["lookups"].as_array() else { return response["value"].clone() };
         for query in queries {
+            assert_ne!(query[1], "maps/credentials.map");
             let text = query[2][0].as_str().unwrap_or_default();
             let matches = entries.iter().filter(|((map, key), _)| {
                 let is_end = query[0] == "key-ends-with" && key.ends_with(text);
@@ -36,6 +62,14 @@ fn trace_entries(entries: &BTreeMap<(String, String), String>, host: &str, path:
             });
             let result = match query[0].as_str().unwrap() {
                 "has-map" | "config-contains" => json!(true),
+                "setting" => Value::Null,
+                "pcre" => {
+                    let regex = pcre2::bytes::Regex::new(query[1].as_str().unwrap()).unwrap();
+                    let mut groups = regex.capture_locations();
+                    let is_found = regex.captures_read(&mut groups, text.as_bytes()).unwrap().is_some();
+                    let ranges = (0..groups.len()).map(|index| groups.get(index).map(|(start, end)| start..end));
+                    json!(is_found.then(|| ranges.collect::<Vec<_>>()))
+                }
                 "backend" => json!({ "name": query[1], "servers": [], "total": 1, "enabled": 1, "mode": "http" }),
                 _ => matches
                     .map(|((map, key), value)| json!({ "map": map, "line": 1, "key": key, "value": value }))
@@ -51,7 +85,7 @@ fn route(name: &str, kind: &str, path: &str, target: Value) -> Value {
 }
 
 #[test]
-fn a_pattern_wins_only_where_the_script_lets_it() {
+fn a_pattern_wins_only_where_the_engine_lets_it() {
     let protected = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
     let routes = json!([
         route("a/root", "prefix", "/", json!({ "backend": "root" })),
@@ -86,7 +120,7 @@ fn pages_and_fragments_of_the_route_tables_are_read() {
         ("routes.map", &policy, r#"{"addresses":[["deny","all"]]}"#.to_owned()),
     ];
     let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value));
-    let candidates = trace_entries(&entries.into(), "shop.example", "/")["listeners"][0]["candidates"].take();
+    let candidates = trace_with(&entries.into(), json!({}))["listeners"][0]["candidates"].take();
     let (first, targets) = (&candidates[0], &candidates[0]["targets"]);
     assert_eq!((&first["route"], &first["conditions"]), (&json!("K/a/web"), &json!(["header x-a equals b"])));
     assert_eq!((&targets[0]["weight"], &targets[1]["name"]), (&json!(3), &json!("two")));
@@ -104,17 +138,97 @@ fn a_route_is_closed_where_its_namespace_is() {
             ("closed-namespaces.map", &closed[..1], "true"),
             ("closed-paths.map", closed, "true"),
         ];
-        let entries = lines.map(|(map, key, value)| ((format!("maps/{map}"), key.to_owned()), value.to_owned()));
-        let trace = trace_entries(&entries.into(), "shop.example", "/x");
+        let trace = trace_with(&entries_of_lines(&lines), json!({ "path": "/x" }));
         assert_eq!(trace["summary"].as_str().unwrap().contains("closed"), is_closed, "{closed}");
-        assert_eq!(trace["listeners"][0]["candidates"][0]["targets"][0]["name"] == "web", !is_closed, "{closed}");
+        assert_eq!(trace["listeners"][0]["decision"]["status"] == 403, is_closed, "{closed}");
     }
 }
 
 #[test]
-fn a_pattern_that_needs_pcre_is_named() {
-    let routes = json!([route("a/web", "regex", "/(?!admin)x", json!({ "backend": "web" }))]);
-    assert!(trace(&routes, "shop.example", "/x")["summary"].as_str().unwrap().contains("(?!admin)"));
+fn a_lookahead_is_evaluated() {
+    let routes = json!([route("a/web", "regex", "/(?!admin)[a-z]+", json!({ "backend": "web" }))]);
+    assert_eq!(trace(&routes, "shop.example", "/cart")["decision"]["backend"], "web");
+    assert_eq!(trace(&routes, "shop.example", "/admin")["decision"]["status"], 404);
+}
+
+#[test]
+fn the_client_address_decides_and_a_forwarding_header_does_not() {
+    let policy = json!({ "addresses": [["allow", "192.0.2.0/24"], ["deny", "all"]] });
+    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    assert_eq!(trace_with(&entries, json!({ "client": "192.0.2.7" }))["decision"]["backend"], "web");
+    let forged = trace_with(&entries, json!({ "headers": [["x-forwarded-for", "192.0.2.7"]] }));
+    assert_eq!(forged["decision"]["status"], 403);
+}
+
+#[test]
+fn the_entry_is_that_of_the_reading_with_access_control() {
+    let guarded = json!({ "backend": "admin", "policy": { "addresses": [["deny", "all"]] } });
+    let routes =
+        [route("a/web", "prefix", "/", json!({ "backend": "web" })), route("a/admin", "prefix", "/admin", guarded)];
+    let mut entries = entries_of(&json!(routes));
+    entries.extend(entries_of_lines(&[("decoded-hosts.map", "shop.example", "true")]));
+    for path in ["/admin;x/y", "/x/..%2Fadmin/y"] {
+        let trace = trace_with(&entries, json!({ "path": path }));
+        assert_eq!(
+            (&trace["entry"]["key"], &trace["decision"]["status"]),
+            (&json!("shop.example/admin/"), &json!(403))
+        );
+    }
+}
+
+#[test]
+fn method_and_headers_select_the_route_of_a_listener() {
+    let entries = entries_of_lines(&[
+        ("listeners.map", "routes:s|shop.example", "l"),
+        ("routes.map", "l|shop.example|/", "?1&method::equals:PUT&header:x-a:equals:b>1*one|K/a/one|^two|K/a/two|"),
+    ]);
+    for (method, value, backend) in [("PUT", "b", "one"), ("GET", "b", "two"), ("PUT", "c", "two")] {
+        let trace = trace_with(&entries, json!({ "method": method, "headers": [["x-a", value]] }));
+        assert_eq!(
+            (&trace["listeners"][0]["decision"]["backend"], &trace["decision"]),
+            (&json!(backend), &Value::Null)
+        );
+    }
+}
+
+#[test]
+fn a_listener_has_its_own_scheme_and_a_shared_one_needs_the_host() {
+    let mut lines = vec![("routes.map", "l|shop.example|/", "web|K/a/web|https=301")];
+    let sockets = ["443", "443/sni", "80", "http"].map(|port| format!("routes:a/edge:{port}|shop.example"));
+    lines.extend(sockets.iter().map(|key| ("listeners.map", &**key, if key.contains("/sni") { "hop" } else { "l" })));
+    let actions = |lines: &[_]| {
+        let trace = trace_with(&entries_of_lines(lines), json!({}));
+        trace["listeners"].as_array().unwrap().iter().map(|it| it["decision"]["action"].clone()).collect::<Value>()
+    };
+    assert_eq!(actions(&lines), json!(["forward", "reply", null]));
+    lines.push(("shared-hosts.map", "shop.example", "a/edge"));
+    assert_eq!(actions(&lines), json!(["forward", "reply", "reply"]));
+}
+
+#[test]
+fn a_plain_route_is_redirected_to_https_by_its_backend() {
+    let entries =
+        entries_of_lines(&[("path-prefix.map", "shop.example/", "web"), ("https-redirect.map", "web", "true")]);
+    assert_eq!(trace_with(&entries, json!({ "query": "?a" }))["decision"]["location"], "https://shop.example/?a");
+    assert_eq!(trace_with(&entries, json!({ "isHttps": true }))["decision"]["backend"], "web");
+}
+
+#[test]
+fn a_password_is_required_but_not_verified() {
+    let policy = json!({ "basic": { "secret": "a/users", "realm": "shop" } });
+    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    assert_eq!(trace_with(&entries, json!({}))["decision"]["status"], 401);
+    let decision = trace_with(&entries, json!({ "headers": [["authorization", "Basic YTpi"]] }))["decision"].take();
+    assert!(decision["backend"] == "web" && decision["steps"].to_string().contains("assumed"), "{decision}");
+}
+
+#[test]
+fn a_decision_omits_the_values_that_a_route_sets() {
+    let policy = json!({ "replace_path": [["^/", "/new?token=secret"]], "request": [["x-token", "secret"]] });
+    let entries = entries_of(&json!([route("a/web", "prefix", "/", json!({ "backend": "web", "policy": policy }))]));
+    let decision = trace_with(&entries, json!({ "query": "?a=b" }))["decision"].take();
+    assert!(decision["target"] == "/new?token=***&a=b", "{decision}");
+    assert!(decision["editedHeaders"] == json!(["x-token"]) && !decision.to_string().contains("secret"), "{decision}");
 }
 
 #[test]

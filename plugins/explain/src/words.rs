@@ -63,7 +63,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         location,
         rules,
         pattern: _,
-        path,
+        path: _,
         replace_path,
         replace_once: _,
         request,
@@ -97,7 +97,6 @@ fn of_policy(policy: &Policy) -> Vec<String> {
     all.add_if(*bandwidth > 0, &format!("limits a response to {bandwidth} bytes per second"));
     let has_blocks = [server, location].iter().any(|block| **block != Block::default());
     all.add_if(has_blocks || !rules.is_empty(), "runs rules that may rewrite the request or respond to it");
-    all.add(path, |path| format!("rewrites the path to {}", without_query(path)));
     all.add(replace_path, |[pattern, text]| format!("replaces {pattern} in the path with {}", without_query(text)));
     all.add_names("sets the request headers", request.iter().map(|[name, _]| name));
     all.add_names("edits the response headers", response.iter().map(|[_, name, _]| name));

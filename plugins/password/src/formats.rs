@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use haptic_plugin_sdk::{Arguments, FilterError};
 use serde_json::Value;
 
-use crate::{Password, arguments, encoding, md5};
+use crate::{Password, arguments, encoding};
 
 const SHA_ROUNDS: RangeInclusive<u32> = 1_000..=50_000;
 /// The crypt(3) default, used when a hash has no `rounds=` field.
@@ -102,7 +102,7 @@ pub(crate) fn md5_crypt(filters: &Password, value: Value, arguments: Arguments) 
     let [salt] = arguments.bind(["salt"])?;
     let password = arguments::password(&value)?;
     let salt = arguments::salt(salt, 1..=8)?;
-    Ok(md5::crypt(password, &salt).into())
+    Ok(md5_crypt::crypt(password, "$1$", &salt).into())
 }
 
 fn sha_arguments(value: &Value, arguments: Arguments) -> Result<(&[u8], String, u32, sha_crypt::Params), FilterError> {

@@ -6,7 +6,6 @@
 mod arguments;
 mod encoding;
 mod formats;
-mod md5;
 
 use haptic_plugin_sdk::{Filter, TemplateFilters};
 use serde::Deserialize;

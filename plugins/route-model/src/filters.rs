@@ -1,4 +1,4 @@
-//! The filters of a target, which HAProxy's rules read as `name=value` parameters.
+//! The filters of a target, which are `name=value` parameters in its text.
 
 use std::ops::RangeInclusive;
 

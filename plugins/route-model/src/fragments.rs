@@ -6,8 +6,6 @@ use serde::Serialize;
 
 use crate::{regex, text};
 
-/// The host recognizes a key of `@` and this many digits, and adds its entry before any that refers to it.
-const DIGITS: usize = 32;
 /// The size of one entry. It fits into a runtime command for an old worker.
 const FRAGMENT_BYTES: usize = 7_000;
 /// Up to this size, a text stays in its place.
@@ -18,6 +16,9 @@ const SHORT_BYTES: usize = 128;
 pub struct Fragments(BTreeMap<String, String>);
 
 impl Fragments {
+    /// The host recognizes a key of `@` and this many digits, and adds its entry before any that refers to it.
+    pub const DIGITS: usize = 32;
+
     /// Returns whether a text of the tables refers to a fragment. Any other `@` is percent-encoded.
     pub fn are_in(text: &str) -> bool {
         text.contains('@')
@@ -41,7 +42,7 @@ impl Fragments {
         let chunks = text.as_bytes().chunks(FRAGMENT_BYTES).map(String::from_utf8_lossy);
         let mut keys = String::new();
         for chunk in chunks {
-            let key = format!("@{}", text::digest(&chunk, DIGITS));
+            let key = format!("@{}", text::digest(&chunk, Self::DIGITS));
             keys.push_str(&key);
             self.0.insert(key, chunk.into_owned());
         }

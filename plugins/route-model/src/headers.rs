@@ -15,7 +15,7 @@ pub struct Headers(pub Vec<Header>);
 pub struct HeaderNames(pub Vec<String>);
 
 /// Writes each text after its length, which is HAProxy's variable-length integer.
-pub(crate) fn encode_block(texts: &[&str]) -> String {
+pub fn write_block<'a>(texts: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut block = Vec::new();
     for text in texts {
         let (mut rest, mut limit, mut bits) = (text.len(), 240, 4);
@@ -24,24 +24,33 @@ pub(crate) fn encode_block(texts: &[&str]) -> String {
             (rest, limit, bits) = ((rest - limit) >> bits, 128, 7);
         }
         block.push(rest.to_le_bytes()[0]);
-        block.extend(text.bytes());
+        block.extend(text);
     }
-    BASE64_STANDARD.encode(block)
+    block
 }
 
-pub(crate) fn decode_block(encoded: &str) -> Option<Vec<String>> {
-    let block = BASE64_STANDARD.decode(encoded).ok()?;
-    let (mut rest, mut texts) = (block.as_slice(), Vec::new());
-    while !rest.is_empty() {
+/// Returns the texts of [`write_block`], or `None` if one is incomplete.
+pub fn read_block(mut block: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut texts = Vec::new();
+    while !block.is_empty() {
         let mut length = 0;
         for (limit, shift) in [(240, 0), (128, 4), (128, 11), (128, 18)] {
-            let byte = usize::from(*rest.split_off_first()?);
+            let byte = usize::from(*block.split_off_first()?);
             length += byte << shift;
             if byte < limit {
                 break;
             }
         }
-        texts.push(String::from_utf8(rest.split_off(..length)?.to_vec()).ok()?);
+        texts.push(block.split_off(..length)?);
     }
     Some(texts)
+}
+
+pub(crate) fn encode_block(texts: &[&str]) -> String {
+    BASE64_STANDARD.encode(write_block(texts.iter().map(|text| text.as_bytes())))
+}
+
+pub(crate) fn decode_block(encoded: &str) -> Option<Vec<String>> {
+    let block = BASE64_STANDARD.decode(encoded).ok()?;
+    read_block(&block)?.into_iter().map(|text| String::from_utf8(text.to_vec()).ok()).collect()
 }

@@ -22,7 +22,7 @@ pub struct OuterPolicy {
 
 /// An item of the parameter `levels`: the rest of the [`OuterPolicy`] whose guard has the same position.
 ///
-/// The target's own filters, policy and checks include those of all levels, so a script without levels still applies them.
+/// The target's own filters, policy and checks include those of all levels.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Level {
@@ -31,13 +31,13 @@ pub struct Level {
     #[serde(skip_serializing_if = "is_default")]
     checks: String,
     #[serde(skip_serializing_if = "is_default")]
-    request: Vec<Header>,
+    pub request: Vec<Header>,
     #[serde(skip_serializing_if = "is_default")]
-    response: Vec<Header>,
+    pub response: Vec<Header>,
     #[serde(skip_serializing_if = "is_default")]
-    has_blocks: bool,
+    pub has_blocks: bool,
     #[serde(skip_serializing_if = "is_default")]
-    copy: Option<Vec<String>>,
+    pub copy: Option<Vec<String>>,
 }
 
 fn join(parameters: impl IntoIterator<Item = (&'static str, String)>) -> String {
@@ -80,6 +80,11 @@ impl OuterPolicy {
 // === impl Level ===
 
 impl Level {
+    /// Returns a target with the level's own filters and checks, or `None` if one of them is unknown or invalid.
+    pub fn decode(&self) -> Option<Target> {
+        Target::decode_parameters([&*self.filters, &self.checks].join("&").trim_matches('&'))
+    }
+
     /// Returns the number of its checks that the request host runs.
     pub fn check_count(&self) -> usize {
         self.checks
@@ -121,7 +126,7 @@ impl Target {
         self.update_shortcut();
     }
 
-    /// Returns whether the target has the parameter `policy`, and so needs a script or the native rules.
+    /// Returns whether the target has the parameter `policy`.
     pub(crate) fn has_policy(&self) -> bool {
         !self.policy.is_empty() || self.needs_levels()
     }

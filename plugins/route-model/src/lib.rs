@@ -10,7 +10,6 @@ mod fragments;
 mod headers;
 mod levels;
 mod matching;
-mod native;
 pub mod pattern;
 mod policy;
 mod prefixes;
@@ -25,10 +24,9 @@ pub use block::{Block, Location, LocationMatch, Rule};
 pub use checks::Check;
 pub use filters::Filters;
 pub use fragments::Fragments;
-pub use headers::{Header, HeaderNames, Headers};
+pub use headers::{Header, HeaderNames, Headers, read_block, write_block};
 pub use levels::{Level, OuterPolicy};
 pub use matching::{Lookup, Match, Operator, PathType, Pattern, Subject, Test};
-pub use native::DERIVED_PARAMETERS;
 pub use policy::{
     Access, Affinity, ApiKey, BasicAuth, Canary, ClientCertificate, Destination, ErrorPages, ExternalAuth, Guard,
     Limits, Policy, Replacement, Replacements,

@@ -66,6 +66,14 @@ pub fn literal_prefix(pattern: &str) -> String {
     prefix
 }
 
+/// Returns whether every match starts at the start of the subject.
+pub fn is_anchored(pattern: &str) -> bool {
+    let rest = pattern.strip_prefix("(?i)").unwrap_or(pattern).strip_prefix('^');
+    rest.is_some_and(|rest| !rest.starts_with(['?', '*', '{']))
+        && !has_alternatives(pattern)
+        && !pattern.contains(r"\Q")
+}
+
 /// Returns whether the expression has a `|` outside of all groups and classes.
 pub(crate) fn has_alternatives(pattern: &str) -> bool {
     let mut depth = 0;

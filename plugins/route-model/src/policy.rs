@@ -1,4 +1,4 @@
-//! The policy of a target, which the scripts of the library `route-policies` read as JSON.
+//! The policy of a target, which is JSON in its text.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

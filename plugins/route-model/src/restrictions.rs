@@ -1,4 +1,4 @@
-//! Compares the access control of a path pattern with that of a prefix which it names. routing.lua has the same rules.
+//! Compares the access control of a path pattern with that of a prefix which it names.
 
 use std::collections::BTreeSet;
 
@@ -46,6 +46,13 @@ impl Restrictions {
         } else {
             Winner::Neither
         }
+    }
+}
+
+impl Guard {
+    /// Returns whether each field with which `other` can deny a client has the same value here.
+    pub fn has_conditions_of(&self, other: &Self) -> bool {
+        other.conditions().all(|wanted| self.conditions().any(|own| own == wanted))
     }
 }
 

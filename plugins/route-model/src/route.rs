@@ -4,17 +4,11 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    CLOSED_BACKEND, Check, Fragments, Lookup, Match, PathType, Target, Test,
-    native::{self, SimplePattern},
-    prefixes, text,
-};
+use crate::{CLOSED_BACKEND, Check, Fragments, Lookup, Match, PathType, Target, Test, prefixes, text};
 
 /// The sizes above which the long texts in the targets or the tests of a candidate become fragments.
 const INLINE_TARGET_BYTES: usize = 1024;
 const INLINE_TEST_BYTES: usize = 2048;
-/// The size up to which the targets of a route without a listener get the derived parameters.
-const DERIVED_TARGET_BYTES: usize = 4096;
 /// Pointers precede all other candidates of their line.
 const POINTER_ORDER: [i64; 1] = [-1_000_000];
 
@@ -256,21 +250,9 @@ impl Route {
                 filters.cut.get_or_insert(lookup.path.trim_end_matches('/').len() as u64);
                 filters.prefix = Some(prefix.trim_end_matches('/').to_owned()).filter(|stem| !stem.is_empty());
             }
-            let encoded = target.encode_with(name, shorten);
-            self.with_derived(&encoded, &target, lookup).unwrap_or(encoded)
+            target.encode_with(name, shorten)
         };
         self.targets.iter().map(encode).collect()
-    }
-
-    /// Puts the parameters for HAProxy's own rules first. They never make a target exceed a limit, or need fragments.
-    fn with_derived(&self, encoded: &str, target: &Target, lookup: &Lookup) -> Option<String> {
-        let (start, parameters) = encoded.split_at(encoded.match_indices('|').nth(1)?.0 + 1);
-        let values = [native::encode(target, &self.matching, lookup), SimplePattern::claim(self)];
-        let derived = native::DERIVED_PARAMETERS.into_iter().zip(values);
-        let derived: String = derived.filter_map(|(name, value)| Some(format!("{name}={}&", value?))).collect();
-        let limit = if self.listener.is_some() { INLINE_TARGET_BYTES } else { DERIVED_TARGET_BYTES };
-        let text = [start, &derived, parameters].concat();
-        ((text.len() + "1000000*!".len()) * self.targets.len() <= limit).then_some(text)
     }
 
     fn weighted(&self, encoded: Vec<String>) -> String {
@@ -308,9 +290,6 @@ impl Route {
         let described = format!("{}:{}:{regex}", pattern.rank, if lookup.kind == PathType::Regex { "" } else { "+" });
         entries.add("path-regex-targets.map", format!("{host}~{regex}"), None);
         entries.join("path-regex-targets.map", format!("{host}{prefix}~{owner}"), Some(described));
-        for key in SimplePattern::rival_keys(self, host, lookup) {
-            entries.add("path-regex.map", key, Some("true".to_owned()));
-        }
         if !self.claimed.contains(&prefix) {
             entries.join("path-regex.map", key_of(&prefix), Some(format!("{}:{owner}", prefix.len())));
         }

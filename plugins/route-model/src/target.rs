@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, DERIVED_PARAMETERS, Filters, Fragments, Level, Policy, policy::is_default, text};
+use crate::{Check, Filters, Fragments, Level, Policy, policy::is_default, text};
 
 /// The backend that responds with 403.
 pub const CLOSED_BACKEND: &str = "haptic-closed";
@@ -125,14 +125,20 @@ impl Target {
     /// Returns the target and the name of its route, or `None` if the text has an unknown or invalid field.
     pub fn decode(encoded: &str) -> Option<(Self, String)> {
         let mut parts = encoded.splitn(3, '|');
-        let mut target = Self::new(&text::decode(parts.next()?)?);
-        let route = text::decode(parts.next().unwrap_or_default())?;
-        for parameter in parts.flat_map(|parameters| parameters.split('&')) {
+        let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        Some((Self { backend: text::decode(backend)?, ..Self::decode_parameters(parameters)? }, text::decode(route)?))
+    }
+
+    /// Returns a target without a backend from the third part of its text.
+    pub fn decode_parameters(parameters: &str) -> Option<Self> {
+        let mut target = Self::default();
+        for parameter in parameters.split_terminator('&') {
             match parameter.split_once('=')? {
                 ("policy", json) => target.policy = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("levels", json) => target.levels = serde_json::from_str(&text::decode(json)?).ok()?,
                 ("guard", "1") => target.guard = true,
-                (name, _) if DERIVED_PARAMETERS.contains(&name) => {}
+                // During a rollback, a worker gets the values of release 0.3.0. These only repeat other parameters.
+                ("native" | "claims", _) => {}
                 (name, value) if name.starts_with("check") || name == Check::FIREWALL => {
                     target.set_check_parameter(name, value)?;
                 }
@@ -140,7 +146,7 @@ impl Target {
             }
         }
         target.guard &= target.checks.is_empty() && !target.policy.restricts_access();
-        Some((target, route))
+        Some(target)
     }
 
     pub(crate) fn backends(&self) -> impl Iterator<Item = &str> {

@@ -9,8 +9,7 @@ use crate::{
     can_match_path, pattern, prefixes, text,
 };
 
-/// The Lua tests read the same file.
-const VECTORS: &str = include_str!("../../../charts/library-sources/route-policies/tests/policies.txt");
+const VECTORS: &str = include_str!("policies.txt");
 
 fn entries(fields: Value) -> Result<RouteEntries, String> {
     entries_in(TableFormat::Fragments, fields)
@@ -68,8 +67,7 @@ fn a_listener_route_has_its_tests_weights_and_prefix_length() {
         "listener": "l", "match": { "path": "/app/", "tests": [["header", "X-A", "equals", "b c"]] },
         "targets": [{ "backend": "a", "weight": 9, "filters": { "prefix": "/" } }, { "backend": "b" }],
     });
-    let expected =
-        "?5&header:x-a:equals:b%20c>9*a|shop/web|native=-+direct=any+rewrite=w,/app,/,+filter=1&cut=4!1*b|shop/web";
+    let expected = "?5&header:x-a:equals:b%20c>9*a|shop/web|cut=4!1*b|shop/web";
     assert_eq!(entries(route.clone()).unwrap().candidates[0].value, expected);
     assert_eq!(entries_in(TableFormat::Inline, route).unwrap().value, expected);
 }

@@ -107,8 +107,12 @@ pub(crate) fn rewrite_escapes(text: &str, rewrite: fn(u8) -> Option<String>) -> 
 
 /// Returns the start of the text's SHA-256 digest, as hex.
 pub fn digest(text: &str, digits: usize) -> String {
-    let bytes = Sha256::digest(text);
-    bytes.iter().take(digits / 2).map(|byte| percent_encode_byte(*byte)[1..].to_ascii_lowercase()).collect()
+    hex(&Sha256::digest(text)[..digits / 2])
+}
+
+/// Returns two lower-case digits for each byte.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| &percent_encode_byte(*byte)[1..]).collect::<String>().to_ascii_lowercase()
 }
 
 fn escaped_byte(after_percent: &str) -> Option<u8> {

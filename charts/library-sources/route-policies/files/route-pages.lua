@@ -4,7 +4,8 @@
 -- the Lua context that is still busy. A stream has one context for the files of `lua-load` and another for those of
 -- `lua-load-per-thread`. This file therefore needs `lua-load`, and every script for responses `lua-load-per-thread`.
 core.register_action("send_error_page", { "http-res" }, function(txn)
-  txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = txn:get_var("txn.reply") }))
+  local body = txn.c:b64dec(txn:get_var("txn.error_page") or "")
+  txn:done(txn:reply({ status = 500, headers = { ["content-type"] = { "text/plain" } }, body = body or "" }))
 end)
 
 -- If a user's script does start in the busy context, HAProxy skips it and loses the result of `txn:done`. It would then

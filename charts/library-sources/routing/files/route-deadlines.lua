@@ -1,5 +1,4 @@
--- Deadlines and retries behind the hop of frontends/95-routing-timed, and a bounded wait for a body.
--- All times are in milliseconds.
+-- Deadlines and retries behind the hop of frontends/95-routing-timed. All times are in milliseconds.
 
 -- A timer cannot be cancelled, and one that expires unhandled stalls the worker, so it is moved this far ahead.
 local FAR_AHEAD = 20 * 24 * 3600 * 1000
@@ -7,8 +6,6 @@ local FAR_AHEAD = 20 * 24 * 3600 * 1000
 local ABANDONED_AFTER = 100
 local RETRY_STATUS = 425
 local HOP_SHARE = 0.9
--- A little more than the reserve of `tune.maxrewrite`, at which HAProxy stops reading.
-local NEARLY_FULL_BYTES = 17 * 1024
 
 local function parameter(txn, name)
   return ("&" .. (txn:get_var("txn.filters") or "")):match("&" .. name .. "=(%d+)")
@@ -59,21 +56,6 @@ end
 core.register_action("request_retry", { "http-after-res" }, function(txn)
   if is_retriable(txn, txn.sf:res_fhdr("x-haptic-hop"):match("%d+$")) then txn.http:res_set_status(RETRY_STATUS) end
 end)
-
--- Waits until the request is complete or nearly fills its buffer, and otherwise sets `txn.slow_body` after `limit`.
--- The rule `wait-for-body` would respond with 408. This polls, because HAProxy does not attach a backend's Lua filter after
--- an action has returned a value such as `act.YIELD`.
-core.register_action("await_body", { "http-req" }, function(txn, limit)
-  local started = now(txn)
-  while txn.sf:internal_htx_has_eom() ~= "1" and txn.f:internal_htx_free_data() > NEARLY_FULL_BYTES do
-    local elapsed = math.abs(now(txn) - started)
-    if elapsed >= tonumber(limit) then
-      txn:set_var("txn.slow_body", 1)
-      break
-    end
-    core.msleep(math.min(1 + elapsed // 8, 100))
-  end
-end, 1)
 
 -- Ends a response that is incomplete at its deadline. Until the headers arrive, HAProxy's server timeouts apply.
 local Deadlines = { id = "deadlines", flags = filter.FLT_CFG_FL_HTX }

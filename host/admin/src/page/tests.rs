@@ -106,6 +106,7 @@ async fn escapes_hostile_text_everywhere() {
         "/".to_owned(),
         format!("/?line={query}"),
         format!("/?host={query}&path={query}"),
+        format!("/?host=a&method={query}&client={query}&headers=%3C/textarea%3E{query}"),
         format!("/?routes={query}"),
         "/?line=2".to_owned(),
     ] {
@@ -183,6 +184,7 @@ async fn serves_the_same_data_as_json() {
         let (_, _, body) = fixture.get(path).await;
         assert!(!body.contains("planted-secret"), "{path}: {body}");
     }
+    assert_eq!(fixture.get("/debug/explain?host=shop.example&client=nobody").await.0, 400);
     let (status, _, usage) = fixture.get("/debug/explain").await;
     assert!(status == 400 && usage.contains("?host=HOST&path=PATH"), "{usage}");
 }

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 
 use haptic_model::{BackendRecord, CONFIG_PATH, Entries, MapEntry, Rendered, SharedList};
+use haptic_render::Renderer;
+use pcre2::bytes::RegexBuilder;
 use serde::{
     Deserialize,
     de::{DeserializeOwned, IgnoredAny},
@@ -20,6 +22,8 @@ const MAX_CALLS: usize = 64;
 pub(super) struct Lookups<'a> {
     plugin: &'a BuiltinPlugin,
     rendered: &'a Rendered,
+    /// The source of the settings. Without it, each is null.
+    renderer: Option<&'a Renderer>,
     /// The positions of each value in the maps that were searched by value.
     by_value: HashMap<String, HashMap<&'a str, Vec<usize>>>,
 }
@@ -31,7 +35,7 @@ pub(super) struct Map<'a> {
     is_sorted: bool,
 }
 
-/// The kind of a lookup, the name of a map or backend, and the text that keys are compared with.
+/// The kind of a lookup, a name or a pattern, and the text that keys or the pattern are compared with.
 type Query = (String, String, Vec<String>, IgnoredAny);
 
 #[derive(Deserialize)]
@@ -45,7 +49,11 @@ struct Response<T> {
 
 impl<'a> Lookups<'a> {
     pub(super) fn new(plugin: &'a BuiltinPlugin, rendered: &'a Rendered) -> Self {
-        Self { plugin, rendered, by_value: HashMap::new() }
+        Self { plugin, rendered, renderer: None, by_value: HashMap::new() }
+    }
+
+    pub(super) fn with_settings(self, renderer: &'a Renderer) -> Self {
+        Self { renderer: Some(renderer), ..self }
     }
 
     /// Calls a filter until it has the results of all its lookups.
@@ -67,7 +75,10 @@ impl<'a> Lookups<'a> {
 
     fn look_up(&mut self, (kind, name, key, _): &Query) -> Value {
         let (plan, map) = (&self.rendered.plan, Map::of(self.rendered, name));
+        let text = key.first().map_or("", String::as_str);
         match kind.as_str() {
+            "setting" => self.renderer.map(|renderer| renderer.setting(name)).into(),
+            "pcre" => find_groups(name, text),
             "has-map" => map.is_some().into(),
             "has-entries" => map.is_some_and(|map| !map.entries.is_empty()).into(),
             "config-contains" => {
@@ -81,7 +92,7 @@ impl<'a> Lookups<'a> {
                 ports.dedup();
                 ports.into()
             }
-            _ => map.map_or(Value::Null, |map| self.entries(kind, name, map, key.first().map_or("", String::as_str))),
+            _ => map.map_or(Value::Null, |map| self.entries(kind, name, map, text)),
         }
     }
 
@@ -140,6 +151,18 @@ impl<'a> Map<'a> {
             positions.entry(&*entry.value).or_default().push(index);
         }
         positions
+    }
+}
+
+/// Returns the ranges of a match and of its groups, null, `invalid` or `limit`. Each character of `subject` is one byte.
+fn find_groups(pattern: &str, subject: &str) -> Value {
+    let Ok(regex) = RegexBuilder::new().jit_if_available(true).build(pattern) else { return "invalid".into() };
+    let subject: Vec<_> = subject.chars().filter_map(|character| u8::try_from(character).ok()).collect();
+    let mut groups = regex.capture_locations();
+    match regex.captures_read(&mut groups, &subject) {
+        Ok(Some(_)) => (0..groups.len()).map(|index| json!(groups.get(index).map(|(start, end)| start..end))).collect(),
+        Ok(None) => Value::Null,
+        Err(_) => "limit".into(),
     }
 }
 

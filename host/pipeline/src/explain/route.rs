@@ -7,19 +7,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::{
-    explain::{Explainer, LineOrigin, lookups::Lookups, notes::Note},
+    explain::{Explainer, LineOrigin, RouteQuery, lookups::Lookups, notes::Note},
     plugin_loader::{BuiltinPlugin, PluginLoader},
 };
 
 /// The plugin `explain`.
 pub struct RouteTracer(pub(super) BuiltinPlugin);
-
-/// A host and path in the form that HAProxy matches on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct RouteQuery {
-    host: String,
-    path: String,
-}
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RouteResult {
@@ -54,9 +47,45 @@ pub struct Trace {
     pub policies: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend: Option<RouteBackend>,
+    /// The decision on the ports of the Ingresses. `None` if only listeners have routes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<Decision>,
     /// The matches in the route tables, which have their own ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<ListenerRoutes>,
+}
+
+/// What the request engine does with the request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    pub steps: Vec<String>,
+    /// The name that the library gave the route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route: Option<String>,
+    #[serde(flatten)]
+    pub action: Action,
+    /// The action in words.
+    pub summary: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Action {
+    Forward {
+        backend: String,
+        /// The path and query that the backend gets. `None` for a TCP or TLS connection.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        target: Option<String>,
+        /// The names of the request headers that the route sets or removes.
+        edited_headers: Vec<String>,
+    },
+    Reply {
+        status: u16,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        location: Option<String>,
+    },
+    /// HAProxy closes the connection without a response.
+    Close,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +147,9 @@ pub struct ListenerRoutes {
     /// The name of the bind, without its prefix.
     pub socket: String,
     pub candidates: Vec<Candidate>,
+    /// `None` if the listener gets no requests for the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<Decision>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,29 +184,13 @@ impl RouteTracer {
     }
 }
 
-// === impl RouteQuery ===
-
-impl RouteQuery {
-    /// Creates a query. `host` may also be a full URL.
-    pub fn new(host: &str, path: &str) -> Self {
-        let host = host.trim();
-        let host = host.split_once("://").map_or(host, |(_, rest)| rest);
-        let (host, url_path) = host.find('/').map_or((host, ""), |slash| host.split_at(slash));
-        let path = Some(path.trim()).filter(|path| !path.is_empty()).unwrap_or(url_path);
-        let path = path.split(['?', '#']).next().unwrap_or_default();
-        let slash = if path.starts_with('/') { "" } else { "/" };
-        // Normalize like the frontend: strip the port and any trailing dot, and convert to lower case.
-        let host = host.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
-        Self { host, path: format!("{slash}{path}") }
-    }
-}
-
 // === impl Explainer ===
 
 impl Explainer<'_> {
     /// Traces a request. If the plugin fails, the summary has its error.
     pub fn route(&self, RouteTracer(plugin): &RouteTracer, query: &RouteQuery) -> RouteResult {
-        let traced = Lookups::new(plugin, self.rendered).call("haptic_explain_request", json!(query));
+        let mut lookups = Lookups::new(plugin, self.rendered).with_settings(self.renderer);
+        let traced = lookups.call("haptic_explain_request", json!(query));
         let traced = traced.and_then(|mut trace: Trace| {
             let objects = self.add_authors(&mut trace);
             Ok((self.notes(plugin, &objects, &trace.names)?, trace))

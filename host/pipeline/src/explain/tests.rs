@@ -9,7 +9,7 @@ use haptic_store::{DirectorySource, RawChange, Snapshot, Store};
 use super::*;
 use crate::{
     config::ConfigObjects,
-    explain::route::{MatchKind, Trace},
+    explain::route::{Action, MatchKind, Trace},
     library_tests::LOADER,
 };
 
@@ -283,6 +283,29 @@ fn unrouted_request_gets_default_backend() {
     assert!(result.entry.is_none() && result.summary.contains("no route"), "{result:?}");
     assert_eq!(result.tried.len(), 12, "every map is tried for every host form");
     assert!(result.tried.iter().all(|lookup| !lookup.found));
+}
+
+#[test]
+fn global_https_redirect_depends_on_the_scheme() {
+    let settings = "  extraContext: {https_redirect: true, public_https_port: 8443}\n  templateSnippets:";
+    let fixture = Fixture::new(&CONFIG.replace("  templateSnippets:", settings), &format!("{OBJECTS}{}", routes()));
+    let action = |url| fixture.route(url, "").decision.unwrap().action;
+    let location = Some("https://shop.example:8443/a?b".to_owned());
+    assert_eq!(action("http://shop.example:8080/a?b#c"), Action::Reply { status: 308, location });
+    assert!(matches!(action("https://shop.example/a?b"), Action::Forward { .. }));
+}
+
+#[test]
+fn invalid_parts_of_a_request_are_rejected() {
+    let with = |method, client, header| RouteQuery::new("shop.example", "/").with(method, client, ["", header]);
+    assert_eq!(with("", "", "").unwrap(), RouteQuery::new("shop.example", "/"));
+    assert!(with("PUT", "2001:db8::1", "X-A: b: c").is_ok());
+    assert!(matches!(with("P T", "", ""), Err(InvalidRequest::Method)));
+    assert!(matches!(with("", "192.0.2.0/24", ""), Err(InvalidRequest::Client(_))));
+    assert!(matches!(with("", "", "Host: other"), Err(InvalidRequest::HostHeader)));
+    for header in ["X-A", "X A: b", "X-A: b\nX-B: c"] {
+        assert!(matches!(with("", "", header), Err(InvalidRequest::Header(2))), "{header}");
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::explain::{
     LineMatch, LineOrigin, LineResult, RouteResult, TemplateLine,
-    route::{ListenerRoutes, MatchKind, RouteBackend, RouteEntry},
+    route::{Decision, ListenerRoutes, MatchKind, RouteBackend, RouteEntry},
 };
 
 impl fmt::Display for LineResult {
@@ -77,10 +77,11 @@ impl fmt::Display for RouteResult {
             let pattern = trace.pattern.as_ref().map_or(String::new(), |pattern| format!(" {pattern}"));
             writeln!(f, "  by        {by}{pattern}")?;
         }
-        write_policies(f, &trace.policies)?;
+        write_list(f, "policies", &trace.policies)?;
         if let Some(backend) = &trace.backend {
             write!(f, "{backend}")?;
         }
+        trace.decision.iter().try_for_each(|decision| write!(f, "{decision}"))?;
         trace.listeners.iter().try_for_each(|listener| write!(f, "\n{listener}"))?;
         for note in &self.notes {
             writeln!(f, "\n{}: {}: {}", note.kind, note.object, note.message)?;
@@ -90,9 +91,16 @@ impl fmt::Display for RouteResult {
     }
 }
 
-fn write_policies(f: &mut fmt::Formatter<'_>, policies: &[String]) -> fmt::Result {
-    let labels = ["policies"].into_iter().chain(std::iter::repeat(""));
-    labels.zip(policies).try_for_each(|(label, policy)| writeln!(f, "  {label:<9} {policy}"))
+fn write_list(f: &mut fmt::Formatter<'_>, label: &str, items: &[String]) -> fmt::Result {
+    let labels = [label].into_iter().chain(std::iter::repeat(""));
+    labels.zip(items).try_for_each(|(label, item)| writeln!(f, "  {label:<9} {item}"))
+}
+
+impl fmt::Display for Decision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_list(f, "steps", &self.steps)?;
+        writeln!(f, "  decision  {}", self.summary)
+    }
 }
 
 impl fmt::Display for ListenerRoutes {
@@ -110,13 +118,13 @@ impl fmt::Display for ListenerRoutes {
                 if !target.filters.is_empty() {
                     writeln!(f, "  filters   {}", target.filters.join(" "))?;
                 }
-                write_policies(f, &target.policies)?;
+                write_list(f, "policies", &target.policies)?;
                 if let Some(backend) = &target.backend {
                     write!(f, "{backend}")?;
                 }
             }
         }
-        Ok(())
+        self.decision.iter().try_for_each(|decision| write!(f, "{decision}"))
     }
 }
 

@@ -50,7 +50,8 @@ fn protected_ingress_is_closed_whichever_step_fails() {
 fn only_later_rules_disable_a_shortcut() {
     let allows = |snippet, template| {
         let config = text(&Fixture::of("annotations").snippet(snippet, template).render(SHOP), "haproxy.cfg");
-        ["http-request allow if !haptic_filters", "http-response allow unless"].map(|rule| config.matches(rule).count())
+        ["request", "response"]
+            .map(|kind| config.matches(&format!("http-{kind} allow unless {{ var(txn.filtered)")).count())
     };
     assert_eq!(allows("frontend/40-own", "http-request deny"), [2, 2]);
     assert_eq!(allows("frontend/60-own", "# http-request deny"), [2, 2]);

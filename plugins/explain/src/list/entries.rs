@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use route_model::{CLOSED_BACKEND, Match, PathType, text};
 
 use super::{CLOSED_PATHS, Entry, PATTERNS, ROUTES, Row, TLS_HOSTS, listeners::Listener};
-use crate::paths::MAPS;
+use crate::list::PATH_MAPS;
 
-const EXACT: &str = MAPS[0];
-const PREFIX_ITSELF: &str = MAPS[1];
-const PREFIX: &str = MAPS[2];
-const HOST_DEFAULT: &str = MAPS[3];
+const EXACT: &str = PATH_MAPS[0];
+const PREFIX_ITSELF: &str = PATH_MAPS[1];
+const PREFIX: &str = PATH_MAPS[2];
+const HOST_DEFAULT: &str = PATH_MAPS[3];
 
 /// The value of a row's entry, and what the frontend looks up in `closed-paths.map` for its requests.
 pub(super) struct RouteValue<'a> {

@@ -5,7 +5,6 @@ use serde::Serialize;
 
 use super::{CLOSED_PATHS, Row, State, entries::RouteValue, labels};
 use crate::{
-    paths::is_closed_for,
     render::Render,
     tables::{decode, expand},
 };
@@ -121,6 +120,14 @@ fn is_under_closed_path(
     let path = text::encode_path(&value.literal_path);
     let namespaces = backend.split('_').next().into_iter().chain(value.listener.and(route.split('/').nth(1)));
     namespaces.filter(|namespace| is_closed_for(render, namespace, value.listener, &row.host, &path)).count() > 0
+}
+
+fn is_closed_for(render: &mut Render<'_>, namespace: &str, listener: Option<&str>, host: &str, path: &str) -> bool {
+    let wildcard = host.split_once('.').map(|(_, parent)| format!("*.{parent}{path}"));
+    let scopes = [format!("{host}{path}")].into_iter().chain(wildcard).chain(listener.map(|name| format!("{name}|")));
+    let keys = scopes.map(|scope| format!("{namespace}|{scope}").to_lowercase());
+    render.entry("maps/closed-namespaces.map", namespace).is_some()
+        && keys.flat_map(|key| render.prefixes(CLOSED_PATHS, &key)).count() > 0
 }
 
 impl Target {

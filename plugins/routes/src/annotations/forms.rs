@@ -12,7 +12,7 @@ use crate::options::Rate;
 
 const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 const RETRY_CONDITIONS: &str = "conn-failure empty-response junk-response response-timeout 403 404 429 500 502 503 504";
-/// The variables that route-request.lua expands, besides those for headers, cookies and query parameters.
+/// The variables that the request engine expands, besides those for headers, cookies and query parameters.
 const VARIABLES: &str = "host best_host best_http_host server_name server_port server_protocol scheme pass_access_scheme \
     https args query_string is_args uri request_uri escaped_request_uri document_uri request_method remote_addr \
     binary_remote_addr remote_user proxy_add_x_forwarded_for req_id request_id content_type content_length namespace \

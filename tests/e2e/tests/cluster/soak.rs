@@ -193,6 +193,8 @@ impl<'a> Changer<'a> {
             let name = format!("round-{rounds}");
             self.create(&name).await?;
             self.annotate(STEADY, "max-body-size", &format!("{}k", 1_000 + rounds)).await?;
+            // The requests under load get a new policy, which needs both the engine's converter and its action.
+            self.annotate(STEADY, "hash-by", &format!("{rounds}$request_uri")).await?;
             self.move_endpoint(STEADY, &self.backends[rounds % 2]).await?;
             self.issue_certificate(STEADY).await?;
             self.annotate(&name, "allow-list", "192.0.2.0/24").await?;

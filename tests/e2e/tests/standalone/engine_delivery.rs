@@ -13,7 +13,7 @@ const SCRIPT: &str = "general/request-engine.lua";
 async fn current_edition_runs_with_a_noexec_run_directory() -> Result<()> {
     const MOUNT: &str = r#"mkdir -p "$RUN" && mount -t tmpfs -o noexec,mode=0700 tmpfs "$RUN" && exec "$@""#;
     for haproxy in builds(&["3.0", "3.4"]) {
-        let shop = Shop::open().await?;
+        let shop = open().await?;
         let mut launcher = vec!["unshare"];
         launcher.extend((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
         launcher.extend(["--mount", "sh", "-c", MOUNT, "sh"]);
@@ -28,7 +28,7 @@ async fn current_edition_runs_with_a_noexec_run_directory() -> Result<()> {
 
 #[tokio::test]
 async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
-    let (shop, directory) = (Shop::open().await?, Directory::new()?);
+    let (shop, directory) = (open().await?, Directory::new()?);
     assert!(directory.ok("haptic doctor")?.contains("ok   request engine: "));
     let output =
         directory.run(&format!("haptic render {} --out out && cd out && haproxy -c -f haproxy.cfg", paths(&shop)))?;
@@ -40,7 +40,7 @@ async fn rendered_directory_loads_in_a_bare_haproxy() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the_reason() -> Result<()> {
     const REASON: &str = "undefined symbol";
-    let (shop, directory) = (Shop::open().await?, Directory::new()?);
+    let (shop, directory) = (open().await?, Directory::new()?);
     // Renames the entry point in the embedded module's table of symbols.
     let rename = r"s/luaopen_haptic_engine\x00/luaopen_haptic_broken\x00/g";
     directory.ok(&format!("LC_ALL=C sed '{rename}' .bin/haptic >broken && chmod +x broken"))?;
@@ -61,6 +61,12 @@ async fn second_edition_serves_with_a_corrupt_module_and_every_command_gives_the
     haptic.wait_for_message(0, &["edition v2", REASON]).await;
     assert!(!haptic.config()?.contains(SCRIPT));
     Ok(())
+}
+
+async fn open() -> Result<Shop> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations"])?;
+    Ok(shop)
 }
 
 fn paths(shop: &Shop) -> String {

@@ -5,6 +5,7 @@ mod addresses;
 mod backends;
 mod churn;
 mod clients;
+mod explain;
 mod filters;
 mod guide;
 mod invalid;

@@ -121,6 +121,7 @@ impl FreshHaproxy {
         let child = Command::new(&run.haproxy.path)
             .args(["-db", "-n", "100", "-f", "socket.cfg", "-f", "haproxy.cfg"])
             .current_dir(root)
+            .env("HAPTIC_REQUEST_ENGINE", format!("{}/request-engine.so", std::env::var("HAPTIC_PLUGINS_DIR")?))
             .stdout(Stdio::null())
             .stderr(fs::File::create(root.join("log"))?)
             .spawn()?;

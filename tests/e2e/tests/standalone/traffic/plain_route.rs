@@ -12,7 +12,10 @@ const HOST: &str = "plain.test";
 const GATEWAY_PORT: u16 = 8090;
 const LIBRARIES: [&str; 6] = ["tcp", "ingress-nginx", "haproxytech", "haproxy-ingress", "gateway", "metrics"];
 /// The limit for the rules that a request and its response pass in each frontend, with the access log.
-const MAX_RULES: [(&str, usize); 3] = [("http", 89), ("https", 89), ("gateway", 104)];
+const MAX_RULES: [(&str, usize); 3] = [("http", 73), ("https", 73), ("gateway", 77)];
+/// The limits for all rules and ACLs of a frontend, and for the lines of all scripts.
+const MAX_FRONTEND_LINES: usize = 121;
+const MAX_LUA_LINES: usize = 300;
 /// HAProxy cannot add a filter at run time. Without this idle one, a tenant's first check would cause a reload.
 const PRELOADED_FILTER: &str = "filter spoe engine haptic-checks config general/request-host.conf";
 
@@ -68,6 +71,17 @@ async fn plain_route(haproxy: HaproxyBuild) -> Result<()> {
         assert!(rules.len() <= limit, "{} rules in {frontend}: {rules:#?}", rules.len());
         assert_eq!(filters(&config, frontend)?, [PRELOADED_FILTER], "a filter slows down every request");
     }
+
+    for (frontend, _) in MAX_RULES {
+        let is_rule =
+            |line: &&str| ["http-", "tcp-", "acl ", "use_backend "].iter().any(|start| line.starts_with(start));
+        let count = lines_of(&config, frontend)?.filter(is_rule).count();
+        assert!(count <= MAX_FRONTEND_LINES, "{frontend} has {count} rules and ACLs");
+    }
+    let mut scripts = haptic.file_set()?;
+    scripts.retain(|path, _| path.extension().is_some_and(|it| it == "lua") && !path.ends_with("marker.lua"));
+    let lua_lines: usize = scripts.values().map(|text| text.split(|byte| *byte == b'\n').count()).sum();
+    assert!((1..=MAX_LUA_LINES).contains(&lua_lines), "the scripts have {lua_lines} lines");
 
     let http = || shop.curl(HOST, "/a?b");
     let https = || shop.curl_tls(HOST, "/a?b").arguments(&["--http2"]);

@@ -1,4 +1,4 @@
-//! Counts the work of requests whose policy runs in Lua.
+//! Counts the work of requests that need credentials.
 
 use anyhow::{Context as _, Result};
 use haptic_e2e::{CONFIG, Connection, HaproxyBuild, Haptic, Shop, get, ingress, on_haproxy};
@@ -29,7 +29,6 @@ end)
 "#;
 const RULES: &str = "
 http-request return status 200 content-type text/plain lf-string %[lua.report_work] if { path /work }
-http-after-response set-header x-filtered 1 if { var(txn.filtered) -m found }
 ";
 
 async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
@@ -40,14 +39,14 @@ async fn policies_do_little_work(haproxy: HaproxyBuild) -> Result<()> {
     for (name, _, max_bytes) in ROUTES {
         let credentials = "Authorization: Basic YW5uOnNlY3JldA==\r\nX-API-Key: a-key\r\n";
         let request = format!("GET /a/b?c=d HTTP/1.1\r\nHost: {name}.test\r\n{credentials}{padding}\r\n");
-        let first = connection.request(&request).await?;
-        assert_eq!((first.status, first.header("x-filtered")), (200, None), "{name} must skip the other filters");
+        assert_eq!(connection.request(&request).await?.status, 200, "{name}");
         read_work(&shop).await?;
         for _ in 0..REQUESTS {
             assert_eq!(connection.request(&request).await?.status, 200, "{name}");
         }
         let [actions, bytes, connections] = read_work(&shop).await?;
-        assert_eq!(actions, REQUESTS, "{name}: each request must call one Lua action");
+        let needs_action = name == "auth-url" || haproxy.version != "3.4";
+        assert_eq!(actions, if needs_action { REQUESTS } else { 0 }, "{name}: the number of Lua actions");
         assert!(bytes / REQUESTS <= max_bytes, "{name}: Lua allocates {} bytes per request", bytes / REQUESTS);
         assert!(connections <= REQUESTS / 10, "{name}: {REQUESTS} subrequests opened {connections} connections");
     }
@@ -63,7 +62,7 @@ async fn open() -> Result<Shop> {
     let mut config: Value = serde_norway::from_str(&shop.read(CONFIG)?)?;
     let spec = &mut config["spec"];
     spec["files"]["counter.lua"] = json!({ "template": COUNTER });
-    spec["templateSnippets"]["global/90-counter"] = json!({ "template": "lua-load-per-thread general/counter.lua\n" });
+    spec["templateSnippets"]["global/80-counter"] = json!({ "template": "lua-load-per-thread general/counter.lua\n" });
     spec["templateSnippets"]["frontend/01-counter"] = json!({ "template": RULES });
     shop.write(CONFIG, &serde_norway::to_string(&config)?)?;
 

@@ -133,13 +133,15 @@ fn library_revisions_snippets_settings_and_hooks_are_kept() -> Result<()> {
         }
         hooks.extend(between(&libraries::template_text(&library), "hook(\"", "\"").map(str::to_owned));
     }
-    // A configuration that needs a retired snippet gets an older edition, which `overrides` tests.
+    // A configuration that needs a retired snippet or script gets an older edition, which `overrides` tests.
     let editions = ["v1", "v2"].map(|edition| checkout().join("host/pipeline/editions").join(edition));
     let older: Result<Vec<_>> =
         editions.iter().filter(|it| it.exists()).map(|it| libraries::libraries_in(it)).collect();
     for library in older?.concat() {
-        let snippets = library["spec"]["templateSnippets"].as_object().into_iter().flat_map(Map::keys);
-        names.extend(snippets.map(|snippet| format!("{} snippet {snippet}", text(&library["metadata"]["name"]))));
+        for (kind, field) in [("snippet", "templateSnippets"), ("file", "files")] {
+            let keys = library["spec"][field].as_object().into_iter().flat_map(Map::keys);
+            names.extend(keys.map(|key| format!("{} {kind} {key}", text(&library["metadata"]["name"]))));
+        }
     }
     // A hook counts only if a snippet that is added to it reaches haproxy.cfg.
     hooks.retain(|hook| !hook.starts_with('_'));

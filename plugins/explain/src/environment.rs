@@ -1,0 +1,168 @@
+//! The request engine's environment: the maps of a render, and services that admit every request.
+//!
+//! A lookup without a result yet finds nothing, so that one run can request many. The host then repeats the run.
+
+use std::{fmt::Arguments, rc::Rc};
+
+use request_engine::{
+    CheckCall, CheckResult, Environment, FirewallVerdict, GroupRanges, HeaderEdits, Headers, Interrupt, MapName,
+    Search, Subrequest, Subresponse, TlsSession,
+    passwords::{PasswordAttempt, PasswordVerdict},
+    rates::RateLimit,
+};
+use route_model::text;
+use serde::Serialize;
+
+use crate::{
+    render::{MapEntry, Render},
+    words::printable,
+};
+
+pub(crate) struct OfflineEnvironment<'a, 'r> {
+    pub(crate) render: &'a mut Render<'r>,
+    /// The SNI name, or `None` without TLS.
+    server_name: Option<&'a str>,
+    pub(crate) steps: Vec<String>,
+    /// The lookups of plain paths, and the patterns that have matched.
+    pub(crate) tried: Vec<Lookup>,
+    latest: Option<MapEntry>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Lookup {
+    map: &'static str,
+    key: String,
+    by: MatchKind,
+    found: bool,
+    #[serde(skip)]
+    pub(crate) entry: Option<MapEntry>,
+    #[serde(skip)]
+    pub(crate) pattern: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+enum MatchKind {
+    Exact,
+    PrefixItself,
+    Prefix,
+    Host,
+    Pattern,
+}
+
+impl<'a, 'r> OfflineEnvironment<'a, 'r> {
+    pub(crate) fn new(render: &'a mut Render<'r>, server_name: Option<&'a str>) -> Self {
+        Self { render, server_name, steps: Vec::new(), tried: Vec::new(), latest: None }
+    }
+
+    fn assume(&mut self, assumption: &str) {
+        let step = format!("assumed: {assumption}");
+        if !self.steps.contains(&step) {
+            self.steps.push(step);
+        }
+    }
+}
+
+impl Environment for OfflineEnvironment<'_, '_> {
+    fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        // The status page has no authentication, so it must not confirm a user, a password or a key.
+        if map == MapName::Credentials {
+            self.assume("the credentials are valid; the result depends on them, and the trace does not verify them");
+            return Ok(Some("unverified".into()));
+        }
+        let key = String::from_utf8_lossy(key).into_owned();
+        // The list of candidates has requested the fragments by their whole key already.
+        let entry = if map.is_prefix() && !key.starts_with('@') {
+            self.render.prefixes(map.file(), &key).into_iter().next()
+        } else {
+            self.render.entry(map.file(), &key)
+        };
+        let by = match map {
+            MapName::PathExact => Some(MatchKind::Exact),
+            MapName::PathPrefixExact => Some(MatchKind::PrefixItself),
+            MapName::PathPrefix => Some(MatchKind::Prefix),
+            MapName::HostDefault => Some(MatchKind::Host),
+            _ => None,
+        };
+        let found = entry.is_some();
+        self.tried.extend(by.map(|by| Lookup { map: map.file(), key, by, found, entry: entry.clone(), pattern: None }));
+        self.latest = entry;
+        Ok(self.latest.as_ref().map(|entry| entry.value.as_str().into()))
+    }
+
+    fn prefix_length(&mut self, _: &[u8], value: &str) -> Option<usize> {
+        self.latest.as_ref().filter(|entry| entry.value == value).map(|entry| entry.key.len())
+    }
+
+    fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
+        let groups = self.render.search(&search.source(), search.subject)?;
+        // The key of an Ingress's pattern is `HOST~PATTERN`, and the engine matches it right after its lookup.
+        let pattern_of = |entry: &MapEntry| text::decode(entry.key.split_once('~')?.1);
+        let map = MapName::PathRegexTargets.file();
+        if let Some(entry) = self.latest.take()
+            && groups.is_some()
+            && entry.map == map
+            && pattern_of(&entry).as_deref() == Some(search.pattern)
+        {
+            let (key, pattern) = (entry.key.clone(), Some(search.pattern.to_owned()));
+            self.tried.push(Lookup { map, key, by: MatchKind::Pattern, found: true, entry: Some(entry), pattern });
+        }
+        Ok(groups)
+    }
+
+    fn charge(&mut self, _: &str) -> Result<(), Interrupt> {
+        Ok(())
+    }
+
+    /// Returns the median, so that a backend with most of the weight wins.
+    fn draw(&mut self, limit: u64) -> u64 {
+        limit / 2
+    }
+
+    fn mark(&mut self, purpose: &str) -> Result<String, Interrupt> {
+        Ok(text::digest(purpose, 16))
+    }
+
+    fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
+        let session =
+            |name: &str| TlsSession { protocol: b"TLSv1.3".into(), server_name: name.into(), ..TlsSession::default() };
+        Ok(Rc::new(self.server_name.map(session).unwrap_or_default()))
+    }
+
+    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
+        Ok(false)
+    }
+
+    fn count_connection(&mut self, _: &str) -> Result<u64, Interrupt> {
+        self.assume("the client is within its limits");
+        Ok(1)
+    }
+
+    fn admit(&mut self, _: RateLimit<'_>) -> Result<bool, Interrupt> {
+        self.assume("the client is within its limits");
+        Ok(true)
+    }
+
+    fn verify_password(&mut self, _: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
+        Ok(PasswordVerdict::Valid)
+    }
+
+    fn fetch(&mut self, _: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+        self.assume("the authentication service admits the request; the trace does not call it");
+        Ok(Some(Rc::new(Subresponse { status: 200, ..Subresponse::default() })))
+    }
+
+    fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
+        self.assume("the checks admit the request; the trace does not run them");
+        Ok(Some(Rc::new(CheckResult::Continue { request: HeaderEdits::default(), response: HeaderEdits::default() })))
+    }
+
+    fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
+        self.assume("the firewall admits the request; the trace does not call it");
+        Ok(FirewallVerdict::Admitted)
+    }
+
+    fn note(&mut self, step: Arguments<'_>) {
+        self.steps.push(printable(&step.to_string()));
+    }
+}

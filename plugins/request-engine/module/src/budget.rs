@@ -1,0 +1,140 @@
+//! Limits the share of a thread that the work of one namespace takes.
+
+use std::{
+    cell::{Cell, RefCell},
+    time::{Duration, Instant},
+};
+
+use foldhash::HashMap;
+use request_engine::EngineError;
+use rustix::time::{ClockId, clock_gettime};
+
+/// A request that has worked for a slice waits for its namespace's turn. It then starts again, with a longer slice if needed.
+const FIRST_SLICE: Duration = Duration::from_millis(5);
+const MAX_SLICE: Duration = Duration::from_millis(200);
+/// The precision of [`CpuClock`].
+pub(crate) const TICK: Duration = Duration::from_millis(1);
+
+/// The time at which the work of each namespace so far is within its share.
+pub(crate) struct Budgets {
+    busy_until: RefCell<HashMap<String, Instant>>,
+    /// The inverse of the share.
+    divisor: u32,
+    max_wait: Duration,
+}
+
+/// Measures work without the time for which the kernel has paused the thread. It needs at most one system call per tick.
+#[derive(Default)]
+pub(crate) struct CpuClock {
+    reading: Cell<Option<(Instant, Duration)>>,
+}
+
+/// The work of one request.
+pub(crate) struct Meter {
+    measured_until: Instant,
+    /// The work of this run of the engine, and the part of it that is not charged yet.
+    total: Duration,
+    uncharged: Duration,
+    /// The part of it that the next run will not repeat.
+    spared: Duration,
+    slice: Duration,
+    pub(crate) is_slow: bool,
+    pub(crate) deadline: Option<Instant>,
+}
+
+// === impl Budgets ===
+
+impl Budgets {
+    pub(crate) fn for_patterns() -> Self {
+        Self { busy_until: RefCell::default(), divisor: 4, max_wait: Duration::from_secs(2) }
+    }
+
+    pub(crate) fn for_passwords() -> Self {
+        Self { busy_until: RefCell::default(), divisor: 5, max_wait: Duration::from_secs(3) }
+    }
+
+    pub(crate) fn charge(&self, tenant: &str, work: Duration) {
+        let (mut all, now) = (self.busy_until.borrow_mut(), Instant::now());
+        all.retain(|_, until| *until > now);
+        *all.entry(tenant.to_owned()).or_insert(now) += work * self.divisor;
+    }
+
+    /// Returns the time until the tenant's turn, or an error if that is after the request's deadline.
+    pub(crate) fn delay(&self, tenant: &str, deadline: &mut Option<Instant>) -> Result<Option<Duration>, EngineError> {
+        let (until, now) = (self.busy_until.borrow().get(tenant).copied(), Instant::now());
+        let Some(until) = until.filter(|until| *until > now + TICK) else { return Ok(None) };
+        if until < *deadline.get_or_insert(now + self.max_wait) {
+            Ok(Some(until - now))
+        } else {
+            Err(EngineError::OverBudget)
+        }
+    }
+}
+
+// === impl CpuClock ===
+
+impl CpuClock {
+    pub(crate) fn start(&self) -> Instant {
+        let now = Instant::now();
+        self.work_between(now, now);
+        now
+    }
+
+    /// Returns the work since `start`, which it moves to the present.
+    pub(crate) fn lap(&self, start: &mut Instant) -> Duration {
+        let now = Instant::now();
+        self.work_between(std::mem::replace(start, now), now)
+    }
+
+    fn work_between(&self, start: Instant, now: Instant) -> Duration {
+        let (elapsed, previous) = (now - start, self.reading.get());
+        if previous.is_some_and(|(at, _)| now - at < TICK) {
+            return elapsed;
+        }
+        let used = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        self.reading.set(Some((now, used)));
+        previous.map_or(elapsed, |(_, before)| elapsed.min(used.saturating_sub(before)))
+    }
+}
+
+// === impl Meter ===
+
+impl Meter {
+    pub(crate) fn new() -> Self {
+        let (total, uncharged, spared, is_slow, deadline) = Default::default();
+        Self { measured_until: Instant::now(), total, uncharged, spared, slice: FIRST_SLICE, is_slow, deadline }
+    }
+
+    /// Starts a run, whose slice has room for the work that it must repeat. Returns the time.
+    pub(crate) fn start_run(&mut self, clock: &CpuClock) -> Instant {
+        self.slice = self.slice.max(self.total.saturating_sub(self.spared) * 2).min(MAX_SLICE);
+        (self.measured_until, self.total, self.spared) = (clock.start(), Duration::ZERO, Duration::ZERO);
+        self.measured_until
+    }
+
+    pub(crate) fn spare(&mut self, work: Duration) {
+        self.spared += work;
+    }
+
+    /// Records the work since the previous call, and returns it. A tenant is charged for each full slice.
+    pub(crate) fn record(&mut self, clock: &CpuClock, budgets: &Budgets, tenant: &str) -> Duration {
+        let work = clock.lap(&mut self.measured_until);
+        self.total += work;
+        self.uncharged += work;
+        if self.uncharged > FIRST_SLICE {
+            budgets.charge(tenant, std::mem::take(&mut self.uncharged));
+            self.is_slow = true;
+        }
+        work
+    }
+
+    /// Returns whether the request must wait for its turn before more work. A run that has had its turn keeps it for a
+    /// slice, so that it gets further than the previous one.
+    pub(crate) fn needs_turn(&self, has_had_turn: bool, is_costly: bool) -> bool {
+        self.total > self.slice || !has_had_turn && (is_costly || self.is_slow)
+    }
+
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.total > MAX_SLICE
+    }
+}

@@ -1,0 +1,371 @@
+//! The engine's environment in HAProxy, for one run.
+
+use std::{
+    cell::RefCell,
+    rc::Rc,
+    sync::LazyLock,
+    time::{Duration, Instant},
+};
+
+use bstr::ByteSlice as _;
+use fastrand::Rng;
+use mlua::{BString, Lua, LuaString, Value};
+use parking_lot::Mutex;
+use pcre2::bytes::{CaptureLocations, Regex, RegexBuilder};
+use request_engine::{
+    CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, GroupRanges, HeaderEdits, Headers, Interrupt,
+    MapName, Search, Subrequest, Subresponse, TlsSession,
+    passwords::{PasswordAttempt, PasswordVerdict},
+    rates::{RateLimit, RateLimiter},
+};
+use route_model::{read_block, text};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    Txn, Worker,
+    budget::TICK,
+    facts::PrefixKeys,
+    output::field_block,
+    session::{Answer, Awaited, Blocker, Session, Wait},
+    subrequest,
+};
+
+/// A request with a longer subject waits for its namespace's turn before the first match.
+const SHORT_SUBJECT_BYTES: usize = 128;
+/// Later runs reuse the result of a search that has taken longer.
+const SLOW_SEARCH: Duration = Duration::from_micros(250);
+/// The match and the groups `$1` to `$9`.
+const MAX_GROUPS: usize = 10;
+/// An estimate of the size of a compiled pattern, for each byte of its text and besides that.
+const PATTERN_BYTES: (usize, usize) = (32, 2048);
+/// HAProxy 3.0 decodes the trailers of HTTP/2 only after it has passed on the body.
+const MAX_TRAILER_PAUSES: u8 = 3;
+
+/// All threads share the limits.
+static RATES: LazyLock<(Instant, Mutex<RateLimiter>)> = LazyLock::new(|| (Instant::now(), Mutex::default()));
+
+pub(crate) struct CompiledPattern(Regex, RefCell<CaptureLocations>);
+
+pub(crate) struct Host<'a> {
+    pub(crate) lua: &'a Lua,
+    pub(crate) worker: &'a Worker,
+    /// A converter has none, so every service is pending for it.
+    txn: Option<&'a Txn>,
+    pub(crate) session: &'a mut Session,
+    pub(crate) prefixes: PrefixKeys<'a>,
+    pub(crate) random: Rng,
+    /// The number of the session's answers that this run has used.
+    used: usize,
+    has_had_turn: bool,
+    /// The reason for a pending result.
+    pub(crate) wait: Wait,
+}
+
+/// Reads the result of a wait into the session.
+pub(crate) fn read_answer(worker: &Worker, txn: &Txn, session: &mut Session, result: &Value) -> mlua::Result<()> {
+    let answer = match session.awaited.take() {
+        None => return Ok(()),
+        Some(Awaited::Connections) => Answer::Connections(txn.get("txn.connection_count")?.unwrap_or(u64::MAX)),
+        Some(Awaited::Checks) => Answer::Checks(read_checks(txn)?.map(Rc::new)),
+        // The rules remove each application that admits the request from the list, or replace it with a status.
+        Some(Awaited::Firewall) => Answer::Firewall(match &txn.take("txn.firewalls")?[..] {
+            b"," => FirewallVerdict::Admitted,
+            other => FirewallVerdict::Denied(other.to_str_lossy().parse().unwrap_or(500)),
+        }),
+        Some(Awaited::Password(key)) => Answer::Password(worker.passwords.finish(key, result)),
+        Some(Awaited::Response(name)) => {
+            Answer::Response(subrequest::read_response(worker, name, result)?.map(Rc::new))
+        }
+    };
+    session.answers.push(answer);
+    // The time of this wait does not count towards that for a turn.
+    session.meter.deadline = None;
+    Ok(())
+}
+
+fn read_checks(txn: &Txn) -> mlua::Result<Option<CheckResult>> {
+    let block = |name: &str| {
+        let block = txn.take(&format!("txn.checks.{name}"))?;
+        let texts =
+            read_block(&block).ok_or_else(|| mlua::Error::runtime("the request host has sent invalid headers"))?;
+        mlua::Result::Ok(texts.into_iter().map(<[u8]>::to_vec).collect::<Vec<_>>())
+    };
+    let fields = |name| {
+        let pairs = block(name)?
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[name, value]| (name.to_ascii_lowercase(), value.clone()))
+            .collect::<Vec<_>>();
+        mlua::Result::Ok(pairs.into_iter().filter(|(name, _)| !name.is_empty()).collect())
+    };
+    let edits = |remove, add| {
+        let removed = block(remove)?.into_iter().filter(|name| !name.is_empty()).collect();
+        mlua::Result::Ok(HeaderEdits { removed, added: fields(add)? })
+    };
+    Ok(match &txn.take("txn.checks.result")?[..] {
+        b"continue" => Some(CheckResult::Continue {
+            request: edits("request_remove", "request_add")?,
+            response: edits("response_remove", "response_add")?,
+        }),
+        b"respond" => Some(CheckResult::Respond {
+            status: txn.get("txn.checks.status")?.unwrap_or(500),
+            headers: fields("response_add")?,
+            body: txn.take("txn.checks.body")?,
+        }),
+        _ => None,
+    })
+}
+
+impl<'a> Host<'a> {
+    pub(crate) fn new(lua: &'a Lua, worker: &'a Worker, txn: Option<&'a Txn>, session: &'a mut Session) -> Self {
+        worker.age_caches(session.meter.start_run(&worker.clock));
+        Self {
+            lua,
+            worker,
+            txn,
+            session,
+            prefixes: PrefixKeys::default(),
+            random: Rng::with_seed(0),
+            used: 0,
+            has_had_turn: false,
+            wait: Wait::None,
+        }
+    }
+
+    /// Calls HAProxy, which only an action can.
+    pub(crate) fn call<T>(&self, call: impl FnOnce(&Txn) -> mlua::Result<T>) -> Result<T, Interrupt> {
+        call(self.txn.ok_or(Interrupt::Pending)?).map_err(|error| self.failure(error))
+    }
+
+    fn failure(&self, error: mlua::Error) -> Interrupt {
+        self.worker.warn(error);
+        EngineError::Proxy.into()
+    }
+
+    /// Returns the next answer. If an earlier run has not got it, `obtain` returns it or starts a wait.
+    fn answer(&mut self, obtain: impl FnOnce(&mut Self) -> Result<Answer, Interrupt>) -> Result<Answer, Interrupt> {
+        if self.used == self.session.answers.len() {
+            let answer = obtain(self)?;
+            self.session.answers.push(answer);
+        }
+        self.used += 1;
+        Ok(self.session.answers[self.used - 1].clone())
+    }
+
+    pub(crate) fn pause(&mut self, wait: Wait, awaited: Option<Awaited>) -> Interrupt {
+        (self.wait, self.session.awaited) = (wait, awaited);
+        Interrupt::Pending
+    }
+
+    /// Ends the action, so that the rules for `step` run.
+    fn wait_for_rules<T>(
+        &mut self,
+        step: &str,
+        awaited: Awaited,
+        prepare: impl FnOnce(&Txn) -> mlua::Result<()>,
+    ) -> Result<T, Interrupt> {
+        self.call(|txn| prepare(txn).and_then(|()| txn.set("txn.waits", step)))?;
+        Err(self.pause(Wait::None, Some(awaited)))
+    }
+
+    fn take_turn(&mut self, tenant: &str, is_costly: bool) -> Result<(), Interrupt> {
+        if self.session.meter.is_exhausted() {
+            return Err(EngineError::OverBudget.into());
+        }
+        // The rules of a response cannot wait.
+        if self.session.admitted.is_some() || !self.session.meter.needs_turn(self.has_had_turn, is_costly) {
+            return Ok(());
+        }
+        self.has_had_turn = true;
+        let delay = self.worker.budgets.delay(tenant, &mut self.session.meter.deadline)?;
+        delay.map_or(Ok(()), |delay| Err(self.sleep(delay, Blocker::PatternTurn(tenant.to_owned()))))
+    }
+
+    pub(crate) fn sleep(&mut self, time: Duration, blocker: Blocker) -> Interrupt {
+        self.session.blocker = Some(blocker);
+        self.pause(Wait::Sleep(time), None)
+    }
+
+    fn record(&mut self, tenant: &str) -> Duration {
+        self.session.meter.record(&self.worker.clock, &self.worker.budgets, tenant)
+    }
+}
+
+/// The engine has used its services in another order than in an earlier run.
+const OUT_OF_ORDER: Interrupt = Interrupt::Failed(EngineError::Proxy);
+
+impl Environment for Host<'_> {
+    fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        if let Some((.., value)) = self.session.lookups.iter().find(|(name, own, _)| *name == map && own == key) {
+            return Ok(value.clone());
+        }
+        let Some((_, object, lookup)) = self.worker.maps.iter().find(|(name, ..)| *name == map) else {
+            return Ok(None);
+        };
+        let found: Option<LuaString> =
+            lookup.call((object, LuaString::wrap(key))).map_err(|error| self.failure(error))?;
+        let value = found.map(|text| Rc::from(text.as_bytes().to_str_lossy()));
+        if map == MapName::Credentials {
+            self.session.lookups.push((map, key.to_vec(), value.clone()));
+        }
+        Ok(value)
+    }
+
+    fn prefix_length(&mut self, key: &[u8], _: &str) -> Option<usize> {
+        self.prefixes.length_of(key)
+    }
+
+    fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
+        let key = || {
+            let digest = Sha256::new().chain_update(search.pattern.len().to_le_bytes()).chain_update(search.pattern);
+            <[u8; 32]>::from(digest.chain_update(search.subject).finalize())
+        };
+        if !self.session.searches.is_empty()
+            && let Some(result) = self.session.searches.get(&key())
+        {
+            return Ok(result.clone());
+        }
+        self.take_turn(tenant, search.subject.len() > SHORT_SUBJECT_BYTES)?;
+        let compiled = self.worker.patterns.get_sized(&format!("{} {}", search.max_steps(), search.pattern), || {
+            let regex = RegexBuilder::new().jit_if_available(true).build(&search.source());
+            let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
+            let locations = RefCell::new(regex.capture_locations());
+            Ok::<_, EngineError>((
+                CompiledPattern(regex, locations),
+                search.pattern.len() * PATTERN_BYTES.0 + PATTERN_BYTES.1,
+            ))
+        });
+        let result = compiled.and_then(|compiled| {
+            let mut groups = compiled.1.borrow_mut();
+            let found = compiled.0.captures_read(&mut groups, search.subject).map_err(|_| EngineError::Backtracking)?;
+            let ranges =
+                (0..groups.len().min(MAX_GROUPS)).map(|index| groups.get(index).map(|(start, end)| start..end));
+            Ok(found.map(|_| ranges.collect()))
+        });
+        let (work, result) = (self.record(tenant), result?);
+        if work > SLOW_SEARCH {
+            self.session.searches.insert(key(), result.clone());
+            self.session.meter.spare(work);
+        }
+        Ok(result)
+    }
+
+    fn charge(&mut self, tenant: &str) -> Result<(), Interrupt> {
+        self.record(tenant);
+        self.take_turn(tenant, false)
+    }
+
+    fn draw(&mut self, limit: u64) -> u64 {
+        self.random.u64(..limit)
+    }
+
+    fn mark(&mut self, purpose: &str) -> Result<String, Interrupt> {
+        let token = self.call(subrequest::token)?;
+        Ok(text::digest(&format!("{token}|{purpose}"), 16).to_ascii_uppercase())
+    }
+
+    fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
+        let session = match self.session.tls.take() {
+            Some(session) => session,
+            None => Rc::new(self.call(read_tls_session)?),
+        };
+        Ok(Rc::clone(self.session.tls.insert(session)))
+    }
+
+    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
+        let Answer::Trailers(has_any) = self.answer(|host| {
+            let may_follow = host.call(|txn| Ok(!txn.is_complete()? && txn.fetch("fc_http_major", ())? != b"1"))?;
+            if may_follow && host.session.trailer_pauses < MAX_TRAILER_PAUSES {
+                host.session.trailer_pauses += 1;
+                return Err(host.pause(Wait::Sleep(TICK), None));
+            }
+            host.call(read_has_trailers).map(Answer::Trailers)
+        })?
+        else {
+            return Err(OUT_OF_ORDER);
+        };
+        Ok(has_any)
+    }
+
+    fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
+        let prepare = |txn: &Txn| txn.set_text("txn.connection_key", &Sha256::digest(key)[..20]);
+        let answer = self.answer(|host| host.wait_for_rules("connections", Awaited::Connections, prepare))?;
+        if let Answer::Connections(count) = answer { Ok(count) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn admit(&mut self, limit: RateLimit<'_>) -> Result<bool, Interrupt> {
+        let answer = self.answer(|host| {
+            // The action after a converter would count the request again.
+            host.txn.ok_or(Interrupt::Pending)?;
+            let mut limiter = RATES.1.lock();
+            Ok(Answer::Rate(limiter.admit(limit, RATES.0.elapsed().as_micros().try_into().unwrap_or(u64::MAX))))
+        })?;
+        if let Answer::Rate(is_admitted) = answer { Ok(is_admitted) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
+        let answer = self.answer(|host| host.worker.passwords.verify(host, attempt).map(Answer::Password))?;
+        if let Answer::Password(verdict) = answer { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+        let answer = self.answer(|host| {
+            let (wait, awaited) = host.call(|txn| subrequest::fetch(host.lua, host.worker, txn, request))?;
+            Err(host.pause(wait, Some(awaited)))
+        })?;
+        if let Answer::Response(response) = answer { Ok(response) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
+        let prepare = |txn: &Txn| {
+            txn.set("txn.check_ids", call.ids.join(","))?;
+            txn.set("txn.check_client", call.client.map(|client| client.to_string()).unwrap_or_default())?;
+            txn.set_text("txn.check_headers", &field_block(call.headers.iter()))?;
+            if call.is_outer { txn.set("txn.check_more", "1") } else { txn.unset("txn.check_more") }?;
+            if call.reads_body { txn.set("txn.check_body_bytes", i32::MAX) } else { txn.unset("txn.check_body_bytes") }
+        };
+        let step = if call.reads_body { "checks-with-body" } else { "checks" };
+        let answer = self.answer(|host| host.wait_for_rules(step, Awaited::Checks, prepare))?;
+        if let Answer::Checks(result) = answer { Ok(result) } else { Err(OUT_OF_ORDER) }
+    }
+
+    fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
+        let prepare = |txn: &Txn| {
+            let lines = headers.iter().flat_map(|(name, value)| [name, b": ", value, b"\r\n"]);
+            txn.set_text("txn.firewall_headers", &bstr::concat(lines.chain([&b"\r\n"[..]])))?;
+            txn.set_text("txn.firewall_target", target)?;
+            txn.set("txn.firewalls", format!(",{},", names.join(",")))
+        };
+        let answer = self.answer(|host| host.wait_for_rules("firewall", Awaited::Firewall, prepare))?;
+        if let Answer::Firewall(verdict) = answer { Ok(verdict) } else { Err(OUT_OF_ORDER) }
+    }
+}
+
+fn read_tls_session(txn: &Txn) -> mlua::Result<TlsSession> {
+    let binary = |name| mlua::Result::Ok(txn.sample::<BString>(name, ())?.unwrap_or_default().into());
+    let ca = |name| txn.get::<String>(name).map(Option::unwrap_or_default);
+    let is_verified = txn.get::<i64>("sess.client_verified")?.is_some();
+    Ok(TlsSession {
+        protocol: txn.fetch("ssl_fc_protocol", ())?,
+        cipher: txn.fetch("ssl_fc_cipher", ())?,
+        server_name: txn.fetch("ssl_fc_sni", ())?,
+        certificate: binary("ssl_c_der")?,
+        subject: txn.fetch("ssl_c_s_dn", ("", 0, "rfc2253"))?,
+        issuer: txn.fetch("ssl_c_i_dn", ("", 0, "rfc2253"))?,
+        common_name: txn.fetch("ssl_c_s_dn", "cn")?,
+        serial: binary("ssl_c_serial")?,
+        verified_cas: if is_verified { Some([ca("sess.client_ca")?, ca("sess.wildcard_ca")?]) } else { None },
+        is_verified_by_listener: txn.get::<i64>("sess.gateway_client")?.is_some(),
+    })
+}
+
+/// A chunked body ends with the marker of trailers even if it has none.
+fn read_has_trailers(txn: &Txn) -> mlua::Result<bool> {
+    let is = |position: String, kind: &str| {
+        mlua::Result::Ok(txn.fetch("internal_htx_blk_type", position)? == kind.as_bytes())
+    };
+    let last = txn.sample::<i64>("internal_htx_nbblks", ())?.unwrap_or(0) - 1;
+    Ok(is("tail".to_owned(), "HTX_BLK_EOT")?
+        && (!is(last.to_string(), "HTX_BLK_EOT")? || is((last - 1).to_string(), "HTX_BLK_TLR")?))
+}

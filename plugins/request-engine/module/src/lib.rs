@@ -1,0 +1,147 @@
+//! The Lua module with which HAProxy runs the request engine. docs/development/frontend.md describes its rules.
+//!
+//! A converter is much cheaper than an action, but it gets one text, returns one, and cannot wait. Each stage therefore
+//! tries a converter first. If that has no result, an action runs the same engine with a [`Txn`], and returns each
+//! [`session::Wait`] to `request-engine.lua`.
+
+mod budget;
+mod decide;
+mod facts;
+mod host;
+mod output;
+mod passwords;
+mod respond;
+mod route;
+mod session;
+mod subrequest;
+mod txn;
+
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+    time::{Duration, Instant},
+};
+
+use mlua::{ExternalResult as _, FromLuaMulti, Function, IntoLuaMulti, Lua, ObjectLike as _, Table};
+use request_engine::{Cache, Engine, EngineSettings, MapName};
+use serde::Deserialize;
+
+use crate::{
+    budget::{Budgets, CpuClock},
+    host::CompiledPattern,
+    passwords::Passwords,
+    txn::Txn,
+};
+
+/// The version of what the module and the libraries exchange: the functions, the facts and the variables.
+const INTERFACE: u32 = 1;
+const CACHE_INTERVAL: Duration = Duration::from_mins(1);
+const PATTERN_CACHE_BYTES: usize = 16 << 20;
+const ADDRESS_CACHE_BYTES: usize = 1 << 20;
+
+/// The state of one of HAProxy's threads.
+struct Worker {
+    engine: Engine,
+    settings: Settings,
+    core: Table,
+    /// The objects of `Map.new`, with their method `lookup`.
+    maps: Vec<(MapName, Table, Function)>,
+    patterns: Cache<CompiledPattern>,
+    budgets: Budgets,
+    clock: CpuClock,
+    passwords: Passwords,
+    /// The address that HAProxy has resolved for a name, and the time until which it is used.
+    addresses: Cache<RefCell<Option<(String, Instant)>>>,
+    caches_aged_at: Cell<Instant>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+struct Settings {
+    max_header_bytes: usize,
+    error_pages: Vec<u16>,
+    has_trusted_proxies: bool,
+    relays_forwarded_host: bool,
+    has_credentials: bool,
+    forwards_trailers: bool,
+    /// Whether the rules can apply header edits, with `add-headers-bin` and `del-headers-bin`.
+    has_header_blocks: bool,
+}
+
+#[mlua::lua_module]
+fn haptic_engine(lua: &Lua) -> mlua::Result<Table> {
+    let module = lua.create_table_from([("start", lua.create_function(start)?)])?;
+    module.set("interface", INTERFACE)?;
+    Ok(module)
+}
+
+/// Loads the maps, and returns the functions for one thread.
+fn start(lua: &Lua, settings: String) -> mlua::Result<Table> {
+    let worker = Rc::new(Worker::new(lua, serde_json::from_str(&settings).into_lua_err()?)?);
+    lua.create_table_from([
+        ("routing_path", bind(lua, &worker, |lua, worker, input| Ok(route::routing_path(lua, worker, input)))?),
+        ("find_holder", bind(lua, &worker, route::find_holder)?),
+        ("try_route", bind(lua, &worker, |lua, worker, input| Ok(route::convert(lua, worker, input)))?),
+        ("find_route", bind(lua, &worker, route::step)?),
+        ("try_decision", bind(lua, &worker, |lua, worker, input| Ok(decide::convert(lua, worker, input)))?),
+        ("decide", bind(lua, &worker, decide::step)?),
+        ("replace_error", bind(lua, &worker, respond::replace_error)?),
+        ("edit_response", bind(lua, &worker, respond::edit_response)?),
+    ])
+}
+
+fn bind<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
+    lua: &Lua,
+    worker: &Rc<Worker>,
+    function: fn(&Lua, &Worker, A) -> mlua::Result<R>,
+) -> mlua::Result<Function> {
+    let worker = Rc::clone(worker);
+    lua.create_function(move |lua, arguments| function(lua, &worker, arguments))
+}
+
+impl Worker {
+    fn new(lua: &Lua, settings: Settings) -> mlua::Result<Self> {
+        let class: Table = lua.globals().get("Map")?;
+        let load = |name: MapName| {
+            let kind: i64 = class.get(if name.is_prefix() { "_beg" } else { "_str" })?;
+            let map: Table = class.call_function("new", (name.file(), kind))?;
+            let lookup = map.get("lookup")?;
+            Ok((name, map, lookup))
+        };
+        let names = MapName::ALL.into_iter().filter(|name| *name != MapName::Credentials || settings.has_credentials);
+        Ok(Self {
+            engine: Engine::new(EngineSettings {
+                max_target_bytes: settings.max_header_bytes,
+                error_pages: settings.error_pages.clone(),
+                has_trusted_proxies: settings.has_trusted_proxies,
+                relays_forwarded_host: settings.relays_forwarded_host,
+                forwards_trailers: settings.forwards_trailers,
+            }),
+            maps: names.map(load).collect::<mlua::Result<_>>()?,
+            settings,
+            core: lua.globals().get("core")?,
+            patterns: Cache::new(PATTERN_CACHE_BYTES),
+            budgets: Budgets::for_patterns(),
+            clock: CpuClock::default(),
+            passwords: Passwords::new(),
+            addresses: Cache::new(ADDRESS_CACHE_BYTES),
+            caches_aged_at: Cell::new(Instant::now()),
+        })
+    }
+
+    /// Frees what belongs to routes that have changed or get no requests.
+    fn age_caches(&self, now: Instant) {
+        if now - self.caches_aged_at.get() > CACHE_INTERVAL {
+            self.caches_aged_at.set(now);
+            self.engine.age_caches();
+            self.patterns.age();
+            self.addresses.age();
+        }
+    }
+
+    fn warn(&self, message: impl std::fmt::Display) {
+        // There is no other place to report a failure to log.
+        let _ = self.core.call_function::<()>("Warning", format!("request engine: {message}"));
+    }
+}

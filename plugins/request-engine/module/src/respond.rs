@@ -1,0 +1,64 @@
+//! The stages that need the response.
+
+use mlua::{Lua, Result, Value};
+use request_engine::{Headers, Interrupt, ResponsePlan};
+
+use crate::{
+    Txn, Worker,
+    host::Host,
+    output::Output,
+    session::{Awaited, Session, Wait},
+    subrequest,
+    txn::Message,
+};
+
+fn undecided() -> mlua::Error {
+    mlua::Error::runtime("the request has no decision")
+}
+
+fn status_of(txn: &Txn) -> Result<u16> {
+    Ok(txn.sample("status", ())?.unwrap_or(0))
+}
+
+/// Fetches the page for an error of the backend, and turns the decision into a reply with it.
+pub(crate) fn replace_error(lua: &Lua, worker: &Worker, (txn, _, result): (Txn, bool, Value)) -> Result<Wait> {
+    let mut session = Session::of(&txn)?;
+    let awaited = session.awaited.take();
+    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
+    if let Some(Awaited::Response(name)) = awaited {
+        admitted.reply = subrequest::read_response(worker, name, &result)?.and_then(ResponsePlan::error_page);
+        if let Some(reply) = &admitted.reply {
+            let mut output = Output::default();
+            output.add_reply(reply, "txn.error_page");
+            output.variables.iter().try_for_each(|(name, value)| txn.set_text(name, value))?;
+            txn.set_text("txn.decision", &output.text)?;
+        }
+        return Ok(Wait::None);
+    }
+    let Some(request) = admitted.response.error_page_request(status_of(&txn)?) else { return Ok(Wait::None) };
+    let (wait, awaited) = subrequest::fetch(lua, worker, &txn, &request)?;
+    session.awaited = Some(awaited);
+    Ok(wait)
+}
+
+/// Edits the response's headers. The rules fail the response unless this removes `txn.edits_response`.
+pub(crate) fn edit_response(lua: &Lua, worker: &Worker, txn: Txn) -> Result<()> {
+    let mut session = Session::of(&txn)?;
+    let admitted = session.admitted.as_mut().ok_or_else(undecided)?;
+    let (plan, reply) = (std::mem::take(&mut admitted.response), admitted.reply.take());
+    let edits = match reply.map(|reply| plan.edits_of_reply(&reply)).or_else(|| plan.fixed_edits()) {
+        Some(edits) => edits,
+        None => {
+            let (status, headers) = (status_of(&txn)?, txn.fetch("res_hdrs", ())?);
+            let mut host = Host::new(lua, worker, Some(&txn), &mut session);
+            plan.edits_of_response(&mut host, status, Headers::parse(&headers)).map_err(
+                |interrupt| match interrupt {
+                    Interrupt::Failed(error) => mlua::Error::runtime(error),
+                    Interrupt::Pending => undecided(),
+                },
+            )?
+        }
+    };
+    txn.edit(Message::Response, &edits)?;
+    txn.unset("txn.edits_response")
+}

@@ -1,0 +1,134 @@
+//! The state of a request between runs of the engine, and the waits that interrupt them.
+
+use std::{
+    rc::Rc,
+    time::{Duration, Instant},
+};
+
+use foldhash::HashMap;
+use mlua::{IntoLua, IntoLuaMulti, Lua, LuaString, MultiValue, ObjectLike as _, Table, UserData, UserDataRefMut};
+use request_engine::{
+    CheckResult, FirewallVerdict, GroupRanges, MapName, Subresponse, TlsSession, passwords::PasswordVerdict,
+};
+
+use crate::{Txn, Worker, budget::Meter, decide::Admitted, passwords::AttemptKey};
+
+pub(crate) struct Session {
+    pub(crate) facts: Rc<[u8]>,
+    /// The results of the services, in the order in which the engine needs them.
+    pub(crate) answers: Vec<Answer>,
+    /// The credentials that the request has read. Later runs must not see those of a later policy.
+    pub(crate) lookups: Vec<(MapName, Vec<u8>, Option<Rc<str>>)>,
+    pub(crate) tls: Option<Rc<TlsSession>>,
+    /// The results of slow searches, by the digest of the pattern and the subject.
+    pub(crate) searches: HashMap<[u8; 32], Option<GroupRanges>>,
+    pub(crate) meter: Meter,
+    pub(crate) password_deadline: Option<Instant>,
+    pub(crate) blocker: Option<Blocker>,
+    /// The number of times that the request has paused for its trailers.
+    pub(crate) trailer_pauses: u8,
+    /// What the next answer is read from.
+    pub(crate) awaited: Option<Awaited>,
+    pub(crate) admitted: Option<Admitted>,
+}
+
+#[derive(Clone)]
+pub(crate) enum Answer {
+    Trailers(bool),
+    Connections(u64),
+    Rate(bool),
+    Password(PasswordVerdict),
+    Response(Option<Rc<Subresponse>>),
+    Checks(Option<Rc<CheckResult>>),
+    Firewall(FirewallVerdict),
+}
+
+pub(crate) enum Awaited {
+    Connections,
+    Checks,
+    Firewall,
+    Password(AttemptKey),
+    /// The name whose address HAProxy resolves for the subrequest, if any.
+    Response(Option<String>),
+}
+
+/// The reason for a sleep.
+pub(crate) enum Blocker {
+    /// The namespace has used its share of the thread.
+    PatternTurn(String),
+    PasswordTurn(String),
+    /// The agent verifies the same password for another request.
+    SamePassword(AttemptKey),
+}
+
+/// What `request-engine.lua` does before it calls the module again.
+pub(crate) enum Wait {
+    /// The action ends.
+    None,
+    Sleep(Duration),
+    /// The argument of HAProxy's HTTP client.
+    Fetch(Table),
+    Mirror(Table),
+    /// A line for the agent's password socket.
+    Verify(String),
+    Close,
+}
+
+impl UserData for Session {}
+
+impl Session {
+    pub(crate) fn new(facts: impl Into<Rc<[u8]>>) -> Self {
+        Self {
+            facts: facts.into(),
+            answers: Vec::new(),
+            lookups: Vec::new(),
+            tls: None,
+            searches: HashMap::default(),
+            meter: Meter::new(),
+            password_deadline: None,
+            blocker: None,
+            trailer_pauses: 0,
+            awaited: None,
+            admitted: None,
+        }
+    }
+
+    /// Returns another sleep if the reason for the last one persists, so that waiting requests do not run the engine.
+    pub(crate) fn remaining_sleep(&mut self, worker: &Worker) -> Option<Wait> {
+        let time = match self.blocker.as_ref()? {
+            Blocker::PatternTurn(tenant) => worker.budgets.delay(tenant, &mut self.meter.deadline).unwrap_or(None),
+            Blocker::PasswordTurn(tenant) => {
+                worker.passwords.budgets.delay(tenant, &mut self.password_deadline).unwrap_or(None)
+            }
+            Blocker::SamePassword(key) => worker.passwords.poll_delay(key),
+        };
+        self.blocker.take_if(|_| time.is_none());
+        time.map(Wait::Sleep)
+    }
+
+    /// Stores the session as the stream's private data, and borrows it.
+    pub(crate) fn attach(self, lua: &Lua, txn: &Txn) -> mlua::Result<UserDataRefMut<Self>> {
+        let data = lua.create_userdata(self)?;
+        txn.0.call_method::<()>("set_priv", &data)?;
+        data.borrow_mut()
+    }
+
+    pub(crate) fn of(txn: &Txn) -> mlua::Result<UserDataRefMut<Self>> {
+        txn.0.call_method("get_priv", ())
+    }
+}
+
+impl IntoLuaMulti for Wait {
+    fn into_lua_multi(self, lua: &Lua) -> mlua::Result<MultiValue> {
+        let (name, argument) = match self {
+            Self::None => return Ok(MultiValue::new()),
+            // HAProxy's clock counts whole milliseconds.
+            Self::Sleep(time) => ("sleep", time.as_millis().max(1).into_lua(lua)?),
+            Self::Fetch(request) => ("fetch", request.into_lua(lua)?),
+            Self::Mirror(request) => ("mirror", request.into_lua(lua)?),
+            Self::Verify(line) => ("verify", LuaString::wrap(line).into_lua(lua)?),
+            Self::Close => ("close", mlua::Nil),
+        };
+        (name, argument).into_lua_multi(lua)
+    }
+}

@@ -1,0 +1,120 @@
+//! The requests that go through HAProxy's HTTP client to the frontends `haptic-subrequests` and `routing-mirror`.
+//!
+//! That client has few methods and cannot select a backend, so a header names both.
+
+use std::{
+    cell::RefCell,
+    convert::Infallible,
+    rc::Rc,
+    sync::OnceLock,
+    time::{Duration, Instant},
+};
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use bstr::ByteSlice as _;
+use mlua::{BString, Lua, LuaString, ObjectLike as _, Result, Table, Value};
+use request_engine::{Headers, Remote, Subrequest, Subresponse, tenant_of};
+
+use crate::{
+    Txn, Worker,
+    session::{Awaited, Wait},
+};
+
+const ADDRESS_LIFETIME: Duration = Duration::from_secs(10);
+/// A loop of subrequests can pass through a server that drops the loop guards, so a namespace gets only this part of the
+/// connections.
+const CONNECTION_DIVISOR: u64 = 8;
+
+/// Returns the secret that authenticates the worker to its own frontends.
+pub(crate) fn token(txn: &Txn) -> Result<&'static str> {
+    static TOKEN: OnceLock<String> = OnceLock::new();
+    if let Some(token) = TOKEN.get() {
+        return Ok(token);
+    }
+    let token = txn.get("proc.mirror_token")?.ok_or_else(|| mlua::Error::runtime("proc.mirror_token is not set"))?;
+    Ok(TOKEN.get_or_init(|| token))
+}
+
+fn max_subrequests(worker: &Worker) -> Result<u64> {
+    static MAX_CONNECTIONS: OnceLock<u64> = OnceLock::new();
+    let connections = match MAX_CONNECTIONS.get() {
+        Some(known) => *known,
+        None => worker.core.call_function::<Table>("get_info", ())?.get("Maxconn")?,
+    };
+    Ok((MAX_CONNECTIONS.get_or_init(|| connections) / CONNECTION_DIVISOR).max(1))
+}
+
+pub(crate) fn fetch(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest) -> Result<(Wait, Awaited)> {
+    let Subrequest { backend, method, .. } = request;
+    let (route, filters) =
+        (txn.get::<String>("txn.route")?.unwrap_or_default(), if request.reads_body { "page=1" } else { "-" });
+    let internal =
+        format!("{}|{backend}|{method}|{filters}|{}/|{}", token(txn)?, tenant_of(&route), max_subrequests(worker)?);
+    let unresolved = request.remote.as_ref().filter(|remote| address_of(worker, remote).is_none());
+    let argument = client_argument(lua, worker, request, ("x-haptic-internal", internal))?;
+    Ok((Wait::Fetch(argument), Awaited::Response(unresolved.map(|remote| remote.name.clone()))))
+}
+
+pub(crate) fn mirror(lua: &Lua, worker: &Worker, txn: &Txn, request: &Subrequest, body: &[u8]) -> Result<Wait> {
+    let internal = format!("{}|{}|{}", token(txn)?, request.backend, request.method);
+    let argument = client_argument(lua, worker, request, ("x-haptic-mirror", internal))?;
+    argument.raw_set("tenant", tenant_of(&txn.get::<String>("txn.route")?.unwrap_or_default()))?;
+    argument.raw_set("body", (!body.is_empty()).then(|| LuaString::wrap(body)))?;
+    Ok(Wait::Mirror(argument))
+}
+
+fn client_argument(lua: &Lua, worker: &Worker, request: &Subrequest, internal: (&str, String)) -> Result<Table> {
+    let headers = lua.create_table_with_capacity(0, request.headers.len() + 2)?;
+    for (position, (name, _)) in request.headers.iter().enumerate() {
+        if !request.headers[..position].iter().any(|(earlier, _)| earlier == name) {
+            let values = request.headers[position..].iter().filter(|(own, _)| own == name);
+            headers
+                .raw_set(LuaString::wrap(name), lua.create_sequence_from(values.map(|(_, it)| LuaString::wrap(it)))?)?;
+        }
+    }
+    let remote = request.remote.as_ref();
+    let remote = remote.map(|it| [format!("{}|{}|{}", it.name, it.port, address_of(worker, it).unwrap_or_default())]);
+    headers.raw_set("x-haptic-remote", remote)?;
+    headers.raw_set(internal.0, [internal.1])?;
+    let argument = lua.create_table_from([("headers", headers)])?;
+    argument.raw_set("url", LuaString::wrap([b"http://127.0.0.1", &request.target[..]].concat()))?;
+    Ok(argument)
+}
+
+fn known_address(worker: &Worker, name: &str) -> Rc<RefCell<Option<(String, Instant)>>> {
+    let Ok(known) = worker.addresses.get(name, || Ok::<_, Infallible>(RefCell::default()));
+    known
+}
+
+fn address_of(worker: &Worker, remote: &Remote) -> Option<String> {
+    remote.address.clone().or_else(|| {
+        let (address, expiry) = known_address(worker, &remote.name).borrow().clone()?;
+        (expiry > Instant::now() && !address.is_empty()).then_some(address)
+    })
+}
+
+/// Reads the copy of the response that `haptic-subrequests` returns: `STATUS ADDRESS IS_COMPLETE` in a header, and as the
+/// body the response's headers with `%` escaped, followed by its body in Base64.
+pub(crate) fn read_response(
+    worker: &Worker,
+    unresolved: Option<String>,
+    response: &Value,
+) -> Result<Option<Subresponse>> {
+    let Some(response) = response.as_table() else { return Ok(None) };
+    if response.get::<Option<u16>>("status")? != Some(200) {
+        return Ok(None);
+    }
+    let Some(summary) = response.get::<Table>("headers")?.get::<Option<Table>>("x-haptic-result")? else {
+        return Ok(None);
+    };
+    let summary: String = summary.get(0)?;
+    let words: Vec<_> = summary.split_whitespace().collect();
+    let [status, ref address @ .., is_complete] = words[..] else { return Ok(None) };
+    if let Some(name) = unresolved {
+        known_address(worker, &name).replace(Some((address.concat(), Instant::now() + ADDRESS_LIFETIME)));
+    }
+    let text: Vec<u8> = percent_encoding::percent_decode(&response.get::<BString>("body")?).collect();
+    let (headers, body) = text.rsplit_once_str("\n").unwrap_or_default();
+    let body = BASE64_STANDARD.decode(body).ok().filter(|_| is_complete == "1");
+    Ok(status.parse().ok().map(|status| Subresponse { status, headers: Headers::parse(headers).to_fields(), body }))
+}

@@ -1,0 +1,76 @@
+//! The result of a route's filters and policy.
+
+use crate::{EngineError, Field, HeaderEdits, ResponsePlan, Subrequest};
+
+pub struct Decision {
+    pub action: Action,
+    /// The edits of the response, whether it is a reply or the backend's.
+    pub response: ResponsePlan,
+    /// The value of `Strict-Transport-Security`, if an outer policy responds and has its own.
+    pub hsts: Option<String>,
+    /// Whether the request has no line in the access log.
+    pub is_silent: bool,
+    /// The reason for a reply with status 500.
+    pub error: Option<EngineError>,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Action {
+    Forward(Box<Forward>),
+    Reply(Reply),
+    /// Closes the connection without a response.
+    Close,
+}
+
+/// The changes to an admitted request.
+#[derive(Debug, Default, PartialEq)]
+pub struct Forward {
+    /// A backend other than the target's.
+    pub backend: Option<String>,
+    /// A new path and query.
+    pub target: Option<Vec<u8>>,
+    /// Whether the backend gets [`crate::Request::sent_target`], unless the target changes.
+    pub restores_target: bool,
+    pub headers: HeaderEdits,
+    /// The key that selects the server.
+    pub hash: Option<String>,
+    /// The limit for a body whose size is not known yet.
+    pub body_limit: Option<u64>,
+    /// The limit for the response, in bytes per second.
+    pub bandwidth: Option<u64>,
+    /// Whether to wait for the body, so that the backend gets its length.
+    pub buffers_body: bool,
+    pub client_timeout_ms: Option<u64>,
+    pub mirrors: Vec<Mirror>,
+}
+
+/// A copy of the request. It is sent only if its whole body arrives, because a part would be another request.
+#[derive(Debug, PartialEq)]
+pub struct Mirror {
+    pub request: Subrequest,
+    pub body_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Reply {
+    pub status: u16,
+    pub headers: Vec<Field>,
+    pub body: ReplyBody,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum ReplyBody {
+    /// The proxy's page for the status.
+    ErrorPage,
+    Text(Vec<u8>),
+}
+
+impl Reply {
+    pub(crate) fn error_page(status: u16) -> Self {
+        Self { status, headers: Vec::new(), body: ReplyBody::ErrorPage }
+    }
+
+    pub(crate) fn empty(status: u16, headers: Vec<Field>) -> Self {
+        Self { status, headers, body: ReplyBody::Text(Vec::new()) }
+    }
+}

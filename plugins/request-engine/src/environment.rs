@@ -1,0 +1,228 @@
+//! What the engine needs from its caller.
+
+use std::{fmt::Arguments, net::IpAddr, rc::Rc};
+
+use crate::{
+    Field, GroupRanges, HeaderEdits, Headers, Search,
+    passwords::{PasswordAttempt, PasswordVerdict},
+    rates::RateLimit,
+};
+
+/// The route maps, and the services that a decision may wait for.
+pub trait Environment {
+    /// Returns the value of the key, or in a [prefix map](MapName::is_prefix) that of the longest key which starts it.
+    fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt>;
+
+    /// Returns the length of the key at which [`MapName::PathPrefix`] has found `value`, or `None` if it is unknown.
+    fn prefix_length(&mut self, key: &[u8], value: &str) -> Option<usize>;
+
+    /// Matches [`Search::source`] with PCRE2, at the expense of a tenant.
+    fn search(&mut self, tenant: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt>;
+
+    /// Charges the engine's work since the last charge to a tenant.
+    fn charge(&mut self, tenant: &str) -> Result<(), Interrupt>;
+
+    /// Returns a random number that is less than `limit`.
+    fn draw(&mut self, limit: u64) -> u64;
+
+    /// Returns a text that is the same in this pod for each purpose, and that no client can compute.
+    fn mark(&mut self, purpose: &str) -> Result<String, Interrupt>;
+
+    fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt>;
+
+    fn has_trailers(&mut self) -> Result<bool, Interrupt>;
+
+    /// Counts the request under a key until it ends, and returns the number of requests that have the key.
+    fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt>;
+
+    /// Counts the request and returns true, unless it exceeds one of the rates.
+    fn admit(&mut self, limit: RateLimit<'_>) -> Result<bool, Interrupt>;
+
+    fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt>;
+
+    /// Sends a request without a body. Returns `None` if there is no response.
+    fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt>;
+
+    /// Runs checks in the request host. Returns `None` if it has no result.
+    fn run_checks(&mut self, call: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt>;
+
+    /// Sends the request, with this path, query and headers, to firewall applications.
+    fn inspect(&mut self, names: &[&str], target: &[u8], headers: &Headers<'_>) -> Result<FirewallVerdict, Interrupt>;
+
+    /// Records a step of the decision. The text has no credentials.
+    fn note(&mut self, _step: Arguments<'_>) {}
+}
+
+/// The environment does not have a result yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pending;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Interrupt {
+    /// See [`Pending`].
+    Pending,
+    Failed(EngineError),
+}
+
+/// A reason to respond with 500.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EngineError {
+    #[error("a route has an unknown or invalid field")]
+    InvalidTarget,
+    #[error("a route has an invalid regular expression")]
+    InvalidPattern,
+    #[error("a route's regular expression backtracks too much")]
+    Backtracking,
+    #[error("the routes of a namespace take too much time")]
+    OverBudget,
+    #[error("the routes of a path are too large")]
+    RoutesTooLarge,
+    #[error("routes.map lacks a fragment")]
+    MissingFragment,
+    #[error("a route's variables expand to too much text")]
+    ExpansionTooLarge,
+    #[error("the client has no IP address")]
+    NoClientAddress,
+    #[error("the request's host is not a DNS name")]
+    InvalidRemoteName,
+    #[error("a password is too long for its hash's rounds")]
+    PasswordTooCostly,
+    #[error("a call to the proxy has failed")]
+    Proxy,
+}
+
+/// The maps that the engine reads. docs/development/routing.md has their formats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MapName {
+    PathExact,
+    PathPrefixExact,
+    PathPrefix,
+    HostDefault,
+    PathRegex,
+    PathRegexTargets,
+    DecodedHosts,
+    ClosedNamespaces,
+    ClosedPaths,
+    Listeners,
+    Routes,
+    SharedDomains,
+    Credentials,
+    AuthEndpoints,
+}
+
+/// The TLS connection of a request. Each text is empty if the connection lacks it.
+#[derive(Debug, Default)]
+pub struct TlsSession {
+    pub protocol: Vec<u8>,
+    pub cipher: Vec<u8>,
+    pub server_name: Vec<u8>,
+    /// The client's certificate, which may not be verified.
+    pub certificate: Vec<u8>,
+    pub subject: Vec<u8>,
+    pub issuer: Vec<u8>,
+    pub common_name: Vec<u8>,
+    pub serial: Vec<u8>,
+    /// The client CAs of the server name and of its wildcard, or `-`, if a handshake has verified the certificate.
+    pub verified_cas: Option<[String; 2]>,
+    pub is_verified_by_listener: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Subrequest {
+    pub backend: String,
+    /// The server, if the backend has none of its own.
+    pub remote: Option<Remote>,
+    pub method: String,
+    pub target: Vec<u8>,
+    pub headers: Vec<Field>,
+    pub reads_body: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Remote {
+    pub name: String,
+    pub port: u64,
+    pub address: Option<String>,
+}
+
+#[derive(Debug, Default)]
+pub struct Subresponse {
+    pub status: u16,
+    pub headers: Vec<Field>,
+    /// `None` unless the subrequest reads the body, and all of it fits into a buffer.
+    pub body: Option<Vec<u8>>,
+}
+
+#[derive(Clone, Copy)]
+pub struct CheckCall<'a> {
+    pub ids: &'a [&'a str],
+    pub client: Option<IpAddr>,
+    pub headers: &'a Headers<'a>,
+    pub reads_body: bool,
+    /// Whether the checks belong to an object around the route.
+    pub is_outer: bool,
+}
+
+#[derive(Debug)]
+pub enum CheckResult {
+    Continue { request: HeaderEdits, response: HeaderEdits },
+    Respond { status: u16, headers: Vec<Field>, body: Vec<u8> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FirewallVerdict {
+    Admitted,
+    Denied(u16),
+}
+
+// === impl Interrupt ===
+
+impl From<EngineError> for Interrupt {
+    fn from(error: EngineError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+// === impl MapName ===
+
+impl MapName {
+    pub const ALL: [Self; 14] = [
+        Self::PathExact,
+        Self::PathPrefixExact,
+        Self::PathPrefix,
+        Self::HostDefault,
+        Self::PathRegex,
+        Self::PathRegexTargets,
+        Self::DecodedHosts,
+        Self::ClosedNamespaces,
+        Self::ClosedPaths,
+        Self::Listeners,
+        Self::Routes,
+        Self::SharedDomains,
+        Self::Credentials,
+        Self::AuthEndpoints,
+    ];
+
+    pub fn file(self) -> &'static str {
+        match self {
+            Self::PathExact => "maps/path-exact.map",
+            Self::PathPrefixExact => "maps/path-prefix-exact.map",
+            Self::PathPrefix => "maps/path-prefix.map",
+            Self::HostDefault => "maps/host-default.map",
+            Self::PathRegex => "maps/path-regex.map",
+            Self::PathRegexTargets => "maps/path-regex-targets.map",
+            Self::DecodedHosts => "maps/decoded-hosts.map",
+            Self::ClosedNamespaces => "maps/closed-namespaces.map",
+            Self::ClosedPaths => "maps/closed-paths.map",
+            Self::Listeners => "maps/listeners.map",
+            Self::Routes => "maps/routes.map",
+            Self::SharedDomains => "maps/shared-domains.map",
+            Self::Credentials => "maps/credentials.map",
+            Self::AuthEndpoints => "maps/auth-endpoints.map",
+        }
+    }
+
+    pub fn is_prefix(self) -> bool {
+        matches!(self, Self::PathPrefix | Self::PathRegex | Self::ClosedPaths | Self::Routes | Self::AuthEndpoints)
+    }
+}

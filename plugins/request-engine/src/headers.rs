@@ -1,0 +1,143 @@
+//! The headers of a message, and their edits.
+
+use std::borrow::Cow;
+
+use bstr::ByteSlice as _;
+
+use crate::paths;
+
+/// A name in lower case, and a value.
+pub type Field = (Vec<u8>, Vec<u8>);
+
+type Text<'a> = Cow<'a, [u8]>;
+
+const USUAL_FIELDS: usize = 32;
+/// The headers that concern only one connection or the framing.
+const HOP_HEADERS: [&str; 8] =
+    ["connection", "content-length", "expect", "host", "keep-alive", "te", "transfer-encoding", "upgrade"];
+
+/// Header fields in their order. They record how they differ from those that were parsed.
+#[derive(Clone, Default)]
+pub struct Headers<'a> {
+    /// The parsed fields borrow their text, and the added ones own it.
+    fields: Vec<(Text<'a>, Text<'a>)>,
+    removed: Vec<Vec<u8>>,
+}
+
+/// The names to remove from a message, and then the fields to add.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct HeaderEdits {
+    pub removed: Vec<Vec<u8>>,
+    pub added: Vec<Field>,
+}
+
+pub(crate) fn is_hop_header(name: &[u8]) -> bool {
+    HOP_HEADERS.iter().any(|known| known.as_bytes() == name)
+}
+
+/// Returns whether a CGI-style server, which treats `_` as `-`, takes two names for the same header.
+pub(crate) fn is_same_name(one: &[u8], other: &[u8]) -> bool {
+    let fold = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+    one.len() == other.len() && one.iter().map(fold).eq(other.iter().map(fold))
+}
+
+/// Escapes control characters. Decoded paths and arguments may contain line breaks, which must not end a header.
+pub(crate) fn escape_value(value: &[u8]) -> Vec<u8> {
+    paths::encode(value, |byte| byte.is_ascii_control() && byte != b'\t')
+}
+
+impl<'a> Headers<'a> {
+    /// Parses lines of the form `name: value`, with names in lower case.
+    pub fn parse(text: &'a [u8]) -> Self {
+        let field = |line: &'a [u8]| {
+            let (name, value) = line.split_at(line.iter().position(|byte| *byte == b':')?);
+            Some((Cow::Borrowed(name), Cow::Borrowed(value[1..].trim_ascii_start())))
+        };
+        let mut fields = Vec::with_capacity(USUAL_FIELDS);
+        fields.extend(text.lines().filter_map(field));
+        Self { fields, removed: Vec::new() }
+    }
+
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> {
+        self.fields.iter().map(|(name, value)| (&**name, &**value))
+    }
+
+    pub fn to_fields(&self) -> Vec<Field> {
+        self.iter().map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
+    }
+
+    pub(crate) fn values(&self, name: impl AsRef<[u8]>) -> impl DoubleEndedIterator<Item = &[u8]> {
+        self.iter().filter(move |(own, _)| own.eq_ignore_ascii_case(name.as_ref())).map(|(_, value)| value)
+    }
+
+    pub(crate) fn last(&self, name: &str) -> Option<&[u8]> {
+        self.values(name).next_back()
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.last(name).is_some()
+    }
+
+    /// Returns all values of a header as one.
+    pub(crate) fn joined(&self, name: impl AsRef<[u8]>) -> Option<Vec<u8>> {
+        let separator = if name.as_ref().eq_ignore_ascii_case(b"cookie") { "; " } else { ", " };
+        let mut values = self.values(name).peekable();
+        values.peek().is_some().then(|| bstr::join(separator, values))
+    }
+
+    pub(crate) fn add(&mut self, name: impl AsRef<[u8]>, value: impl Into<Vec<u8>>) {
+        self.fields.push((Cow::Owned(name.as_ref().to_ascii_lowercase()), Cow::Owned(value.into())));
+    }
+
+    pub(crate) fn remove(&mut self, name: impl AsRef<[u8]>) {
+        self.remove_where(|own| own.eq_ignore_ascii_case(name.as_ref()));
+    }
+
+    /// Removes a header from a message of which only some fields are known.
+    pub(crate) fn remove_unseen(&mut self, name: &[u8]) {
+        self.remove(name);
+        self.removed.push(name.to_ascii_lowercase());
+    }
+
+    pub(crate) fn remove_spellings(&mut self, name: impl AsRef<[u8]>) {
+        self.remove_where(|own| is_same_name(own, name.as_ref()));
+    }
+
+    pub(crate) fn remove_where(&mut self, mut is_removed: impl FnMut(&[u8]) -> bool) {
+        let removed = self.fields.extract_if(.., |(name, _)| is_removed(name));
+        self.removed
+            .extend(removed.filter(|(name, _)| matches!(name, Cow::Borrowed(_))).map(|(name, _)| name.to_vec()));
+    }
+
+    /// Replaces all spellings of a header. An empty value removes it, unless it is `Host`.
+    pub(crate) fn set(&mut self, name: impl AsRef<[u8]>, value: &[u8]) {
+        if !value.is_empty() || !name.as_ref().eq_ignore_ascii_case(b"host") {
+            self.remove_spellings(&name);
+        }
+        if !value.is_empty() {
+            self.add(name, escape_value(value));
+        }
+    }
+
+    pub(crate) fn apply(&mut self, edits: &HeaderEdits) {
+        edits.removed.iter().for_each(|name| self.remove(name));
+        edits.added.iter().for_each(|(name, value)| self.add(name, &**value));
+    }
+
+    pub(crate) fn into_edits(mut self) -> HeaderEdits {
+        self.removed.sort_unstable();
+        self.removed.dedup();
+        let added = self.fields.into_iter().filter(|(name, _)| matches!(name, Cow::Owned(_)));
+        HeaderEdits { removed: self.removed, added: added.map(|(name, value)| (name.into(), value.into())).collect() }
+    }
+}
+
+impl HeaderEdits {
+    pub fn is_empty(&self) -> bool {
+        self.removed.is_empty() && self.added.is_empty()
+    }
+
+    pub fn names(&self) -> impl Iterator<Item = &[u8]> {
+        self.removed.iter().chain(self.added.iter().map(|(name, _)| name)).map(Vec::as_slice)
+    }
+}

@@ -1,0 +1,93 @@
+//! Decides on requests: which route takes one, and what the route's filters and policy do to it.
+//!
+//! The engine has no I/O. Map lookups, pattern matching and everything that waits belong to an [`Environment`]. If that
+//! returns [`Pending`], the caller obtains the result and runs the engine again from the start. A run therefore depends
+//! only on its input and on the results of the environment, and edits nothing but its own copy of the request.
+#![forbid(unsafe_code)]
+
+mod addresses;
+mod cache;
+mod decision;
+mod environment;
+mod headers;
+pub mod passwords;
+mod paths;
+mod pattern;
+mod policy;
+pub mod rates;
+mod request;
+mod response;
+mod routing;
+mod target;
+mod template;
+#[cfg(test)]
+mod tests;
+
+use std::rc::Rc;
+
+use crate::{addresses::Networks, routing::RouteCaches, target::ParsedTarget};
+pub use crate::{
+    cache::Cache,
+    decision::{Action, Decision, Forward, Mirror, Reply, ReplyBody},
+    environment::{
+        CheckCall, CheckResult, EngineError, Environment, FirewallVerdict, Interrupt, MapName, Pending, Remote,
+        Subrequest, Subresponse, TlsSession,
+    },
+    headers::{Field, HeaderEdits, Headers},
+    pattern::{GroupRanges, Search},
+    request::{BodyState, Forwarding, Listener, Request, RouteQuery},
+    response::ResponsePlan,
+    routing::{CLOSED_PATH_BACKEND, FoundRoute, host_names, tenant_of},
+};
+
+/// The size of one generation of each cache.
+const CACHE_BYTES: usize = 8 << 20;
+
+/// The settings of the libraries, and the parsed forms of the map values that requests have used.
+pub struct Engine {
+    settings: EngineSettings,
+    targets: Cache<ParsedTarget>,
+    networks: Cache<Networks>,
+    routes: RouteCaches,
+}
+
+#[derive(Clone, Debug)]
+pub struct EngineSettings {
+    /// The limit for a rewritten path and query.
+    pub max_target_bytes: usize,
+    /// The statuses for which the configuration has its own page.
+    pub error_pages: Vec<u16>,
+    /// Whether the proxy takes the client's address from the headers of some peers.
+    pub has_trusted_proxies: bool,
+    /// Whether nginx's routes pass on the `X-Forwarded-Host` of a trusted proxy.
+    pub relays_forwarded_host: bool,
+    /// Whether the proxy passes request trailers to backends.
+    pub forwards_trailers: bool,
+}
+
+impl Engine {
+    pub fn new(settings: EngineSettings) -> Self {
+        Self {
+            settings,
+            targets: Cache::new(CACHE_BYTES),
+            networks: Cache::new(CACHE_BYTES),
+            routes: RouteCaches::new(),
+        }
+    }
+
+    /// Frees the parsed values that no request has used since the previous call.
+    pub fn age_caches(&self) {
+        self.targets.age();
+        self.networks.age();
+        self.routes.age();
+    }
+
+    fn target(&self, parameters: &str) -> Result<Rc<ParsedTarget>, EngineError> {
+        self.targets.get_sized(parameters, || {
+            let target = ParsedTarget::parse(parameters).ok_or(EngineError::InvalidTarget)?;
+            // The model and the levels each have the policy's texts, and each level has the filters.
+            let bytes = size_of_val(&*target.levels) + parameters.len() * (target.levels.len() + 2);
+            Ok((target, bytes))
+        })
+    }
+}

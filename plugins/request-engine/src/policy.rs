@@ -1,0 +1,284 @@
+//! Applies a route's filters and policy, and those of the objects around it. docs/route-policies.md states the order.
+
+mod access;
+mod backends;
+mod checks;
+mod cors;
+mod edits;
+mod external_auth;
+mod filters;
+mod identity;
+mod limits;
+mod mirror;
+mod nginx;
+mod outer;
+mod rules;
+mod variables;
+
+use std::{borrow::Cow, net::IpAddr, rc::Rc};
+
+use route_model::Filters;
+
+pub(crate) use self::{backends::Stickiness, variables::check_expansion};
+use self::{edits::ResponseEdits, identity::Identity, limits::LimitState, outer::KeptHeaders, rules::RuleState};
+use crate::{
+    Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
+    Request, ResponsePlan, Search, addresses,
+    paths::{self, split_target},
+    pattern::{Groups, find_groups},
+    routing::tenant_of,
+    target::{Level, ParsedTarget},
+};
+
+/// One request on its way through the levels of its target.
+struct Evaluation<'a> {
+    engine: &'a Engine,
+    environment: &'a mut dyn Environment,
+    request: &'a Request<'a>,
+    target: &'a Rc<ParsedTarget>,
+    /// The current level, and the number of those that the request has entered.
+    level: &'a Level,
+    entered: usize,
+    /// The filters that apply to a reply. Those of the route do not while an outer level decides.
+    filters: &'a Filters,
+    headers: Headers<'a>,
+    client: Option<IpAddr>,
+    rules: RuleState<'a>,
+    identity: Identity<'a>,
+    limits: LimitState,
+    kept: KeptHeaders,
+    response: ResponseEdits,
+    forward: Forward,
+}
+
+/// A reason why the request does not reach the next step.
+enum Stop {
+    Reply(Box<Reply>),
+    Close,
+    Interrupt(Interrupt),
+}
+
+type Step<T = ()> = Result<T, Stop>;
+
+// === impl Engine ===
+
+impl Engine {
+    pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
+        let failure = |error| Decision {
+            action: Action::Reply(Reply::error_page(500)),
+            response: ResponsePlan::default(),
+            hsts: None,
+            is_silent: false,
+            error: Some(error),
+        };
+        let target = match self.target(request.parameters) {
+            Ok(target) => target,
+            Err(error) => return Ok(failure(error)),
+        };
+        let mut evaluation = Evaluation::new(self, environment, request, &target);
+        let (action, error) = match evaluation.run() {
+            Ok(()) => (Action::Forward(Box::new(evaluation.take_forward())), None),
+            Err(Stop::Reply(reply)) => (Action::Reply(*reply), None),
+            Err(Stop::Close) => (Action::Close, None),
+            Err(Stop::Interrupt(Interrupt::Pending)) => return Err(Pending),
+            Err(Stop::Interrupt(Interrupt::Failed(error))) => (Action::Reply(Reply::error_page(500)), Some(error)),
+        };
+        let (hsts, is_silent) = (evaluation.response.hsts.take(), target.model.policy.silent);
+        Ok(Decision { action, response: evaluation.response_plan(), hsts, is_silent, error })
+    }
+}
+
+// === impl Evaluation ===
+
+impl<'a> Evaluation<'a> {
+    fn new(
+        engine: &'a Engine,
+        environment: &'a mut dyn Environment,
+        request: &'a Request<'a>,
+        target: &'a Rc<ParsedTarget>,
+    ) -> Self {
+        Self {
+            engine,
+            environment,
+            request,
+            target,
+            level: &target.levels[0],
+            entered: 0,
+            filters: &target.model.filters,
+            headers: request.headers.clone(),
+            client: request.client.as_ref().map(IpAddr::to_canonical),
+            rules: RuleState::new(request.target, &target.model.policy),
+            identity: Identity::default(),
+            limits: LimitState::default(),
+            kept: KeptHeaders::default(),
+            response: ResponseEdits::default(),
+            forward: Forward::default(),
+        }
+    }
+
+    fn run(&mut self) -> Step {
+        // Some frameworks read `delete` as `DELETE`, which a route's conditions would not.
+        if self.request.method.iter().any(u8::is_ascii_lowercase) {
+            return Err(Reply::error_page(400).into());
+        }
+        self.read_credentials()?;
+        self.reject_trailers()?;
+        self.start_nginx_defaults()?;
+        self.pass_outer_levels()?;
+
+        self.apply_cors()?;
+        self.limit_body()?;
+        let inner = self.target.outer_count..self.target.levels.len();
+        self.enter_level(inner.start)?;
+        self.count_rates(inner.clone())?;
+        for index in inner {
+            self.pass_level(index)?;
+            self.run_checks()?;
+        }
+        self.check_blocks()?;
+
+        self.prepare_response()?;
+        self.prepare_error_service()?;
+        self.select_backend()?;
+        let mirror = self.locate_mirror()?;
+        self.edit_request()?;
+        self.run_firewalls(&self.target.route().firewalls.iter().map(String::as_str).collect::<Vec<_>>())?;
+        self.finish_nginx_defaults()?;
+        self.apply_filters()?;
+        self.restore_outer_headers();
+        self.send_mirrors(mirror.as_ref())
+    }
+
+    /// Runs the steps of a level that precede its limits. A redirect needs no access to the backend, so it is among them.
+    fn enter_level(&mut self, index: usize) -> Step {
+        if self.entered > index {
+            return Ok(());
+        }
+        let level = &self.target.levels[index];
+        (self.level, self.entered) = (level, index + 1);
+        self.rules.enter(level);
+        self.environment.note(format_args!("policy {} of {} applies", index + 1, self.target.levels.len()));
+        let address = level.policy.address_header.as_deref().and_then(|name| self.client_in(name));
+        self.hide_identity();
+        if let Some(address) = address {
+            self.client = Some(address);
+            self.environment.note(format_args!("a header names the client {address}"));
+            for name in ["x-forwarded-for", "x-real-ip"] {
+                self.headers.set(name, address.to_string().as_bytes());
+            }
+        }
+        if let Some(certificate) = &level.policy.certificate {
+            self.redirect_to_https()?;
+            self.check_certificate(certificate)?;
+        }
+        self.run_rules()?;
+        self.redirect_to_https()
+    }
+
+    /// Runs the steps of a level up to its checks.
+    fn pass_level(&mut self, index: usize) -> Step {
+        self.enter_level(index)?;
+        self.enforce_limits(index)?;
+        self.enforce_access()
+    }
+
+    fn client_in(&self, header: &str) -> Option<IpAddr> {
+        let Request { forwarding, .. } = self.request;
+        // The proxy has replaced these headers. After a trusted proxy, they have the client that it names.
+        let is_replaced = ["x-forwarded-for", "x-real-ip"].iter().any(|name| name.eq_ignore_ascii_case(header));
+        let sent = forwarding.sent(header).filter(|_| is_replaced && !self.engine.settings.has_trusted_proxies);
+        addresses::last_address(sent.or(self.headers.last(header))?)
+    }
+
+    fn redirect_to_https(&mut self) -> Step {
+        let Filters { https, https_port, .. } = &self.level.filters;
+        let status = https.and_then(|status| u16::try_from(status).ok()).unwrap_or(0);
+        if status == 0 || self.request.is_https || self.request.target.starts_with(b"/.well-known/acme-challenge/") {
+            return Ok(());
+        }
+        self.environment.note(format_args!("the request is redirected to HTTPS"));
+        let (host, port) = (filters::without_port(self.best_host()), https_port.as_deref().unwrap_or_default());
+        let location = [b"https://", host, port.as_bytes(), self.sent_target()].concat();
+        Err(self.redirect(status, &location))
+    }
+
+    fn tenant(&self) -> &'a str {
+        tenant_of(self.request.route)
+    }
+
+    /// Returns the path with its escapes, before any rewrite.
+    fn raw_path(&self) -> &'a [u8] {
+        split_target(self.request.target).0
+    }
+
+    fn find(&mut self, pattern: &str, subject: &[u8]) -> Step<Option<Groups>> {
+        Ok(find_groups(self.environment, tenant_of(self.request.route), Search { pattern, subject })?)
+    }
+
+    /// Responds with the configuration's page for the status, or else with a short text.
+    fn reply(&mut self, status: u16) -> Stop {
+        self.reply_with(status, Vec::new(), None)
+    }
+
+    fn reply_with(&mut self, status: u16, headers: Vec<Field>, body: Option<Vec<u8>>) -> Stop {
+        if let Err(stop) = self.prepare_response() {
+            return stop;
+        }
+        let body = match body {
+            None if self.engine.settings.error_pages.contains(&status) => ReplyBody::ErrorPage,
+            body => ReplyBody::Text(body.unwrap_or_else(|| reason_of(status).into())),
+        };
+        Reply { status, headers, body }.into()
+    }
+
+    fn redirect(&mut self, status: u16, location: &[u8]) -> Stop {
+        let may_be_relative = self.target.is_nginx() && !self.target.follows_nginx("relative");
+        let location = match location {
+            [b'/', rest @ ..] if !may_be_relative || matches!(rest, [b'/' | b'\\', ..]) => {
+                Cow::Owned([self.scheme(), b"://", self.request.host, location].concat())
+            }
+            _ => Cow::Borrowed(location),
+        };
+        self.reply_with(status, vec![(b"location".to_vec(), paths::escape(&location, ""))], None)
+    }
+
+    fn scheme(&self) -> &'static [u8] {
+        if self.request.is_https { b"https" } else { b"http" }
+    }
+
+    fn take_forward(&mut self) -> Forward {
+        Forward { headers: std::mem::take(&mut self.headers).into_edits(), ..std::mem::take(&mut self.forward) }
+    }
+}
+
+fn reason_of(status: u16) -> &'static str {
+    match status {
+        400 => "bad request\n",
+        401 => "authentication required\n",
+        403 => "forbidden\n",
+        404 => "not found\n",
+        421 => "misdirected request\n",
+        429 => "too many requests\n",
+        500 => "internal error\n",
+        503 => "service unavailable\n",
+        _ => "",
+    }
+}
+
+// === impl Stop ===
+
+impl From<Reply> for Stop {
+    fn from(reply: Reply) -> Self {
+        Self::Reply(Box::new(reply))
+    }
+}
+
+impl<T: Into<Interrupt>> From<T> for Stop {
+    fn from(interrupt: T) -> Self {
+        Self::Interrupt(interrupt.into())
+    }
+}
+
+fn status_of(number: u64) -> Result<u16, EngineError> {
+    u16::try_from(number).map_err(|_| EngineError::InvalidTarget)
+}

@@ -1,0 +1,49 @@
+//! The checks of the request host, and firewalls.
+
+use super::{Evaluation, Step};
+use crate::{CheckCall, CheckResult, FirewallVerdict, Reply, response::Edit};
+
+impl Evaluation<'_> {
+    pub(super) fn run_checks(&mut self) -> Step {
+        let (checks, is_outer) = (&self.level.checks, self.entered <= self.target.outer_count);
+        if checks.is_empty() {
+            return Ok(());
+        }
+        let ids: Vec<_> = checks.iter().map(|check| check.id.as_str()).collect();
+        let reads_body = checks.iter().any(|check| check.reads_body);
+        for check in checks {
+            self.environment.note(format_args!("the check {} decides", check.name));
+        }
+        let call = CheckCall { ids: &ids, client: self.client, headers: &self.headers, reads_body, is_outer };
+        match self.environment.run_checks(call)?.as_deref() {
+            None if checks.iter().all(|check| check.is_optional) => Ok(()),
+            None if is_outer => Err(self.reply(503)),
+            None => Err(Reply::error_page(503).into()),
+            Some(CheckResult::Respond { status, headers, body }) => {
+                let caching: Vec<_> =
+                    headers.iter().filter(|(name, _)| name == b"cache-control").map(|it| &it.1).collect();
+                self.response.check_caching = (!caching.is_empty()).then(|| bstr::join(", ", caching));
+                Err(self.reply_with(*status, headers.clone(), Some(body.clone()).filter(|body| !body.is_empty())))
+            }
+            Some(CheckResult::Continue { request, response }) => {
+                self.headers.apply(request);
+                // A header that the checks only add to may also have the client's values, so they do not decide on it.
+                request.removed.iter().filter(|_| is_outer).for_each(|name| self.identity.reserve(name));
+                self.response.checks.extend(Edit::all_of(response));
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn run_firewalls(&mut self, names: &[&str]) -> Step {
+        if names.is_empty() {
+            return Ok(());
+        }
+        self.environment.note(format_args!("the firewall inspects the request with {}", names.join(", ")));
+        let target = self.forward.target.as_deref().unwrap_or(self.request.target);
+        match self.environment.inspect(names, target, &self.headers)? {
+            FirewallVerdict::Admitted => Ok(()),
+            FirewallVerdict::Denied(status) => Err(Reply::error_page(status).into()),
+        }
+    }
+}

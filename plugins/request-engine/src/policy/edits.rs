@@ -1,0 +1,158 @@
+//! A policy's edits of the request, and the plan for the response.
+
+use std::{mem::take, rc::Rc};
+
+use route_model::{Block, Filters};
+
+use super::{Evaluation, Step, Stickiness};
+use crate::{
+    ResponsePlan, Subrequest,
+    headers::escape_value,
+    paths,
+    response::{BackendEdits, Edit, ErrorService},
+};
+
+/// The parts of the plan, which the steps prepare in another order than that in which they apply.
+#[derive(Default)]
+pub(super) struct ResponseEdits {
+    pub(super) hsts: Option<String>,
+    pub(super) cors: Vec<Edit>,
+    /// The edits of the current level's blocks, once they are expanded.
+    pub(super) policy: Option<Vec<Edit>>,
+    /// The cookies of authentication services, and whether errors get them too.
+    pub(super) cookies: Vec<Vec<u8>>,
+    pub(super) always_sets_cookies: bool,
+    pub(super) checks: Vec<Edit>,
+    /// The `Cache-Control` of a check's reply, which no edit may change.
+    pub(super) check_caching: Option<Vec<u8>>,
+    /// The edits of each outer level, the outermost first.
+    pub(super) outer: Vec<Vec<Edit>>,
+    backend: Option<Box<BackendEdits>>,
+    error_service: Option<Box<ErrorService>>,
+}
+
+impl Evaluation<'_> {
+    pub(super) fn edit_request(&mut self) -> Step {
+        let policy = &self.level.policy;
+        let edits = self.rules.blocks.clone().into_iter().flat_map(|block| &block.request);
+        let edits: Vec<_> = edits.map(|[name, text]| Ok((name, self.expand(text)?))).collect::<Step<_>>()?;
+        if policy.basic.as_ref().is_some_and(|basic| !basic.forward) {
+            self.headers.remove("authorization");
+        }
+        for (name, value) in edits {
+            self.headers.set(name, &value);
+        }
+        self.forward.bandwidth = Some(policy.bandwidth).filter(|limit| *limit > 0);
+        if self.rules.is_rewritten || !policy.replace_path.is_empty() {
+            self.forward.target = Some(self.policy_target()?);
+        }
+        Ok(())
+    }
+
+    fn policy_target(&mut self) -> Step<Vec<u8>> {
+        let policy = &self.level.policy;
+        let mut target =
+            if self.rules.is_rewritten { paths::escape_path(self.rules.path()) } else { self.raw_path().to_vec() };
+        for [pattern, text] in &policy.replace_path {
+            let Some(groups) = self.find(pattern, &target)? else { continue };
+            target = paths::escape(&self.expand_with(text, Some(&groups), <[u8]>::to_vec)?, "#");
+            if policy.replace_once {
+                break;
+            }
+        }
+        if !self.rules.query.is_empty() {
+            target.push(if target.contains(&b'?') { b'&' } else { b'?' });
+            target.extend(paths::escape(&self.rules.query, "#"));
+        }
+        if target.len() > self.engine.settings.max_target_bytes {
+            return Err(self.reply(414));
+        }
+        if !target.starts_with(b"/") {
+            target.insert(0, b'/');
+        }
+        Ok(target)
+    }
+
+    /// Expands the response headers of the current blocks. As in nginx, `add` and `hide` lines replace those of outer
+    /// blocks.
+    pub(super) fn prepare_response(&mut self) -> Step {
+        if self.response.policy.is_some() {
+            return Ok(());
+        }
+        let (blocks, mut edits) = (self.rules.blocks.clone(), Vec::new());
+        for kinds in [&["hide"][..], &["add", "always"], &["set"]] {
+            let is_of_kind = |[kind, ..]: &&[String; 3]| kinds.contains(&kind.as_str());
+            let innermost = blocks.iter().rposition(|block: &&Block| block.response.iter().any(|it| is_of_kind(&it)));
+            let Some(innermost) = innermost else { continue };
+            let first = if kinds == ["set"] { 0 } else { innermost };
+            for [kind, name, text] in blocks[first..].iter().flat_map(|block| &block.response).filter(is_of_kind) {
+                let (name, value) = (name.to_ascii_lowercase().into_bytes(), escape_value(&self.expand(text)?));
+                match kind.as_str() {
+                    "set" => edits.push(Edit::remove(&name)),
+                    "hide" => edits.push(Edit::Hide(name.clone())),
+                    _ => {}
+                }
+                let add = if kind == "add" { Edit::AddOnSuccess } else { Edit::Add };
+                edits.extend((!value.is_empty()).then(|| add(name, value)));
+            }
+        }
+        let add = if self.response.always_sets_cookies { Edit::Add } else { Edit::AddOnSuccess };
+        edits.extend(self.response.cookies.iter().map(|cookie| add(b"set-cookie".to_vec(), cookie.clone())));
+        self.response.policy = Some(edits);
+        Ok(())
+    }
+
+    /// Prepares the rewrites of the backend's cookies and redirects.
+    pub(super) fn prepare_backend_edits(&mut self, variables: Vec<(String, Vec<u8>)>, stickiness: Option<Stickiness>) {
+        if stickiness.is_some() || self.level.policy.replace.is_some() {
+            let (target, tenant) = (Rc::clone(self.target), self.tenant().to_owned());
+            self.response.backend = Some(Box::new(BackendEdits { target, tenant, stickiness, variables }));
+        }
+    }
+
+    pub(super) fn prepare_error_service(&mut self) -> Step {
+        let Some(errors) = &self.level.policy.errors else { return Ok(()) };
+        let mut headers = self.forwardable_headers();
+        headers.remove("accept-encoding");
+        for (name, text) in [
+            ("host", "$http_host"),
+            ("x-format", "$http_accept"),
+            ("x-original-uri", "$request_uri"),
+            ("x-namespace", "$namespace"),
+            ("x-ingress-name", "$ingress_name"),
+            ("x-request-id", "$request_id"),
+            ("x-forwarded-for", "$remote_addr"),
+            ("x-service-name", &errors.service),
+            ("x-service-port", &errors.port),
+        ] {
+            headers.set(name, &self.expand(text)?);
+        }
+        let request = Subrequest { reads_body: true, ..self.subrequest(&errors.destination, headers)? };
+        self.response.error_service = Some(Box::new(ErrorService { statuses: errors.statuses.clone(), request }));
+        Ok(())
+    }
+
+    /// Puts the edits in their order. The response passes the objects in reverse, so the outermost edit wins.
+    pub(super) fn response_plan(&mut self) -> ResponsePlan {
+        let ResponseEdits { cors: mut edits, policy, checks, check_caching, outer, backend, error_service, .. } =
+            take(&mut self.response);
+        let Filters { response_remove, response_add, .. } = self.filters;
+        edits.push(Edit::Origin);
+        edits.extend(policy.into_iter().flatten());
+        edits.extend(response_remove.iter().flat_map(|names| &names.0).map(Edit::remove));
+        edits.extend(
+            response_add.iter().flat_map(|headers| &headers.0).map(|[name, value]| Edit::add(name, value.as_str())),
+        );
+        edits.extend(checks);
+        for level in outer.into_iter().rev() {
+            let edits_caching = level.iter().any(|edit| edit.concerns("cache-control"));
+            edits.extend(edits_caching.then_some(Edit::BeginOuter));
+            edits.extend(level);
+            edits.extend(edits_caching.then_some(Edit::EndOuter));
+        }
+        edits.extend(
+            check_caching.into_iter().flat_map(|it| [Edit::remove("cache-control"), Edit::add("cache-control", it)]),
+        );
+        ResponsePlan { edits, backend, error_service }
+    }
+}

@@ -1,0 +1,156 @@
+//! Lets an authentication service decide.
+
+use std::rc::Rc;
+
+use bstr::ByteSlice as _;
+use route_model::{Destination, ExternalAuth, text};
+
+use super::{
+    Evaluation, Step,
+    access::{Denial, Verdict},
+};
+use crate::{
+    EngineError, Field, Headers, Remote, Subrequest, Subresponse,
+    headers::{escape_value, is_hop_header},
+    paths,
+};
+
+/// An authentication URL may lead back to a route that needs authentication.
+const MAX_DEPTH: usize = 3;
+
+fn fields_named(response: &Subresponse, name: &str) -> Vec<Field> {
+    response.headers.iter().filter(|(own, _)| own == name.as_bytes()).cloned().collect()
+}
+
+impl<'a> Evaluation<'a> {
+    pub(super) fn check_external_auth(&mut self) -> Step<Verdict> {
+        let Some(auth) = &self.level.policy.auth else { return Ok(Verdict::NotApplicable) };
+        let is_under =
+            |start: &String| [self.rules.path(), self.request.target].iter().all(|it| it.starts_with_str(start));
+        if auth.exempt.as_ref().is_some_and(is_under) {
+            return Ok(Verdict::NotApplicable);
+        }
+        let Some(response) = self.call_auth_service(auth)? else { return Ok(Verdict::deny(500)) };
+        let status = response.status;
+        self.environment.note(format_args!("the authentication service responds with {status}"));
+        if auth.only.is_some() && (201..300).contains(&status) {
+            return Ok(Verdict::deny(403));
+        }
+        self.rules.auth_response = Some(Rc::clone(&response));
+        self.response.cookies.extend(fields_named(&response, "set-cookie").into_iter().map(|(_, value)| value));
+        self.response.always_sets_cookies |= auth.always_set_cookie;
+        for [name, text] in self.rules.blocks.clone().into_iter().flat_map(|block| &block.auth_set) {
+            let value = self.expand(text)?;
+            self.rules.variables.push((name, value));
+        }
+        if (200..300).contains(&status) {
+            self.copy_headers(self.copied_names(), &response)?;
+            return Ok(Verdict::Allow);
+        }
+        let location = fields_named(&response, "location");
+        Ok(Verdict::Deny(match status {
+            _ if auth.relay => {
+                self.response.cookies.clear();
+                let is_relayed =
+                    |name: &[u8]| !is_hop_header(name) && (response.body.is_some() || !name.starts_with(b"content-"));
+                let headers = response.headers.iter().filter(|(name, _)| is_relayed(name)).cloned().collect();
+                Denial { status, headers, body: response.body.clone() }
+            }
+            300..400 if auth.redirects && !location.is_empty() => Denial { status, headers: location, body: None },
+            _ if status == 401 || auth.fail_any => {
+                Denial { status: 401, headers: fields_named(&response, "www-authenticate"), body: None }
+            }
+            _ => Denial { status: if status == 403 { 403 } else { 500 }, ..Denial::default() },
+        }))
+    }
+
+    fn call_auth_service(&mut self, auth: &'a ExternalAuth) -> Step<Option<Rc<Subresponse>>> {
+        let (blocks, status) = self.run_auth_rules(auth.block.as_ref())?;
+        if let Some(status) = status {
+            return Ok(Some(Rc::new(Subresponse { status, ..Subresponse::default() })));
+        }
+        // Each call adds this pod's mark.
+        let (marks, mark) =
+            (self.headers.last("x-haptic-depth").unwrap_or_default().to_vec(), self.environment.mark("depth")?);
+        if marks.find_iter(&mark).count() >= MAX_DEPTH {
+            return Ok(None);
+        }
+        let mut headers = self.forwardable_headers();
+        if let Some((password, _)) = self.identity.hidden_password.as_ref().filter(|(_, level)| *level == self.entered)
+        {
+            headers.set("authorization", password);
+        }
+        let method = match &auth.only {
+            Some(names) => self.keep_only(names, &mut headers)?,
+            None => {
+                self.describe_request(&mut headers);
+                auth.method.as_deref().unwrap_or("GET")
+            }
+        };
+        for [name, text] in auth.request.iter().chain(blocks.into_iter().flat_map(|block| &block.request)) {
+            headers.set(name, &self.expand(text)?);
+        }
+        headers.set("x-haptic-depth", &[&marks, mark.as_bytes()].concat());
+        let request = Subrequest {
+            method: method.to_owned(),
+            reads_body: auth.relay,
+            ..self.subrequest(&auth.destination, headers)?
+        };
+        Ok(self.environment.fetch(&request)?)
+    }
+
+    /// Prepares Gateway API's external authorization, which gets the request's own method and path. Returns the method.
+    fn keep_only(&mut self, names: &[String], headers: &mut Headers<'_>) -> Step<&'a str> {
+        let is_method =
+            |method: &&str| text::is_word(method, 1..=usize::MAX, "_-") && !method.contains(char::is_numeric);
+        // The service could resolve such a path to one outside of its prefix.
+        let method =
+            self.request.method.to_str().ok().filter(is_method).filter(|_| !paths::has_parent_segment(self.raw_path()));
+        headers.remove_where(|name| !names.iter().any(|kept| kept.as_bytes() == name));
+        method.ok_or_else(|| self.reply(400))
+    }
+
+    fn describe_request(&self, headers: &mut Headers<'_>) {
+        let (scheme, target) = (self.scheme(), self.request.target);
+        let url = [scheme, b"://", self.headers.last("host").unwrap_or_default(), target].concat();
+        for (name, value) in [
+            ("x-original-url", &url[..]),
+            ("x-original-uri", target),
+            ("x-auth-request-redirect", target),
+            ("x-original-method", self.request.method),
+            ("x-scheme", scheme),
+            ("x-sent-from", b"haptic"),
+        ] {
+            headers.set(name, value);
+        }
+    }
+
+    pub(super) fn forwardable_headers(&self) -> Headers<'a> {
+        let mut headers = self.headers.clone();
+        headers.remove_where(is_hop_header);
+        headers
+    }
+
+    /// Returns a GET request for a destination. It keeps the marks that stop a loop of mirrors.
+    pub(super) fn subrequest(&mut self, destination: &Destination, mut headers: Headers<'_>) -> Step<Subrequest> {
+        let mut target = paths::escape(&self.expand(&destination.path)?, "#");
+        if !target.starts_with(b"/") {
+            target.insert(0, b'/');
+        }
+        if !headers.has("host") {
+            headers.add("host", escape_value(&self.expand(&destination.host)?));
+        }
+        headers.set("x-haptic-copy", self.request.headers.last("x-haptic-copy").unwrap_or_default());
+        let remote = match &destination.name {
+            None => None,
+            Some(name) => {
+                let name =
+                    String::from_utf8(self.expand(name)?).ok().filter(|it| text::is_word(it, 1..=usize::MAX, "._:-"));
+                let name = name.ok_or(EngineError::InvalidRemoteName)?;
+                Some(Remote { name, port: destination.port, address: destination.address.clone() })
+            }
+        };
+        let (backend, method) = (destination.backend.clone(), "GET".to_owned());
+        Ok(Subrequest { backend, remote, method, target, headers: headers.to_fields(), reads_body: false })
+    }
+}

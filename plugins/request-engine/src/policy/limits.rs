@@ -1,0 +1,74 @@
+//! Limits for the rate of requests, for concurrent requests and for the body.
+
+use std::ops::Range;
+
+use super::{Evaluation, Step, status_of};
+use crate::{Reply, rates::RateLimit};
+
+#[derive(Default)]
+pub(super) struct LimitState {
+    /// The number of the client's requests on this route. All levels share one counter.
+    connections: Option<u64>,
+    /// The levels whose limits apply to this client.
+    limiting: Vec<usize>,
+    /// The first level whose rate is exceeded.
+    exceeded: Option<usize>,
+}
+
+impl Evaluation<'_> {
+    /// Counts the request for some levels, of which it has entered the first. One that is exceeded spares the later ones.
+    pub(super) fn count_rates(&mut self, levels: Range<usize>) -> Step {
+        let mut client = self.client;
+        for level in levels {
+            let policy = &self.target.levels[level].policy;
+            let header = policy.address_header.as_deref().filter(|_| level >= self.entered);
+            client = header.and_then(|name| self.client_in(name)).or(client);
+            let Some(limits) = &policy.limits else { continue };
+            if limits.exempt.as_ref().map(|list| self.engine.includes(list, client)).transpose()? == Some(true) {
+                continue;
+            }
+            self.limits.limiting.push(level);
+            if limits.connections > 0 && self.limits.connections.is_none() {
+                let key = format!("{}|{}", self.request.route, client.map(|it| it.to_string()).unwrap_or_default());
+                self.limits.connections = Some(self.environment.count_connection(&key)?);
+            }
+            if let Some(rates) = limits.rates.as_deref().filter(|_| self.limits.exceeded.is_none())
+                && !self.environment.admit(RateLimit { route: self.request.route, level, client, rates })?
+            {
+                self.limits.exceeded = Some(level);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn enforce_limits(&mut self, level: usize) -> Step {
+        let Some(limits) = self.level.policy.limits.as_ref().filter(|_| self.limits.limiting.contains(&level)) else {
+            return Ok(());
+        };
+        if self.limits.exceeded == Some(level)
+            || (1..self.limits.connections.unwrap_or(0)).contains(&limits.connections)
+        {
+            return Err(self.reply(status_of(limits.status)?));
+        }
+        self.environment.note(format_args!("the request counts towards a limit"));
+        Ok(())
+    }
+
+    pub(super) fn content_length(&self) -> Option<u64> {
+        str::from_utf8(self.headers.last("content-length")?).ok()?.parse().ok()
+    }
+
+    pub(super) fn body_bytes(&self) -> u64 {
+        self.request.body.known_bytes.max(self.content_length().unwrap_or(0))
+    }
+
+    pub(super) fn limit_body(&mut self) -> Step {
+        let Some(limit) = self.filters.body else { return Ok(()) };
+        if self.body_bytes() > limit {
+            self.environment.note(format_args!("the body is larger than {limit} bytes"));
+            return Err(Reply::error_page(413).into());
+        }
+        self.forward.body_limit = (!self.request.body.is_complete && self.content_length().is_none()).then_some(limit);
+        Ok(())
+    }
+}

@@ -1,0 +1,121 @@
+//! The defaults of ingress-nginx that depend on more than the route. docs/annotations.md lists them.
+
+use bstr::ByteSlice as _;
+use route_model::text;
+
+use super::{Evaluation, Step};
+use crate::{
+    MapName, paths,
+    routing::{Protection, Router, TargetText},
+};
+
+const MAX_FORWARDED_HOST_BYTES: usize = 260;
+
+impl<'a> Evaluation<'a> {
+    pub(super) fn start_nginx_defaults(&mut self) -> Step {
+        if self.target.is_nginx() {
+            let sent = self.request.forwarding.sent("x-forwarded-host").unwrap_or_default();
+            self.headers.remove("x-original-forwarded-host");
+            if !sent.is_empty() {
+                self.headers.add("x-original-forwarded-host", sent);
+            }
+        }
+        if let Some(sent) = self.request.sent_target.filter(|sent| *sent != self.request.target) {
+            self.forward.restores_target =
+                self.target.follows_nginx("path") && self.may_restore(paths::split_target(sent).0)?;
+        }
+        Ok(())
+    }
+
+    /// These come after the policy, so that an authentication service never sees them. A route's own edits win.
+    pub(super) fn finish_nginx_defaults(&mut self) -> Step {
+        if !self.target.is_nginx() {
+            return Ok(());
+        }
+        let forwarding = self.request.forwarding;
+        let names = match forwarding.is_from_trusted_proxy {
+            true => &["x-forwarded-method", "x-forwarded-uri", "x-forwarded-prefix"][..],
+            false if self.is_auth_request()? => &["x-forwarded-method", "x-forwarded-uri"],
+            false => &[],
+        };
+        for name in names {
+            if let Some(sent) = forwarding.sent(name).filter(|_| !self.headers.has(name)) {
+                self.headers.add(name, sent);
+            }
+        }
+        for name in ["x-forwarded-host", "host"] {
+            if let Some(host) =
+                self.forwarded_host().filter(|_| self.headers.last(name) == self.request.headers.last("host"))
+            {
+                self.headers.set(name, host);
+            }
+        }
+        // Many application servers need the length of a body.
+        let has = |name| self.headers.has(name);
+        let body = self.request.body;
+        self.forward.buffers_body = self.target.follows_nginx("stream")
+            && (!body.is_complete || body.known_bytes > 0 || has("transfer-encoding"))
+            && !(has("content-length") || has("upgrade") || self.is_rpc());
+        Ok(())
+    }
+
+    /// Returns whether the request comes from the `auth-url` of a route that this one may describe.
+    fn is_auth_request(&mut self) -> Step<bool> {
+        if !self.request.headers.has("x-haptic-depth") || crate::paths::has_parent_segment(self.raw_path()) {
+            return Ok(false);
+        }
+        for namespace in [self.request.route.split('/').next().unwrap_or_default(), ""] {
+            let key = [namespace.as_bytes(), b"|", self.request.host, self.raw_path()].concat();
+            if self.environment.lookup(MapName::AuthEndpoints, &key)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the host that a trusted proxy names.
+    fn forwarded_host(&self) -> Option<&'a [u8]> {
+        let forwarding = self.request.forwarding;
+        let is_relayed =
+            self.engine.settings.relays_forwarded_host && forwarding.is_from_trusted_proxy && self.target.is_nginx();
+        let first =
+            forwarding.sent("x-forwarded-host").filter(|_| is_relayed)?.split(|byte| b", ".contains(byte)).next()?;
+        text::is_word(first.to_str().ok()?, 1..=MAX_FORWARDED_HOST_BYTES, "_.:[]-").then_some(first)
+    }
+
+    pub(super) fn best_host(&self) -> &[u8] {
+        self.forwarded_host().or(self.headers.last("host")).unwrap_or_default()
+    }
+
+    /// Returns the target for a redirect.
+    pub(super) fn sent_target(&self) -> &'a [u8] {
+        self.request.sent_target.filter(|_| self.forward.restores_target).unwrap_or(self.request.target)
+    }
+
+    /// Returns whether the backend may get the path as the client has sent it: no reading of it has other access control
+    /// than the route, or lies elsewhere than the normalized path, which is all that a user's own rules have tested.
+    fn may_restore(&mut self, sent: &[u8]) -> Step<bool> {
+        let request = self.request;
+        let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
+        let segments = paths::lenient_segments(sent);
+        // Snippets, checks and authentication services get the normalized path too, so they allow no `.` segments either.
+        let reads_path = !self.target.model.checks.is_empty()
+            || self.target.levels.iter().any(|level| level.has_blocks() || level.policy.auth.is_some());
+        // A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
+        let has_host =
+            segments.first().is_some_and(Vec::is_empty) && segments.iter().filter(|it| !it.is_empty()).count() > 1;
+        if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
+            return Ok(false);
+        }
+        let own = Protection::of(self.engine, text)?;
+        for reading in paths::other_readings(sent, self.raw_path()) {
+            let other =
+                Router::new(self.engine, self.environment, request.host, &request.headers).find_reading(&reading)?;
+            let other = Protection::of(self.engine, TargetText::of(other.as_deref().unwrap_or_default()))?;
+            if other.is_some() && other != own {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,321 @@
+//! Rewrites, redirects, conditions and locations, with the semantics that nginx has for them.
+
+mod locations;
+
+use std::{borrow::Cow, cell::OnceCell, rc::Rc};
+
+use route_model::{Block, Filters, Guard, Policy, Rule};
+
+use super::{Evaluation, Step, Stop};
+use crate::{
+    Field, Search, Subresponse, paths,
+    pattern::{Groups, find_groups},
+    routing::{Router, TargetText},
+    target::Level,
+};
+
+const MAX_REWRITE_ROUNDS: usize = 11;
+
+/// The request as nginx's rules see it.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
+pub(super) struct RuleState<'a> {
+    raw_path: &'a [u8],
+    /// The decoded and normalized path. Most routes never read it.
+    path: OnceCell<Vec<u8>>,
+    pub(super) query: Cow<'a, [u8]>,
+    pub(super) is_rewritten: bool,
+    /// Whether a rewrite has happened since a location was selected.
+    has_moved: bool,
+    pub(super) groups: Groups,
+    /// The assignments, in their order.
+    pub(super) variables: Vec<(&'a str, Vec<u8>)>,
+    pub(super) expanded_bytes: usize,
+    /// The blocks of the current level that apply, the outermost first.
+    pub(super) blocks: Vec<&'a Block>,
+    /// Whether a location of a snippet handles the request, and whether it lacks a backend.
+    pub(super) is_in_location: bool,
+    is_not_found: bool,
+    /// Whether the level's rules are running, and the headers that they have read.
+    pub(super) is_running: bool,
+    pub(super) read_headers: Vec<Field>,
+    /// Whether the text of a `return` is being expanded.
+    pub(super) is_returning: bool,
+    pub(super) auth_response: Option<Rc<Subresponse>>,
+}
+
+/// The way in which a list of rules has ended.
+#[derive(PartialEq)]
+enum Flow {
+    Continue,
+    Break,
+    /// A location is selected again.
+    Last,
+    Return(u16, Vec<u8>),
+}
+
+fn is_redirect(status: u16) -> bool {
+    Filters::REDIRECT_STATUSES.contains(&status.into())
+}
+
+fn escape_for_url(group: &[u8]) -> Vec<u8> {
+    paths::escape(group, "\"#%?")
+}
+
+fn escape_for_query(group: &[u8]) -> Vec<u8> {
+    paths::escape(group, "\"#%&+;<>?\\^`{|}")
+}
+
+// === impl RuleState ===
+
+impl<'a> RuleState<'a> {
+    pub(super) fn new(target: &'a [u8], policy: &'a Policy) -> Self {
+        let (raw_path, query) = paths::split_target(target);
+        let variables = policy.variables.iter().map(|[name, value]| (name.as_str(), value.clone().into())).collect();
+        Self { raw_path, query: query.into(), variables, ..Self::default() }
+    }
+
+    pub(super) fn path(&self) -> &[u8] {
+        self.path.get_or_init(|| paths::normalize(&paths::decode(self.raw_path)))
+    }
+
+    pub(super) fn enter(&mut self, level: &'a Level) {
+        self.leave();
+        self.blocks.push(&level.block);
+        (self.auth_response, self.is_in_location) = (None, false);
+    }
+
+    pub(super) fn leave(&mut self) {
+        self.blocks.clear();
+        self.read_headers.clear();
+    }
+}
+
+// === impl Evaluation ===
+
+impl<'a> Evaluation<'a> {
+    pub(super) fn run_rules(&mut self) -> Step {
+        let level = self.level;
+        if let Some(pattern) = &level.policy.pattern {
+            // An encoded slash can make the decoded path leave the route.
+            if !self.matches_path(pattern)? {
+                return Err(self.reply(400));
+            }
+        }
+        if level.policy.rules.is_empty() && !level.has_blocks() {
+            return Ok(());
+        }
+        if self.rules.path().contains(&0) {
+            return Err(self.reply(400));
+        }
+        self.rules.is_running = true;
+        self.rules.blocks.extend(&level.server);
+        let mut flow = self.run_list(level.server.as_ref().map_or(&[], |server| &server.rules))?;
+        let server_path = self.rules.has_moved.then(|| paths::escape_path(self.rules.path()));
+        if !matches!(flow, Flow::Return(..)) {
+            flow = self.run_locations()?;
+        }
+        self.rules.is_running = false;
+        match (flow, server_path) {
+            (Flow::Return(status, text), _) => Err(self.respond(status, text)),
+            (_, Some(path)) => self.check_server_rewrite(&path),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs the rules of a location. After a rewrite, it selects a location again. A path that has left the route keeps
+    /// the route's backend.
+    fn run_locations(&mut self) -> Step<Flow> {
+        let (level, outer) = (self.level, self.rules.blocks.len());
+        for round in 0..MAX_REWRITE_ROUNDS {
+            self.rules.blocks.truncate(outer);
+            let location = self.select_location()?;
+            (self.rules.is_in_location, self.rules.is_not_found) =
+                (location.is_some(), location.is_some_and(|it| !it.proxy));
+            if round > 0 && location.is_none() && !self.is_on_route()? {
+                return Ok(Flow::Break);
+            }
+            self.rules.has_moved = false;
+            let mut flow = self.run_list(location.or(level.location.as_ref()).map_or(&[], |block| &block.rules))?;
+            if flow == Flow::Continue && location.is_none() {
+                flow = self.run_list(&level.policy.rules)?;
+            }
+            if matches!(flow, Flow::Break | Flow::Return(..)) || !self.rules.has_moved {
+                return Ok(flow);
+            }
+        }
+        Err(self.reply(500))
+    }
+
+    fn is_on_route(&mut self) -> Step<bool> {
+        let Policy { pattern, path, .. } = &self.level.policy;
+        match pattern {
+            Some(pattern) => Ok(self.find_in_path(pattern)?.is_some()),
+            None => Ok(path.as_ref().is_some_and(|path| self.rules.path().starts_with(path.as_bytes()))),
+        }
+    }
+
+    /// Runs rules, and adds the block of each condition that holds to the current ones.
+    fn run_list(&mut self, rules: &'a [Rule]) -> Step<Flow> {
+        let mut lists = vec![rules.iter()];
+        while let Some(list) = lists.last_mut() {
+            let flow = match list.next() {
+                None => {
+                    lists.pop();
+                    Flow::Continue
+                }
+                Some(Rule::Break) => Flow::Break,
+                Some(Rule::Rewrite { regex, replacement, flag }) => self.rewrite(regex, replacement, flag)?,
+                Some(Rule::Return { status, text }) => {
+                    self.rules.is_returning = true;
+                    let text = self.expand_with(
+                        text,
+                        None,
+                        if is_redirect(*status) { escape_for_url } else { <[u8]>::to_vec },
+                    );
+                    self.rules.is_returning = false;
+                    Flow::Return(*status, text?)
+                }
+                Some(Rule::Set { variable, text }) => {
+                    let value = self.expand(text)?;
+                    self.rules.variables.push((variable, value));
+                    Flow::Continue
+                }
+                Some(Rule::If { condition, block }) => {
+                    if self.holds(condition)? {
+                        self.rules.blocks.push(block);
+                        lists.push(block.rules.iter());
+                    }
+                    Flow::Continue
+                }
+            };
+            if flow != Flow::Continue {
+                return Ok(flow);
+            }
+        }
+        Ok(Flow::Continue)
+    }
+
+    /// Runs the rules of an `auth-snippet`. Returns the blocks that apply, and the status that replaces the subrequest.
+    pub(super) fn run_auth_rules(&mut self, block: Option<&'a Block>) -> Step<(Vec<&'a Block>, Option<u16>)> {
+        let Some(block) = block else { return Ok((Vec::new(), None)) };
+        let rules = &mut self.rules;
+        let saved = (
+            std::mem::replace(&mut rules.blocks, vec![block]),
+            rules.path.clone(),
+            rules.query.clone(),
+            rules.is_rewritten,
+        );
+        let flow = self.run_list(&block.rules);
+        let blocks = std::mem::take(&mut self.rules.blocks);
+        (self.rules.blocks, self.rules.path, self.rules.query, self.rules.is_rewritten) = saved;
+        Ok((blocks, if let Flow::Return(status, _) = flow? { Some(status) } else { None }))
+    }
+
+    fn matches(&mut self, pattern: &str, subject: &[u8]) -> Step<bool> {
+        Ok(self.find(pattern, subject)?.map(|groups| self.rules.groups = groups).is_some())
+    }
+
+    fn matches_path(&mut self, pattern: &str) -> Step<bool> {
+        Ok(self.find_in_path(pattern)?.map(|groups| self.rules.groups = groups).is_some())
+    }
+
+    fn find_in_path(&mut self, pattern: &str) -> Step<Option<Groups>> {
+        let tenant = self.tenant();
+        Ok(find_groups(self.environment, tenant, Search { pattern, subject: self.rules.path() })?)
+    }
+
+    fn holds(&mut self, [text, operator, operand]: &[String; 3]) -> Step<bool> {
+        let value = self.expand(text)?;
+        let is_true = match operator.trim_start_matches('!') {
+            "" => !value.is_empty() && value != b"0",
+            "=" => value == self.expand(operand)?,
+            "~*" => self.matches(&format!("(?i){operand}"), &value)?,
+            _ => self.matches(operand, &value)?,
+        };
+        Ok(is_true != operator.starts_with('!'))
+    }
+
+    fn rewrite(&mut self, pattern: &str, replacement: &str, flag: &str) -> Step<Flow> {
+        if !self.matches_path(pattern)? {
+            return Ok(Flow::Continue);
+        }
+        let (path, arguments) = replacement.split_once('?').unwrap_or((replacement, ""));
+        let mut query = self.expand_with(arguments.strip_suffix('?').unwrap_or(arguments), None, escape_for_query)?;
+        if !replacement.ends_with('?') && !self.rules.query.is_empty() {
+            query.extend((!query.is_empty()).then_some(b'&'));
+            query.extend(&*self.rules.query);
+        }
+        let is_url = ["http://", "https://", "$scheme"].iter().any(|start| path.starts_with(start));
+        if is_url || ["redirect", "permanent"].contains(&flag) {
+            let separator = if query.is_empty() { "" } else { "?" }.as_bytes();
+            let location = [&self.expand_with(path, None, escape_for_url)?, separator, &query].concat();
+            return Ok(Flow::Return(if flag == "permanent" { 301 } else { 302 }, location));
+        }
+        self.environment.note(format_args!("a rewrite with the pattern {pattern} changes the path"));
+        (self.rules.path, self.rules.query) = (self.expand(path)?.into(), query.into());
+        (self.rules.is_rewritten, self.rules.has_moved) = (true, true);
+        Ok(match flag {
+            "" => Flow::Continue,
+            "break" => Flow::Break,
+            _ => Flow::Last,
+        })
+    }
+
+    /// Sends the result of a `return` or of a redirecting rewrite.
+    fn respond(&mut self, status: u16, text: Vec<u8>) -> Stop {
+        self.environment.note(format_args!("a rule responds with {status}"));
+        match status {
+            _ if is_redirect(status) => self.redirect(status, &text),
+            444 => Stop::Close,
+            _ if text.is_empty() || [204, 304].contains(&status) => self.reply(status),
+            _ => {
+                let kind = self.rules.blocks.iter().rev().find_map(|block| block.content_type.as_deref());
+                self.reply_with(
+                    status,
+                    vec![(b"content-type".to_vec(), kind.unwrap_or("text/html").into())],
+                    Some(text),
+                )
+            }
+        }
+    }
+
+    /// Rejects a request that has passed the access control of a level, but that its blocks do not serve.
+    pub(super) fn check_blocks(&mut self) -> Step {
+        // Conditions see only the resolved path, but the backend may not resolve it.
+        if self.level.has_blocks() && paths::has_parent_segment(self.raw_path()) {
+            return Err(self.reply(400));
+        }
+        if self.rules.is_not_found { Err(self.reply(404)) } else { Ok(()) }
+    }
+
+    /// A server snippet runs on every route of its host, and the request stays on its route. Its rewrite must not lead to
+    /// the path of a route that has other access control.
+    fn check_server_rewrite(&mut self, path: &[u8]) -> Step {
+        let request = self.request;
+        if request.is_on_listener {
+            return Ok(());
+        }
+        let found = Router::new(self.engine, self.environment, request.host, &request.headers).find_reading(path)?;
+        let other = TargetText::of(found.as_deref().unwrap_or_default());
+        let is_denied = other.is_closed()
+            || other.is_guarded()
+                && !other.is_remainder()
+                && !self.is_as_strict_as(&self.engine.target(other.parameters)?.model);
+        if is_denied { Err(self.reply(403)) } else { Ok(()) }
+    }
+
+    fn is_as_strict_as(&self, other: &route_model::Target) -> bool {
+        fn covers<T: PartialEq>(own: &[T], wanted: &[T]) -> bool {
+            wanted.is_empty() || own == wanted
+        }
+        let (own, wanted) = (&self.target.model, &other.policy);
+        let (block, wanted_block) = (&own.policy.location, &wanted.location);
+        other.checks.iter().all(|check| own.checks.iter().any(|it| it.id == check.id))
+            && covers(&own.policy.guards, &wanted.guards)
+            && covers(&block.access, &wanted_block.access)
+            && covers(&block.locations, &wanted_block.locations)
+            && covers(&block.rules, &wanted_block.rules)
+            && Guard::from(own.policy.clone()).has_conditions_of(&wanted.clone().into())
+    }
+}

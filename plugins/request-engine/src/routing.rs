@@ -1,0 +1,205 @@
+//! Finds the route where plain map lookups cannot: patterns, tests, weights, deep wildcards, closed paths, and the
+//! access control of a path's other readings. docs/development/routing.md has the formats.
+
+mod candidates;
+mod ingresses;
+mod listeners;
+mod readings;
+
+use std::rc::Rc;
+
+use bstr::ByteSlice as _;
+use foldhash::HashMap;
+use route_model::CLOSED_BACKEND;
+
+pub(crate) use self::{candidates::RouteCaches, readings::Protection};
+use crate::{Engine, Environment, Headers, Interrupt, MapName, RouteQuery, paths};
+
+/// The names that stand for the responses 404, 400, 403 and 421.
+const DEFAULT_BACKEND: &str = "haptic-default";
+const AMBIGUOUS_BACKEND: &str = "haptic-ambiguous";
+pub const CLOSED_PATH_BACKEND: &str = "haptic-closed-path";
+const MISDIRECTED_BACKEND: &str = "haptic-misdirected";
+const MAX_HOST_BYTES: usize = 253;
+
+#[derive(Debug, Default, PartialEq)]
+pub struct FoundRoute {
+    /// The text `BACKEND|ROUTE|PARAMETERS`, or `None` if the Ingresses have no route. The last two parts are optional.
+    pub target: Option<Rc<str>>,
+    pub listener: Option<Rc<str>>,
+    /// The pattern of an Ingress that has taken the request.
+    pub pattern: Option<String>,
+}
+
+/// The lookups for one request.
+pub(crate) struct Router<'a> {
+    engine: &'a Engine,
+    environment: &'a mut dyn Environment,
+    host: &'a [u8],
+    method: &'a [u8],
+    query: &'a [u8],
+    /// The query by its decoded names, once a test has needed it.
+    parameters: Option<HashMap<Vec<u8>, &'a [u8]>>,
+    headers: &'a Headers<'a>,
+}
+
+/// The parts of a target's text.
+#[derive(Clone, Copy)]
+pub(crate) struct TargetText<'a> {
+    pub(crate) backend: &'a str,
+    pub(crate) route: &'a str,
+    pub(crate) parameters: &'a str,
+}
+
+/// Returns the host names that match a host on a listener, the most specific first.
+pub fn host_names(host: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let wildcards = parent_domains(host).map(|domain| [b"*.", domain].concat());
+    std::iter::once(host.to_vec()).chain(wildcards).chain([Vec::new()])
+}
+
+fn parent_domains(host: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let end = &host[host.len().saturating_sub(MAX_HOST_BYTES + 1)..];
+    end.find_iter(".").map(|dot| &end[dot + 1..])
+}
+
+/// Returns the namespace in `NAMESPACE/NAME` or `KIND/NAMESPACE/NAME`.
+pub fn tenant_of(route: &str) -> &str {
+    route.rsplit('/').nth(1).unwrap_or_default()
+}
+
+// === impl Engine ===
+
+impl Engine {
+    pub fn find_route(
+        &self,
+        environment: &mut dyn Environment,
+        request: &RouteQuery<'_>,
+    ) -> Result<FoundRoute, Interrupt> {
+        let (path, query) = paths::split_target(request.target);
+        let mut router = Router {
+            method: request.method.unwrap_or_default(),
+            query,
+            ..Router::new(self, environment, request.host, &request.headers)
+        };
+        let (mut found, hosts) = match request.listener {
+            Some(listener) => (router.find_on_listener(listener, path, request.found)?, 2),
+            None => router.find_ingress(request.path, request.found)?,
+        };
+        let Some(mut target) = found.target.clone().filter(|_| request.method.is_some()) else { return Ok(found) };
+        let listener = found.listener.as_deref();
+        if paths::is_ambiguous(path) && router.has_guards(listener)? {
+            target = router.apply_readings(listener, path, request.path, target)?;
+        }
+        if router.is_closed(listener, TargetText::of(&target), request.path, hosts)? {
+            router.environment.note(format_args!("another object of the route's namespace has closed the path"));
+            target = [CLOSED_PATH_BACKEND, TargetText::of(&target).route].join("|").into();
+        }
+        found.target = Some(target);
+        Ok(found)
+    }
+
+    /// Returns the path for the maps of the Ingresses. A backend may decode `/public/..%2Fadmin`, so on a host with
+    /// access control that path gets the route of `/admin`. Raw bytes above 127 get the route of their escapes.
+    pub fn routing_path(
+        &self,
+        environment: &mut dyn Environment,
+        host: &[u8],
+        path: &[u8],
+    ) -> Result<Vec<u8>, Interrupt> {
+        let decoded = paths::escape_non_ascii(path).replace("%2F", "/").replace("%2f", "/");
+        let is_decoded =
+            decoded != path && Router::new(self, environment, host, &Headers::default()).has_guards(None)?;
+        Ok(if is_decoded { paths::normalize(&decoded) } else { path.to_vec() })
+    }
+
+    /// Returns the shared Gateway whose wildcard route holds a host, or `-` for the Ingresses.
+    pub fn find_holder(environment: &mut dyn Environment, host: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        parent_domains(host)
+            .find_map(|domain| environment.lookup(MapName::SharedDomains, domain).transpose())
+            .transpose()
+    }
+}
+
+// === impl Router ===
+
+impl<'a> Router<'a> {
+    pub(crate) fn new(
+        engine: &'a Engine,
+        environment: &'a mut dyn Environment,
+        host: &'a [u8],
+        headers: &'a Headers<'a>,
+    ) -> Self {
+        Self { engine, environment, host, method: &[], query: &[], parameters: None, headers }
+    }
+
+    fn lookup(&mut self, map: MapName, key: &[&[u8]]) -> Result<Option<Rc<str>>, Interrupt> {
+        self.environment.lookup(map, &key.concat())
+    }
+
+    fn has_any(&mut self, map: MapName, keys: impl IntoIterator<Item = Vec<u8>>) -> Result<bool, Interrupt> {
+        Ok(keys.into_iter().find_map(|key| self.environment.lookup(map, &key).transpose()).transpose()?.is_some())
+    }
+
+    /// Returns the hosts of the Ingresses' maps in their order: the name, its wildcard, and the empty one for any host.
+    fn ingress_hosts(&self) -> [Vec<u8>; 3] {
+        let parent = self.host.split_once_str(".").map_or(&[][..], |(_, parent)| parent);
+        [self.host.to_vec(), [b"*.", parent].concat(), Vec::new()]
+    }
+
+    /// Returns whether the target's namespace has closed the path, on its listener or under the first `hosts` names.
+    fn is_closed(
+        &mut self,
+        listener: Option<&str>,
+        target: TargetText<'_>,
+        path: &[u8],
+        hosts: usize,
+    ) -> Result<bool, Interrupt> {
+        // The backend of a route on a listener may be in another namespace than the route.
+        let of_backend = target.backend.split('_').next().unwrap_or_default();
+        for owner in [of_backend].into_iter().chain(listener.map(|_| tenant_of(target.route))) {
+            if self.lookup(MapName::ClosedNamespaces, &[owner.as_bytes()])?.is_none() {
+                continue;
+            }
+            let paths = self.ingress_hosts().into_iter().take(hosts).map(|host| [&host, path].concat());
+            let scopes = paths.chain(listener.map(|name| format!("{name}|").into_bytes()));
+            let keys = scopes.map(|scope| [owner.as_bytes(), b"|", &scope].concat().to_ascii_lowercase());
+            if self.has_any(MapName::ClosedPaths, keys)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+// === impl TargetText ===
+
+impl<'a> TargetText<'a> {
+    pub(crate) fn of(text: &'a str) -> Self {
+        let mut parts = text.splitn(3, '|');
+        let [backend, route, parameters] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        Self { backend, route, parameters }
+    }
+
+    /// Returns whether the text has a parameter. It works on fragments too, which hide only values.
+    fn has(self, start: &str) -> bool {
+        self.parameters.split('&').any(|parameter| parameter.starts_with(start))
+    }
+
+    pub(crate) fn is_closed(self) -> bool {
+        self.backend.starts_with(CLOSED_BACKEND)
+    }
+
+    pub(crate) fn is_guarded(self) -> bool {
+        self.is_closed() || self.has("guard=1")
+    }
+
+    /// Returns whether this is the route for a host's remaining paths, which protects no backend.
+    pub(crate) fn is_remainder(self) -> bool {
+        self.backend == DEFAULT_BACKEND && !self.route.is_empty()
+    }
+
+    /// Returns the namespace in the route of an Ingress, or else in the name of its backend.
+    fn namespace(self) -> &'a str {
+        self.route.split_once('/').or(self.backend.split_once('_')).map_or(self.backend, |(namespace, _)| namespace)
+    }
+}

@@ -1,0 +1,265 @@
+//! The candidates of a line in the route tables: their tests, their weighted targets, and their fragments.
+
+use std::rc::Rc;
+
+use bstr::ByteSlice as _;
+use foldhash::HashMap;
+use route_model::{Fragments, Restrictions, Subject, text};
+use sha2::{Digest as _, Sha256};
+
+use super::{Router, TargetText, tenant_of};
+use crate::{CACHE_BYTES, Cache, EngineError, Interrupt, MapName, Search, paths};
+
+/// The limit for the texts that one lookup uses. They must fit into the caches, or each request would parse them.
+const MAX_READ_BYTES: usize = 3 << 20;
+
+pub(crate) struct RouteCaches {
+    pages: Cache<Page>,
+    /// The texts of fragments, by their keys. A key is a digest, so no text becomes outdated.
+    texts: Cache<String>,
+    pub(super) restrictions: Cache<Restrictions>,
+}
+
+/// The candidates of a line, or of one page of a long line.
+pub(super) struct Page {
+    pub(super) candidates: Vec<Candidate>,
+    /// The namespace with most of the text.
+    pub(super) tenant: String,
+    bytes: usize,
+}
+
+pub(super) enum Candidate {
+    Target(Rc<str>),
+    /// The key of a page.
+    Page(String),
+    Conditional(Conditional),
+}
+
+pub(super) struct Conditional {
+    /// The length of the path in the line's key.
+    pub(super) key_length: usize,
+    tests: Vec<Test>,
+    /// `WEIGHT*TARGET!…`, the keys of its fragments, or nothing for a pointer to a path pattern.
+    targets: String,
+    tenant: String,
+}
+
+struct Test {
+    subject: Subject,
+    name: Vec<u8>,
+    /// A text that is equal for tests that compare the same value.
+    source: Rc<str>,
+    expected: Expected,
+}
+
+enum Expected {
+    Value(Vec<u8>),
+    /// The first half of the SHA-256 of a long value.
+    Digest(Vec<u8>),
+    Pattern(String),
+    /// The keys of a long pattern, which is read only if the request has the subject.
+    StoredPattern(String),
+}
+
+/// The state of the lookup for one path.
+pub(super) struct TableLookup<'a> {
+    pub(super) path: &'a [u8],
+    /// The target of the path that the client has sent, if `path` is another reading of it.
+    pub(super) routed: Option<&'a str>,
+    read_bytes: usize,
+    values: HashMap<Rc<str>, Option<Vec<u8>>>,
+}
+
+impl RouteCaches {
+    pub(crate) fn new() -> Self {
+        Self { pages: Cache::new(CACHE_BYTES), texts: Cache::new(CACHE_BYTES), restrictions: Cache::new(CACHE_BYTES) }
+    }
+
+    pub(crate) fn age(&self) {
+        self.pages.age();
+        self.texts.age();
+        self.restrictions.age();
+    }
+}
+
+impl<'a> TableLookup<'a> {
+    pub(super) fn new(path: &'a [u8], routed: Option<&'a str>) -> Self {
+        Self { path, routed, read_bytes: 0, values: HashMap::default() }
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), EngineError> {
+        self.read_bytes += bytes;
+        if self.read_bytes > MAX_READ_BYTES { Err(EngineError::RoutesTooLarge) } else { Ok(()) }
+    }
+}
+
+impl Conditional {
+    pub(super) fn is_pointer(&self) -> bool {
+        self.targets.is_empty()
+    }
+
+    pub(super) fn tests_path(&self) -> bool {
+        self.tests.iter().any(|test| test.subject == Subject::Path)
+    }
+}
+
+fn whole_match(encoded: &str) -> Option<String> {
+    Some(format!(r"^(?:{})\z", text::decode(encoded)?))
+}
+
+// === impl Router ===
+
+impl Router<'_> {
+    /// Parses a line, or the page with this key.
+    pub(super) fn read_page(&mut self, lookup: &mut TableLookup<'_>, line: &str) -> Result<Rc<Page>, Interrupt> {
+        let page = self.engine.routes.pages.get_sized(line, || {
+            let mut own = TableLookup::new(&[], None);
+            let text = if line.starts_with('@') { self.expand(&mut own, line)? } else { line.to_owned() };
+            let (mut candidates, mut shares) = (Vec::new(), HashMap::<String, usize>::default());
+            for part in text.split('^').filter(|part| !["", "?"].contains(part)) {
+                let candidate = self.parse_candidate(&mut own, part)?;
+                if let Candidate::Conditional(conditional) = &candidate {
+                    *shares.entry(conditional.tenant.clone()).or_default() += part.len();
+                }
+                candidates.push(candidate);
+            }
+            let tenant = shares.into_iter().max_by_key(|(_, share)| *share).map(|(name, _)| name).unwrap_or_default();
+            let bytes = line.len() + own.read_bytes;
+            Ok::<_, Interrupt>((Page { candidates, tenant, bytes }, bytes * 2))
+        })?;
+        lookup.count(page.bytes)?;
+        Ok(page)
+    }
+
+    fn parse_candidate(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<Candidate, Interrupt> {
+        let Some(rest) = text.strip_prefix('?') else { return Ok(Candidate::Target(text.into())) };
+        if rest.starts_with('@') {
+            return Ok(Candidate::Page(rest.to_owned()));
+        }
+        let (tests, targets) = rest.trim_start_matches('?').split_once('>').ok_or(EngineError::InvalidTarget)?;
+        let mut tests = tests.split('&');
+        let key_length = tests.next().and_then(|length| length.parse().ok()).ok_or(EngineError::InvalidTarget)?;
+        let tests = tests.map(|test| self.parse_test(lookup, test)).collect::<Result<_, _>>()?;
+        let first = TargetText::of(targets.split('!').next().unwrap_or_default());
+        let targets = if targets.starts_with(['@', '|']) { first.backend } else { targets }.to_owned();
+        Ok(Candidate::Conditional(Conditional {
+            key_length,
+            tests,
+            targets,
+            tenant: tenant_of(first.route).to_owned(),
+        }))
+    }
+
+    fn parse_test(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<Test, Interrupt> {
+        let fields: Vec<_> = text.split(':').collect();
+        let [kind, name, operator, value, ref digest @ ..] = fields[..] else {
+            return Err(EngineError::InvalidTarget.into());
+        };
+        let subject = match kind {
+            "method" => Subject::Method,
+            "path" => Subject::Path,
+            "header" => Subject::Header,
+            "query" => Subject::Query,
+            _ => return Err(EngineError::InvalidTarget.into()),
+        };
+        let expected = match (operator, digest) {
+            ("equals", []) => Expected::Value(paths::decode(value.as_bytes())),
+            ("equals", [digest]) => Expected::Digest(digest.as_bytes().to_ascii_lowercase()),
+            ("matches", []) if Fragments::are_in(value) => Expected::StoredPattern(value.to_owned()),
+            ("matches", []) => Expected::Pattern(whole_match(value).ok_or(EngineError::InvalidPattern)?),
+            _ => return Err(EngineError::InvalidTarget.into()),
+        };
+        let source = format!("{kind}:{name}:{}", digest.len()).into();
+        Ok(Test { subject, name: paths::decode(self.expand(lookup, name)?.as_bytes()), source, expected })
+    }
+
+    /// Replaces each key of a fragment with its text.
+    fn expand(&mut self, lookup: &mut TableLookup<'_>, text: &str) -> Result<String, Interrupt> {
+        let mut pieces = text.split('@');
+        let mut expanded = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let (digest, rest) = piece.split_at_checked(Fragments::DIGITS).ok_or(EngineError::InvalidTarget)?;
+            let fragment = self.engine.routes.texts.get_sized(digest, || {
+                let text =
+                    self.lookup(MapName::Routes, &[b"@", digest.as_bytes()])?.ok_or(EngineError::MissingFragment)?;
+                Ok::<_, Interrupt>(((*text).to_owned(), text.len()))
+            })?;
+            lookup.count(fragment.len())?;
+            expanded.extend([fragment.as_str(), rest]);
+        }
+        Ok(expanded)
+    }
+
+    pub(super) fn passes(&mut self, lookup: &mut TableLookup<'_>, candidate: &Conditional) -> Result<bool, Interrupt> {
+        for test in &candidate.tests {
+            if !lookup.values.contains_key(&test.source) {
+                let value = self.value_of(test, lookup.path);
+                lookup.values.insert(Rc::clone(&test.source), value);
+            }
+            let stored = match (&lookup.values[&test.source], &test.expected) {
+                (None, _) => return Ok(false),
+                (_, Expected::StoredPattern(keys)) => whole_match(&self.expand(lookup, keys)?),
+                _ => None,
+            };
+            let subject = lookup.values[&test.source].as_deref().unwrap_or_default();
+            let pattern = match &test.expected {
+                Expected::Value(value) | Expected::Digest(value) if value == subject => continue,
+                Expected::Value(_) | Expected::Digest(_) => return Ok(false),
+                Expected::Pattern(pattern) => pattern,
+                Expected::StoredPattern(_) => stored.as_ref().ok_or(EngineError::InvalidPattern)?,
+            };
+            if self.environment.search(&candidate.tenant, Search { pattern, subject })?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn value_of(&mut self, test: &Test, path: &[u8]) -> Option<Vec<u8>> {
+        let value = match test.subject {
+            Subject::Method => self.method.to_ascii_uppercase(),
+            Subject::Path => path.to_vec(),
+            Subject::Header => self.headers.values(&test.name).next()?.to_vec(),
+            Subject::Query => {
+                // The first value of a name wins.
+                let pairs = self.query.rsplit_str("&").map(|pair| pair.split_once_str("=").unwrap_or((pair, &[])));
+                let decoded = || pairs.map(|(name, value)| (paths::decode(name), value)).collect();
+                paths::decode(&self.parameters.get_or_insert_with(decoded).get(&test.name)?.replace("+", " "))
+            }
+        };
+        let is_digest = matches!(test.expected, Expected::Digest(_));
+        Some(if is_digest { text::hex(&Sha256::digest(value)[..16]).into_bytes() } else { value })
+    }
+
+    /// Draws one of the targets. For another reading of a path, the access control must not depend on a draw.
+    pub(super) fn select_target(
+        &mut self,
+        lookup: &mut TableLookup<'_>,
+        candidate: &Conditional,
+    ) -> Result<Rc<str>, Interrupt> {
+        let stored = candidate.targets.starts_with('@').then(|| self.expand(lookup, &candidate.targets)).transpose()?;
+        let targets = stored.as_ref().unwrap_or(&candidate.targets).split('!').map(|text| {
+            let (weight, target) = text.split_once('*')?;
+            Some((weight.parse::<u32>().ok().filter(|weight| *weight > 0)?, target))
+        });
+        let targets: Vec<_> = targets.collect::<Option<_>>().ok_or(EngineError::InvalidTarget)?;
+        let Some(routed) = lookup.routed else {
+            let mut rest = self.environment.draw(targets.iter().map(|(weight, _)| u64::from(*weight)).sum());
+            let drawn =
+                targets.iter().find(|(weight, _)| rest.checked_sub((*weight).into()).map(|it| rest = it).is_none());
+            if targets.len() > 1 {
+                self.environment.note(format_args!("one of {} backends is drawn by weight", targets.len()));
+            }
+            return Ok(self.expand(lookup, drawn.unwrap_or(&targets[0]).1)?.into());
+        };
+        let targets = targets.iter().map(|(_, target)| *target);
+        let same = targets.clone().filter(|target| TargetText::of(target).backend == TargetText::of(routed).backend);
+        for target in same.clone() {
+            if self.expand(lookup, target)? == routed {
+                return Ok(routed.into());
+            }
+        }
+        let guarded = same.chain(targets.clone()).find(|target| TargetText::of(target).is_guarded());
+        Ok(self.expand(lookup, guarded.or(targets.clone().next()).unwrap_or_default())?.into())
+    }
+}

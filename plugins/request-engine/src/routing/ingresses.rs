@@ -1,0 +1,213 @@
+//! The routes on the ports of the Ingresses: plain paths, and the patterns that can win over them.
+
+use std::{cmp::Reverse, rc::Rc};
+
+use route_model::{CLOSED_BACKEND, text};
+
+use super::{DEFAULT_BACKEND, FoundRoute, Router, TargetText};
+use crate::{EngineError, Interrupt, MapName, Search, paths};
+
+/// The route that the maps of plain paths have for one host name.
+struct PlainRoute {
+    target: Rc<str>,
+    /// The length of its path without a final slash. `None` for the host's default route.
+    stem: Option<usize>,
+    is_exact: bool,
+}
+
+/// The objects that have patterns under one literal prefix, the oldest first.
+struct PatternLine {
+    prefix_length: usize,
+    owners: Rc<str>,
+}
+
+struct Candidate {
+    rank: usize,
+    /// Whether the pattern also has the entries of a plain path.
+    claims_prefix: bool,
+    key: String,
+    stem: usize,
+}
+
+fn stem_length(path: &[u8]) -> usize {
+    path.strip_suffix(b"/").unwrap_or(path).len()
+}
+
+impl Router<'_> {
+    /// Returns the route, and the number of host names that the plain lookups have tried.
+    pub(super) fn find_ingress(&mut self, path: &[u8], found: Option<&str>) -> Result<(FoundRoute, usize), Interrupt> {
+        let (mut route, hosts) = self.search_hosts(path, &paths::normalize(&paths::decode(path)), found)?;
+        if route.pattern.is_none() {
+            // A rule of the user's may have chosen the backend.
+            route.target = found.map(Rc::from).or(route.target);
+        }
+        if let Some(line) = route.target.clone().filter(|target| target.starts_with('?')) {
+            route.target = Some(self.choose_in_line(&line, path)?.unwrap_or(DEFAULT_BACKEND.into()));
+        }
+        Ok((route, hosts))
+    }
+
+    /// Returns the target of a path that a backend or a rewrite may reach.
+    pub(crate) fn find_reading(&mut self, path: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        let (FoundRoute { target: Some(target), .. }, hosts) = self.search_hosts(path, &paths::decode(path), None)?
+        else {
+            return Ok(None);
+        };
+        let is_closed = self.is_closed(None, TargetText::of(&target), path, hosts)?;
+        Ok(Some(if is_closed { CLOSED_BACKEND.into() } else { target }))
+    }
+
+    /// `subject` is the text that patterns must match, and `found` the result of the rules.
+    fn search_hosts(
+        &mut self,
+        path: &[u8],
+        subject: &[u8],
+        found: Option<&str>,
+    ) -> Result<(FoundRoute, usize), Interrupt> {
+        let (hosts, mut tried, mut plain) = (self.ingress_hosts(), 0, None);
+        while plain.is_none() && tried < hosts.len() {
+            plain = self.find_plain(&hosts[tried], path)?;
+            tried += 1;
+        }
+        // Only the host's own patterns compete with a backend that a rule of the user's has chosen.
+        let is_preset = found.is_some() && found != plain.as_ref().and_then(|plain| plain.target.split('^').next());
+        for (number, host) in (1..).zip(&hosts[..if is_preset { 1 } else { tried }]) {
+            let own = plain.as_ref().filter(|_| number == tried);
+            if !own.is_some_and(|own| own.is_exact)
+                && let Some(route) = self.find_pattern(host, path, subject, own)?
+            {
+                return Ok((route, tried));
+            }
+        }
+        Ok((FoundRoute { target: plain.map(|plain| plain.target), ..FoundRoute::default() }, tried))
+    }
+
+    fn find_plain(&mut self, host: &[u8], path: &[u8]) -> Result<Option<PlainRoute>, Interrupt> {
+        let key = [host, path].concat();
+        for (map, is_exact) in [(MapName::PathExact, true), (MapName::PathPrefixExact, false)] {
+            if let Some(target) = self.environment.lookup(map, &key)? {
+                return Ok(Some(PlainRoute { target, stem: Some(stem_length(path)), is_exact }));
+            }
+        }
+        if let Some(target) = self.environment.lookup(MapName::PathPrefix, &key)? {
+            let length = self.prefix_length(&key, &target)?.max(host.len());
+            return Ok(Some(PlainRoute { target, stem: Some(stem_length(&key[host.len()..length])), is_exact: false }));
+        }
+        let default = self.environment.lookup(MapName::HostDefault, if host.is_empty() { b"*" } else { host })?;
+        Ok(default.map(|target| PlainRoute { target, stem: None, is_exact: false }))
+    }
+
+    /// Bisects for the length of the entry's key, unless the environment knows it.
+    fn prefix_length(&mut self, key: &[u8], target: &str) -> Result<usize, Interrupt> {
+        if let Some(length) = self.environment.prefix_length(key, target) {
+            return Ok(length.min(key.len()));
+        }
+        let (mut low, mut high) = (0, key.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let is_found = self.environment.lookup(MapName::PathPrefix, &key[..middle])?.as_deref() == Some(target);
+            if is_found { high = middle } else { low = middle + 1 }
+        }
+        Ok(low)
+    }
+
+    /// Returns the pattern of `host` that wins over its plain route. Namespaces take turns by longer literal prefix, and
+    /// then by age. A long pattern therefore cannot take another tenant's paths, and is not even read for them.
+    fn find_pattern(
+        &mut self,
+        host: &[u8],
+        path: &[u8],
+        subject: &[u8],
+        plain: Option<&PlainRoute>,
+    ) -> Result<Option<FoundRoute>, Interrupt> {
+        let path = path.to_ascii_lowercase();
+        let lines = self.pattern_lines(host, &path)?;
+        let mut namespaces = Vec::new();
+        for line in &lines {
+            let stem = Some(stem_length(&path[..line.prefix_length]));
+            for (namespace, _) in line.owners() {
+                let contends =
+                    plain.is_none_or(|it| stem > it.stem || TargetText::of(&it.target).namespace() == namespace);
+                if contends && !namespaces.contains(&namespace) {
+                    namespaces.push(namespace);
+                }
+            }
+        }
+        for namespace in namespaces {
+            for candidate in self.candidates(host, &path, &lines, namespace)? {
+                let target = self.lookup(MapName::PathRegexTargets, &[host, b"~", candidate.key.as_bytes()])?;
+                let wins = |target: &Rc<str>| plain.is_none_or(|plain| candidate.wins(target, namespace, plain));
+                let Some(target) = target.filter(wins) else { continue };
+                let pattern = text::decode(&candidate.key).ok_or(EngineError::InvalidPattern)?;
+                if self.environment.search(namespace, Search { pattern: &pattern, subject })?.is_some() {
+                    self.environment.note(format_args!("the path matches the pattern {pattern}"));
+                    return Ok(Some(FoundRoute { target: Some(target), listener: None, pattern: Some(pattern) }));
+                }
+            }
+            self.environment.charge(namespace)?;
+        }
+        Ok(None)
+    }
+
+    /// Returns the lines whose prefix starts the path, the longest first.
+    fn pattern_lines(&mut self, host: &[u8], mut path: &[u8]) -> Result<Vec<PatternLine>, Interrupt> {
+        let mut lines = Vec::new();
+        while !path.is_empty()
+            && let Some(owners) = self.lookup(MapName::PathRegex, &[host, path])?
+        {
+            let length = owners.split(':').next().and_then(|length| length.parse::<usize>().ok());
+            let prefix_length = length.ok_or(EngineError::InvalidTarget)?.min(path.len());
+            path = &path[..prefix_length.saturating_sub(1)];
+            lines.push(PatternLine { prefix_length, owners });
+        }
+        Ok(lines)
+    }
+
+    /// Returns a namespace's patterns, the longest first.
+    fn candidates(
+        &mut self,
+        host: &[u8],
+        path: &[u8],
+        lines: &[PatternLine],
+        namespace: &str,
+    ) -> Result<Vec<Candidate>, Interrupt> {
+        let mut candidates = Vec::new();
+        for line in lines {
+            let prefix = &path[..line.prefix_length];
+            for (_, object) in line.owners().filter(|(owner, _)| *owner == namespace) {
+                let key = [host, prefix, b"~", namespace.as_bytes(), b":", object.as_bytes()];
+                let patterns = self.lookup(MapName::PathRegexTargets, &key)?.unwrap_or_default();
+                candidates.extend(patterns.split('^').filter_map(|text| Candidate::parse(text, stem_length(prefix))));
+            }
+        }
+        candidates.sort_by_key(|candidate| Reverse(candidate.rank));
+        Ok(candidates)
+    }
+}
+
+impl PatternLine {
+    /// Returns the namespace and the digest of each object.
+    fn owners(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.owners.split('^').filter_map(|owner| owner.split_once(':')?.1.split_once(':'))
+    }
+}
+
+impl Candidate {
+    fn parse(text: &str, stem: usize) -> Option<Self> {
+        let (rank, rest) = text.split_once(':')?;
+        let (claims, key) = rest.split_once(':')?;
+        Some(Self { rank: rank.parse().ok()?, claims_prefix: claims == "+", key: key.to_owned(), stem })
+    }
+
+    /// Within a namespace the longer text wins, but a wider open pattern never takes a protected path.
+    fn wins(&self, target: &str, namespace: &str, plain: &PlainRoute) -> bool {
+        if *target == *plain.target {
+            return true;
+        }
+        let (own, other) = (TargetText::of(target), TargetText::of(&plain.target));
+        let is_by_text = namespace == other.namespace()
+            && (!self.claims_prefix || own.has("nginx=") && other.has("nginx="))
+            && (Some(self.stem) >= plain.stem || own.is_guarded() || !other.is_guarded());
+        Some(if is_by_text { self.rank } else { self.stem }) > plain.stem
+    }
+}

@@ -1,0 +1,110 @@
+//! Applies the access control of every path that a backend may take the request's path for.
+
+use std::rc::Rc;
+
+use route_model::{Block, Check, Rule};
+
+use super::{AMBIGUOUS_BACKEND, Router, TargetText};
+use crate::{Engine, EngineError, Interrupt, MapName, paths, target::ParsedTarget};
+
+/// The access control of a target.
+pub(crate) enum Protection {
+    Closed,
+    /// A policy, checks or a firewall.
+    Enforced(Rc<ParsedTarget>),
+    /// Something that the engine does not know, such as a rule in the backend. This is the target's text.
+    Unknown(String),
+}
+
+impl Router<'_> {
+    /// Returns whether any route of the host or the listener has access control.
+    pub(super) fn has_guards(&mut self, listener: Option<&str>) -> Result<bool, Interrupt> {
+        let [host, wildcard, _] = self.ingress_hosts();
+        let scopes = [b"*".to_vec(), host, wildcard].into_iter().chain(listener.map(|name| format!("{name}|").into()));
+        self.has_any(MapName::DecodedHosts, scopes)
+    }
+
+    /// Returns the target that has the access control of all readings. `routed` is the path that has selected `target`.
+    pub(super) fn apply_readings(
+        &mut self,
+        listener: Option<&str>,
+        path: &[u8],
+        routed: &[u8],
+        mut target: Rc<str>,
+    ) -> Result<Rc<str>, Interrupt> {
+        if TargetText::of(&target).is_remainder() || TargetText::of(&target).backend == super::MISDIRECTED_BACKEND {
+            return Ok(target);
+        }
+        let mut protection = Protection::of(self.engine, TargetText::of(&target))?;
+        for reading in paths::other_readings(path, if listener.is_some() { path } else { routed }) {
+            let other = match listener {
+                _ if protection == Some(Protection::Closed) => break,
+                Some(listener) => self.search_tables(listener, &reading, Some(&target))?,
+                None => self.find_reading(&reading)?,
+            };
+            let Some(other) = other else { continue };
+            let Some(of_other) = Protection::of(self.engine, TargetText::of(&other))? else { continue };
+            if protection.as_ref() == Some(&of_other) {
+                continue;
+            }
+            let shown = bstr::BStr::new(&reading);
+            self.environment.note(format_args!("a backend may read the path as {shown}, which has access control"));
+            if protection.is_some() && of_other != Protection::Closed {
+                return Ok(AMBIGUOUS_BACKEND.into());
+            }
+            (target, protection) = (other, Some(of_other));
+        }
+        Ok(target)
+    }
+}
+
+impl Protection {
+    /// Returns `None` for an open target.
+    pub(crate) fn of(engine: &Engine, text: TargetText<'_>) -> Result<Option<Self>, EngineError> {
+        if !text.is_guarded() || text.is_closed() {
+            return Ok(text.is_closed().then_some(Self::Closed));
+        }
+        let target = engine.target(text.parameters)?;
+        let policy = &target.model.policy;
+        // The route for a host's remaining paths protects no backend, but a redirect may replace a protected path.
+        if text.is_remainder() && !may_return(&policy.rules, [&policy.server, &policy.location]) {
+            return Ok(None);
+        }
+        Ok(Some(if policy.is_empty() && target.model.checks.is_empty() {
+            Self::Unknown([text.backend, text.route, text.parameters].join("|"))
+        } else {
+            Self::Enforced(target)
+        }))
+    }
+}
+
+fn may_return<'a>(rules: &'a [Rule], blocks: [&'a Block; 2]) -> bool {
+    let (mut rules, mut blocks) = (Vec::from_iter(rules), blocks.to_vec());
+    while !(rules.is_empty() && blocks.is_empty()) {
+        if let Some(block) = blocks.pop() {
+            rules.extend(&block.rules);
+            blocks.extend(block.locations.iter().map(|location| &location.block));
+        }
+        match rules.pop() {
+            Some(Rule::Return { .. }) => return true,
+            Some(Rule::If { block, .. }) => blocks.push(block),
+            _ => {}
+        }
+    }
+    false
+}
+
+impl PartialEq for Protection {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Closed, Self::Closed) => true,
+            (Self::Unknown(own), Self::Unknown(other)) => own == other,
+            (Self::Enforced(own), Self::Enforced(other)) => {
+                let (own, other, id) = (&own.model, &other.model, |check: &Check| check.id.clone());
+                (own.policy == other.policy || own.policy.is_empty() && other.policy.is_empty())
+                    && own.checks.iter().map(id).eq(other.checks.iter().map(id))
+            }
+            _ => false,
+        }
+    }
+}

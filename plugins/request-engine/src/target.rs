@@ -1,0 +1,120 @@
+//! A target's parameters, divided among the objects that they come from.
+
+use std::mem::take;
+
+use route_model::{Block, Check, Filters, Header, Policy, Target};
+
+pub(crate) struct ParsedTarget {
+    pub(crate) model: Target,
+    /// The objects around the route that run one by one, then the other guards, and last the route itself.
+    pub(crate) levels: Vec<Level>,
+    /// The number of the first kind.
+    pub(crate) outer_count: usize,
+    /// Whether a backend may get an identity in a header.
+    pub(crate) sets_identity: bool,
+}
+
+/// What one object does to a request.
+#[derive(Default)]
+pub(crate) struct Level {
+    pub(crate) policy: Policy,
+    /// The policy's header edits, as the outermost of its blocks.
+    pub(crate) block: Block,
+    pub(crate) server: Option<Block>,
+    pub(crate) location: Option<Block>,
+    /// The filters for the level's own responses.
+    pub(crate) filters: Filters,
+    pub(crate) checks: Vec<Check>,
+    /// The headers that carry an identity from the checks.
+    pub(crate) claim_headers: Vec<String>,
+    pub(crate) firewalls: Vec<String>,
+    /// The edits of an outer object, which no inner one can undo.
+    pub(crate) request: Vec<Header>,
+    pub(crate) response: Vec<Header>,
+    /// The further headers that the level takes from the authentication service of the first one.
+    pub(crate) default_copy: Option<Vec<String>>,
+}
+
+// === impl ParsedTarget ===
+
+impl ParsedTarget {
+    pub(crate) fn parse(parameters: &str) -> Option<Self> {
+        let model = Target::decode_parameters(parameters)?;
+        let guards = model.policy.guards.iter().cloned().map(Policy::from);
+        let policies = guards.chain([Policy { guards: Vec::new(), ..model.policy.clone() }]);
+        let mut levels: Vec<_> = policies.map(|policy| Level::new(policy, &model.filters)).collect();
+        let (outer_count, route) = (model.levels.len(), levels.len() - 1);
+        if outer_count > route {
+            return None;
+        }
+        let mut inner_checks = model.checks.clone();
+        let mut inner_claims: Vec<_> = inner_checks.iter().flat_map(|check| check.headers.clone()).collect();
+        for (level, outer) in levels.iter_mut().zip(&model.levels) {
+            let Target { filters, checks, .. } = outer.decode()?;
+            (level.filters, level.request, level.response) = (filters, outer.request.clone(), outer.response.clone());
+            level.default_copy.clone_from(&outer.copy);
+            level.claim_headers = checks.iter().flat_map(|check| check.headers.clone()).collect();
+            inner_claims.retain(|name| !level.claim_headers.contains(name));
+            inner_checks
+                .retain(|check| !checks.iter().any(|it| it.id == check.id && it.is_firewall() == check.is_firewall()));
+            level.set_checks(checks);
+        }
+        // The first guard lists the headers of all levels, and `copy` only those of its own.
+        if let Some(own) = levels[0].default_copy.take() {
+            levels[route].default_copy = levels[0].policy.auth.as_mut()?.copy.replace(own);
+        }
+        if model.levels.iter().any(|level| level.has_blocks) {
+            (levels[0].server, levels[0].location) = (levels[route].server.take(), levels[route].location.take());
+        }
+        let check_level = if outer_count > 0 { route } else { model.check_level().saturating_sub(1).min(route) };
+        levels[check_level].claim_headers = inner_claims;
+        levels[check_level].set_checks(inner_checks);
+        levels[route].firewalls = take(&mut levels[check_level].firewalls);
+        let sets_identity = model.checks.iter().any(|check| !check.is_firewall())
+            || levels.iter().any(Level::sets_identity)
+            || ["\"auth_set\":", "remote_user"].iter().any(|word| parameters.contains(word));
+        Some(Self { model, levels, outer_count, sets_identity })
+    }
+
+    pub(crate) fn route(&self) -> &Level {
+        self.levels.last().expect("the route is a level")
+    }
+
+    /// Returns whether the route has nginx's defaults, without an exception for this one.
+    pub(crate) fn follows_nginx(&self, default: &str) -> bool {
+        self.model.filters.nginx.as_ref().is_some_and(|exceptions| !exceptions.iter().any(|it| it == default))
+    }
+
+    pub(crate) fn is_nginx(&self) -> bool {
+        self.model.filters.nginx.is_some()
+    }
+}
+
+// === impl Level ===
+
+impl Level {
+    fn new(mut policy: Policy, filters: &Filters) -> Self {
+        let block =
+            Block { request: take(&mut policy.request), response: take(&mut policy.response), ..Block::default() };
+        let [server, location] = [&mut policy.server, &mut policy.location]
+            .map(|block| Some(take(block)).filter(|it| *it != Block::default()));
+        Self { policy, block, server, location, filters: filters.clone(), ..Self::default() }
+    }
+
+    fn set_checks(&mut self, checks: Vec<Check>) {
+        let firewalls: Vec<_>;
+        (firewalls, self.checks) = checks.into_iter().partition(Check::is_firewall);
+        self.firewalls = firewalls.into_iter().map(|firewall| firewall.id).collect();
+    }
+
+    pub(crate) fn has_blocks(&self) -> bool {
+        self.server.is_some() || self.location.is_some()
+    }
+
+    fn sets_identity(&self) -> bool {
+        let Policy { api_key, auth, certificate, .. } = &self.policy;
+        api_key.iter().any(|key| key.consumer.is_some())
+            || auth.iter().any(|auth| auth.copy.is_some())
+            || certificate.is_some()
+    }
+}

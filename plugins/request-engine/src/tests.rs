@@ -1,0 +1,161 @@
+//! Runs the engine on maps in memory, with PCRE2 and scripted services.
+
+mod policies;
+mod routes;
+mod texts;
+
+use std::{collections::VecDeque, rc::Rc};
+
+use route_model::{Route, TableFormat, Target};
+use serde_json::Value;
+
+use crate::{
+    passwords::{PasswordAttempt, PasswordVerdict, StoredHash, verify_quick},
+    rates::{RateLimit, RateLimiter},
+    *,
+};
+
+#[derive(Default)]
+struct World {
+    entries: Vec<(&'static str, String, String)>,
+    rates: RateLimiter,
+    /// The responses of authentication services. A request beyond them is pending.
+    responses: VecDeque<Subresponse>,
+    subrequests: Vec<Subrequest>,
+    connections: Vec<String>,
+    draw: u64,
+}
+
+fn engine() -> Engine {
+    Engine::new(EngineSettings {
+        max_target_bytes: 64,
+        error_pages: vec![404],
+        has_trusted_proxies: false,
+        relays_forwarded_host: true,
+        forwards_trailers: false,
+    })
+}
+
+fn field(name: &str, value: &str) -> Field {
+    (name.into(), value.into())
+}
+
+impl World {
+    fn add(&mut self, map: MapName, key: &str, value: &str) {
+        self.entries.push((&map.file()["maps/".len()..], key.to_owned(), value.to_owned()));
+    }
+
+    /// Adds a route's entries. Candidates of one line keep the order of the calls.
+    fn declare(&mut self, route: Value) {
+        let route = Route { format: TableFormat::Fragments, ..serde_json::from_value(route).unwrap() };
+        let all = route.entries(&route.matching.lookup()).unwrap();
+        let plain = all.entries.into_iter().map(|it| (it.map, it.key, it.value.unwrap_or(all.value.clone()), it.join));
+        let candidates = all.candidates.iter().flat_map(|it| it.keys.iter().map(|key| (key.clone(), it.value.clone())));
+        let of_tables = candidates.chain(all.fragments).map(|(key, value)| ("routes.map", key, value, Some('^')));
+        for (map, key, value, join) in plain.chain(of_tables) {
+            match self.entries.iter_mut().find(|(own_map, own_key, _)| (*own_map, own_key) == (map, &key)) {
+                Some((.., line)) if join.is_some() && !key.starts_with('@') => line.extend(["^", &value]),
+                Some(_) => {}
+                None => self.entries.push((map, key, value)),
+            }
+        }
+    }
+
+    fn entry(&self, map: MapName, key: &[u8]) -> Option<&(&'static str, String, String)> {
+        let matches = |own: &str| if map.is_prefix() { key.starts_with(own.as_bytes()) } else { key == own.as_bytes() };
+        self.entries
+            .iter()
+            .filter(|(file, own, _)| map.file().ends_with(&format!("/{file}")) && matches(own))
+            .max_by_key(|it| it.1.len())
+    }
+
+    /// Decides on `METHOD TARGET` followed by header lines, from 10.0.0.1.
+    fn decide(&mut self, target: &Target, text: &str) -> Result<Decision, Pending> {
+        let (line, headers) = text.split_once('\n').unwrap_or((text, ""));
+        let ((method, path), headers) = (line.split_once(' ').unwrap(), format!("host: shop.test\n{headers}"));
+        let encoded = target.encode("shop/web");
+        let request = Request {
+            route: "shop/web",
+            parameters: encoded.splitn(3, '|').nth(2).unwrap_or_default(),
+            backend: &target.backend,
+            is_on_listener: false,
+            client: "10.0.0.1".parse().ok(),
+            is_https: false,
+            method: method.as_bytes(),
+            target: path.as_bytes(),
+            sent_target: None,
+            version: "1.1",
+            host: b"shop.test",
+            headers: Headers::parse(headers.as_bytes()),
+            forwarding: Forwarding::default(),
+            body: BodyState::NONE,
+            id: b"1",
+            client_timeout_ms: 1000,
+        };
+        engine().decide(self, &request)
+    }
+}
+
+impl Environment for World {
+    fn lookup(&mut self, map: MapName, key: &[u8]) -> Result<Option<Rc<str>>, Interrupt> {
+        Ok(self.entry(map, key).map(|(.., value)| value.as_str().into()))
+    }
+
+    fn prefix_length(&mut self, _: &[u8], _: &str) -> Option<usize> {
+        None
+    }
+
+    fn search(&mut self, _: &str, search: Search<'_>) -> Result<Option<GroupRanges>, Interrupt> {
+        let regex = pcre2::bytes::RegexBuilder::new().jit_if_available(true).build(&search.source());
+        let regex = regex.map_err(|_| EngineError::InvalidPattern)?;
+        let groups = regex.captures(search.subject).map_err(|_| EngineError::Backtracking)?;
+        Ok(groups.map(|all| (0..all.len()).map(|index| all.get(index).map(|it| it.start()..it.end())).collect()))
+    }
+
+    fn charge(&mut self, _: &str) -> Result<(), Interrupt> {
+        Ok(())
+    }
+
+    fn draw(&mut self, limit: u64) -> u64 {
+        self.draw % limit
+    }
+
+    fn mark(&mut self, _: &str) -> Result<String, Interrupt> {
+        Ok("MARK".to_owned())
+    }
+
+    fn tls_session(&mut self) -> Result<Rc<TlsSession>, Interrupt> {
+        Ok(Rc::default())
+    }
+
+    fn has_trailers(&mut self) -> Result<bool, Interrupt> {
+        Ok(false)
+    }
+
+    fn count_connection(&mut self, key: &str) -> Result<u64, Interrupt> {
+        self.connections.push(key.to_owned());
+        Ok(2)
+    }
+
+    fn admit(&mut self, limit: RateLimit<'_>) -> Result<bool, Interrupt> {
+        Ok(self.rates.admit(limit, 1))
+    }
+
+    fn verify_password(&mut self, attempt: PasswordAttempt<'_>) -> Result<PasswordVerdict, Interrupt> {
+        let StoredHash::Quick(hash) = attempt.hash else { return Ok(PasswordVerdict::Unavailable) };
+        Ok(if verify_quick(hash, attempt.password) { PasswordVerdict::Valid } else { PasswordVerdict::Invalid })
+    }
+
+    fn fetch(&mut self, request: &Subrequest) -> Result<Option<Rc<Subresponse>>, Interrupt> {
+        self.subrequests.push(request.clone());
+        Ok(Some(Rc::new(self.responses.pop_front().ok_or(Interrupt::Pending)?)))
+    }
+
+    fn run_checks(&mut self, _: CheckCall<'_>) -> Result<Option<Rc<CheckResult>>, Interrupt> {
+        Ok(None)
+    }
+
+    fn inspect(&mut self, _: &[&str], _: &[u8], _: &Headers<'_>) -> Result<FirewallVerdict, Interrupt> {
+        Ok(FirewallVerdict::Denied(403))
+    }
+}
