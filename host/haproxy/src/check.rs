@@ -106,6 +106,8 @@ pub enum CheckError {
     NoConfig,
     #[error("cannot start {binary} for the check: {source}")]
     Spawn { binary: PathBuf, source: io::Error },
+    #[error("{0} is a script, which cannot run in the sandbox of the check")]
+    Script(PathBuf),
     #[error("cannot wait for the check: {0}")]
     Watch(#[source] io::Error),
     #[error("the check was cancelled")]
@@ -239,7 +241,16 @@ impl Checker {
         }
         let limits = self.limits.for_files(files);
         let tree = Tree::write(&self.scratch, files)?;
-        let failed = |source| CheckError::Spawn { binary: self.binary.clone(), source };
+        let failed = |source| {
+            let mut start = [0; 2];
+            let read =
+                std::fs::File::open(&self.binary).and_then(|mut file| io::Read::read_exact(&mut file, &mut start));
+            if read.is_ok() && start == *b"#!" {
+                CheckError::Script(self.binary.clone())
+            } else {
+                CheckError::Spawn { binary: self.binary.clone(), source }
+            }
+        };
         // Without the descriptor, only the file sets that need the module fail.
         let engine = self.engine.and_then(|engine| {
             engine.descriptor().inspect_err(|error| tracing::debug!(%error, "cannot share the request engine")).ok()

@@ -70,7 +70,9 @@ impl HaproxyBinary {
         if minor < OLDEST {
             return Err(VersionError::TooOld { path: path.to_owned(), version });
         }
-        Ok(Self { path: path.to_owned(), version, minor })
+        // HAProxy starts in other directories. A name alone is searched in PATH.
+        let absolute = (path.components().count() > 1).then(|| std::path::absolute(path).ok()).flatten();
+        Ok(Self { path: absolute.unwrap_or_else(|| path.to_owned()), version, minor })
     }
 
     /// Returns the names of the optional features that the binary was built with, such as `QUIC`.

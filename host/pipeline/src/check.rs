@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
 pub use haptic_haproxy::check::{Cancellation, NamedFile};
 use haptic_haproxy::{
-    check::{CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
+    check::{CheckError, CheckLimits, CheckMode, CheckSeverity, CheckVerdict, Checker, load_messages},
     engine_probe,
     process::is_rejection,
 };
@@ -115,6 +115,9 @@ impl ConfigCheck for Checkers {
         };
         match checker.clone().with_limits(request.budget.limits()).check(files, mode, cancelled) {
             Ok(verdict) => verdict.into(),
+            Err(error @ CheckError::Script(_)) => {
+                CheckResult::Unavailable { reason: Reason::new(ReasonCode::Note, error.to_string()) }
+            }
             Err(error) => CheckResult::Unfinished { reason: Reason::new(ReasonCode::Note, error.to_string()) },
         }
     }
