@@ -24,7 +24,12 @@ const RESTRICTING_PARTS: &str = "auth security jwt oidc rbac apikey allowlist wh
 const RESTRICTING_NAMES: [&str; 5] = ["acl", "chain", "deny", "iap", "lua"];
 
 /// The names of fields, with the fields of RoutePolicy that do the same.
-const COUNTERPARTS: [(&str, &str); 26] = [
+const COUNTERPARTS: [(&str, &str); 28] = [
+    ("minVersion", "the Gateway's annotation `haptic.rs/minimum-tls-version`, or the setting `minimum_tls_version`"),
+    (
+        "proxyProtocol enableProxyProtocol",
+        "the setting `proxy_protocol_sources` for clients, or `proxyProtocol` for backends",
+    ),
     ("basicAuth basicAuthentication", "`basicAuthSecret`"),
     ("extAuth externalAuth forwardAuth authentication", "`authUrl`"),
     ("oidc oauth2 iap", "`oidcIssuer`, `oidcClientId` and `oidcSecret`"),
@@ -32,9 +37,9 @@ const COUNTERPARTS: [(&str, &str); 26] = [
     ("apiKeyAuth", "`apiKeySecret`"),
     ("clientCIDRs ipAllowList ipWhiteList ipBlocks remoteIpBlocks notRemoteIpBlocks acl", "`allowList` or `denyList`"),
     ("clientValidation", "the Gateway's `spec.tls.frontend`"),
-    ("clientIPDetection rewriteClientIP", "the setting `trusted_proxies`"),
+    ("clientIPDetection rewriteClientIP", "`trustedProxies`, or the setting `trusted_proxies`"),
     ("http3", "the setting `http3`"),
-    ("compression compressor compress", "the setting `compression`"),
+    ("compression compressor compress", "`compression`"),
     ("cors", "`cors` and `corsOrigins`"),
     ("rateLimit limits", "`rateLimit` or `sharedRateLimit`"),
     ("inFlightReq connectionLimit", "`connectionLimit`"),
@@ -51,6 +56,12 @@ const COUNTERPARTS: [(&str, &str); 26] = [
     ("replacePath replacePathRegex", "`replacePath`"),
     ("redirectScheme", "`httpsRedirect`"),
     ("responseOverride errors", "`errorStatuses` and `fallbackService`"),
+];
+
+/// The fields that mean something else if they contain a field with the second name.
+const EXCEPTIONS: [(&str, &str, &str); 2] = [
+    ("extAuth externalAuth", "grpc", "an HTTP service in `authUrl`, because gRPC authorization is not supported"),
+    ("timeout timeouts", "requestReceivedTimeout", "the settings `client_timeout` and `request_timeout`"),
 ];
 
 // === impl Purpose ===
@@ -100,14 +111,41 @@ fn restricts(name: &str, value: &Value) -> bool {
 
 /// Returns the outermost known fields.
 fn counterparts_of(name: &str, value: &Value) -> Vec<(String, &'static str)> {
-    match COUNTERPARTS.iter().find(|(names, _)| names.split(' ').any(|known| known == name)) {
-        Some((_, counterpart)) => vec![(name.to_owned(), *counterpart)],
+    let is_in = |names: &str| names.split(' ').any(|known| known == name);
+    let exception = EXCEPTIONS.iter().find(|(names, inner, _)| is_in(names) && contains(value, inner)).map(|it| it.2);
+    match exception.or(COUNTERPARTS.iter().find(|(names, _)| is_in(names)).map(|it| it.1)) {
+        Some(counterpart) => vec![(name.to_owned(), counterpart)],
         None => entries(value).flat_map(|(name, value)| counterparts_of(name, value)).collect(),
     }
+}
+
+fn contains(value: &Value, field: &str) -> bool {
+    entries(value).any(|(name, value)| name == field || contains(value, field))
 }
 
 /// Returns the fields of an object, or of the objects in a list.
 fn entries(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let objects = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     objects.iter().filter_map(Value::as_object).flatten().map(|(name, value)| (name.as_str(), value))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_advice_depends_on_the_inner_fields() {
+        for (spec, expected) in [
+            (json!({ "extAuth": { "grpc": {} } }), "gRPC authorization is not supported"),
+            (json!({ "extAuth": { "http": {} } }), "use `authUrl`"),
+            (json!({ "timeout": { "http": { "requestReceivedTimeout": "20m" } } }), "`client_timeout`"),
+            (json!({ "tls": { "minVersion": "1.3" } }), "`minimum_tls_version`"),
+            (json!({ "proxyProtocol": {} }), "`proxy_protocol_sources`"),
+        ] {
+            let advice = Purpose::of("Policy", &spec).advice();
+            assert!(advice.contains(expected), "{advice}");
+        }
+    }
 }
