@@ -337,6 +337,9 @@ spec:
                 nullable: true
                 pattern: ^\s*(?:[^\x00-\x1f\x7f]*)\s*$
                 type: string
+              compression:
+                description: Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`.
+                type: boolean
               connectTimeout:
                 description: The timeout for connecting to the backend. The value is an integer with the unit ms, s, m, h or d, such as 30s.
                 maxLength: 32
@@ -438,6 +441,21 @@ spec:
                 nullable: true
                 pattern: ^\s*(?:[a-z0-9][a-z0-9_-]{0,62})\s*$
                 type: string
+              fixedResponseBody:
+                description: The body of the fixed response. It has no variables. The value is a text of at most 4096 bytes.
+                maxLength: 4096
+                type: string
+              fixedResponseContentType:
+                description: The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`. The value is one line of at most 1024 characters.
+                maxLength: 1024
+                pattern: ^\s*(?:[^\x00-\x1f\x7f]*|)\s*$
+                type: string
+              fixedResponseStatus:
+                description: Responds with this status instead of the backend, after the access control. The default is 200 if `fixedResponseBody` is set.
+                format: int32
+                maximum: 599
+                minimum: 200
+                type: integer
               hashBy:
                 description: Selects the server by a consistent hash of this text, such as `$request_uri` or `$cookie_user`. The value is one line of text with known variables.
                 maxLength: 4096
@@ -730,6 +748,9 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              preservePath:
+                description: Sends the path to the backend as the client has spelt it, as signed S3 requests need. Routes and access control still use every reading.
+                type: boolean
               proxyProtocol:
                 description: Sends a PROXY protocol header to the backend.
                 enum:
@@ -804,6 +825,9 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
+              repeatableRequests:
+                description: Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed.
+                type: boolean
               replaceCookieDomain:
                 description: Rewrites the `Domain` of the backend's cookies.
                 items:
@@ -1078,6 +1102,15 @@ spec:
               tlsPassthrough:
                 description: Passes TLS connections to the backend undecrypted. Requires the setting `tls_passthrough`. Only for Ingresses.
                 type: boolean
+              trustedProxies:
+                description: Takes the client's address and scheme from the forwarding headers of these peers, for address lists, limits, redirects and the backend. It suits a Gateway behind its own load balancer. The entries are IP addresses or networks.
+                items:
+                  pattern: ^\s*(?:(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\.(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])){3}(?:/(?:3[0-2]|[12]?[0-9]))?|[0-9A-Fa-f]{0,4}(?::[0-9A-Fa-f]{0,4}){2,8}(?:/(?:12[0-8]|1[01][0-9]|[1-9]?[0-9]))?)\s*$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
               tunnelTimeout:
                 description: How long a WebSocket may be idle. The value is an integer with the unit ms, s, m, h or d, such as 30s.
                 maxLength: 32

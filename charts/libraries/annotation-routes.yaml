@@ -29,7 +29,7 @@ spec:
             {% call profile(from="haptic", balance=balance, hash_type="consistent" if balance | regex_match("^(?:source|uri|hash)") else none) %}
               {% include "ingress-retries" +%}
               {% with rules = dict(options, has_route_timeouts=true) %}{% include "_backend-rules" %}{% endwith %}
-              {% include "_original-path" ignore missing %}
+              {% include "_last-rules" %}
             {% endcall %}
           {% endfor %}
         {% endfor %}

@@ -57,6 +57,8 @@ spec:
         expected: one line of at most 1024 characters
       lines:
         expected: lines of text
+      body:
+        expected: a text of at most 4096 bytes
       template:
         expected: one line of text with known variables
       url:
@@ -188,6 +190,9 @@ spec:
           replace-path:
             form: replacements
             text: Replaces the whole path if the regular expression matches it. The lines apply one after the other.
+          preserve-path:
+            form: boolean
+            text: Sends the path to the backend as the client has spelt it, as signed S3 requests need. Routes and access control still use every reading.
           host-aliases:
             form: hosts
             text: Serves the rules of the first host under these names too.
@@ -233,6 +238,17 @@ spec:
             min: 1
             max: 65535
             text: The port in the HTTPS redirect. The default is the setting `public_https_port`.
+          fixed-response-status:
+            form: integer
+            min: 200
+            max: 599
+            text: Responds with this status instead of the backend, after the access control. The default is 200 if `fixed-response-body` is set.
+          fixed-response-body:
+            form: body
+            text: The body of the fixed response. It has no variables.
+          fixed-response-content-type:
+            form: text
+            text: The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`.
           upstream-host:
             form: template
             text: Replaces the `Host` header for the backend.
@@ -261,6 +277,14 @@ spec:
             form: name
             access: true
             text: Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`.
+          trusted-proxies:
+            form: networks
+            access: true
+            text: Takes the client's address and scheme from the forwarding headers of these peers, for address lists, limits, redirects and the backend. It suits a Gateway behind its own load balancer.
+          compression:
+            form: boolean
+            reload: true
+            text: Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`.
           access-log:
             form: boolean
             text: '`false` excludes the requests from the access log and the traffic metrics.'
@@ -602,6 +626,10 @@ spec:
             min: 1
             max: 1000
             text: The failed checks after which a server is down. The default is 3.
+          repeatable-requests:
+            form: boolean
+            reload: true
+            text: Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed.
           slow-start:
             form: duration
             max: 3600000

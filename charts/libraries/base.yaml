@@ -22,6 +22,7 @@ spec:
     tunnel_timeout: 1h
     dns_servers: []
     normalize_paths: true
+    raw_urls: true
     trusted_proxies: []
     client_address_header: X-Forwarded-For
     proxy_protocol_sources: []
@@ -139,6 +140,9 @@ spec:
         type: string
     normalize_paths:
       description: Resolves dot segments, repeated slashes and unneeded percent-escapes before routing.
+      type: boolean
+    raw_urls:
+      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does.
       type: boolean
     trusted_proxies:
       description: The networks of proxies whose forwarding headers name the client's address and scheme.
@@ -329,6 +333,14 @@ spec:
         tune.maxrewrite {{ 2048 if global | regex_match("(?m)^\\s*tune\\.bufsize\\s") else 16384 }}
         {# The default cache of a thread holds fewer than ten such buffers, so most would be allocated again for each request. #}
         tune.memory.hot-size 2097152
+        {# Only the size of headers should limit them, but HAProxy also needs a number. #}
+        tune.http.maxhdr 512
+        # Each stream to a backend has its own HTTP/2 connection, so that an unread response holds up no other.
+        tune.h2.be.max-concurrent-streams 1
+        {# Later versions size the window for uploads themselves. #}
+        .if !version_atleast(3.1)
+        tune.h2.fe.initial-window-size 262144
+        .endif
         {{ global }}
         {% include "_spoe-path" ignore missing %}
 
@@ -344,6 +356,9 @@ spec:
         mode http
         # Clients that keep their connection see no reset when a worker is replaced.
         option idle-close-on-response
+        # Each part of a stream leaves at once, and a backend learns that its client has left.
+        option http-no-delay
+        option abortonclose
         option redispatch
         retries 3
         timeout connect {{ connect_timeout }}
@@ -390,6 +405,12 @@ spec:
       {{ hook("backends") }}
       {{ hook("units") }}
   templateSnippets:
+    _compression:
+      template: |
+        {# Declared explicitly, as HAProxy requires when the frontend has other filters. #}
+        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
+        compression algo gzip
+        compression type{% for type in compression.types %} {{ type }}{% endfor +%}
     _frontend:
       template: |
         {# Prints the rules of an HTTP frontend: the hook `frontend` with these `variables`, and then `own`. HAProxy can skip rules only up
@@ -424,6 +445,19 @@ spec:
               + fleet.ports | rejectattr("name", "eq", name) | map(attribute="containerPort") | list %}
           {{ returns([port] + fleet.ports | map(attribute="containerPort") | unique | select("ge", fleet.lowest) | reject("in", taken) | sort) }}
         {% endmacro %}
+    _grpc:
+      template: |
+        {# gRPC errors from backends that respond themselves. The request engine makes its own. #}
+        {% macro is_grpc() %}{ req.fhdr(content-type) -m reg '^application/grpc([+;]|$)' }{% endmacro %}
+
+        {# Turns a response without a body into a gRPC error, if the first variable is set and the second is not. #}
+        {% macro set_grpc_status(code, message, variable, unless=none) %}
+        {% set condition %}if { var(txn.{{ variable }}) -m found }{% if unless %} !{ var(txn.{{ unless }}) -m found }{% endif %}{% endset %}
+        http-after-response set-status 200 {{ condition }}
+        http-after-response set-header content-type application/grpc {{ condition }}
+        http-after-response set-header grpc-status {{ code }} {{ condition }}
+        http-after-response set-header grpc-message {{ message | log_format }} {{ condition }}
+        {% endmacro %}
     _http/frontend:
       template: |
         {% from "_frontend" import frontend_rules, ports_of %}
@@ -433,6 +467,14 @@ spec:
           {% endfor %}
           {{ frontend_rules(hook("frontend-http")) }}
           default_backend haptic-default
+    _raw-urls:
+      template: |
+        {# Only for a frontend that repeats HAProxy's checks, or whose requests come from one that does. #}
+        .if version_atleast(3.1)
+        option accept-unsafe-violations-in-http-request
+        .else
+        option accept-invalid-http-request
+        .endif
     _span-record:
       template: |
         {# The record from which the agent builds a request's span: `\x1e- span KEY=VALUE,…`, with percent-encoded values. A frontend
@@ -553,6 +595,22 @@ spec:
         {{ warn("the access log and the traffic metrics are off, because a snippet of the hook global or defaults configures logging",
             hint="remove that snippet, or set extraContext.access_log.enabled to false") }}
         {% endif %}
+    frontend/00-allow-raw-urls:
+      template: |
+        {% if raw_urls and (nginx_defaults is undefined or nginx_defaults.raw_urls is not false) %}
+        {% set http1 %}{ fc_http_major 1 }{% endset %}
+        {% set is_absolute %}{{ http1 }} !{ url_beg / } !{ url '*' }{% endset %}
+        # This option admits bytes above 127 in a URL. It also turns off other checks, which these rules repeat.
+        {% include "_raw-urls" %}
+        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || {{ http1 }} !{ req.ver 1.0 1.1 }
+        .if !version_atleast(3.4)
+        http-request set-var-fmt(req.protocol) %HV if {{ http1 }}
+        http-request deny deny_status 400 if {{ http1 }} !{ var(req.protocol) -m beg HTTP/ }
+        .endif
+        http-request deny deny_status 400 if {{ http1 }} !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n\x00]*+\n)*+\r\n\z' }
+        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
+        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
+        {% endif %}
     frontend/00-client:
       template: |
         {# Sets `src` and `txn.scheme` to those of the client. Each trusted proxy appends its peer to the header, so the client is
@@ -615,14 +673,14 @@ spec:
     frontend/00-normalize-path:
       template: |
         {% if normalize_paths %}
-        {% set if_needed %}if { var(txn.raw_query) -m found }{% endset %}
+        {% set if_needed %}if { var(txn.sent_target) -m found }{% endset %}
         # The path is normalized if it needs it. These actions would also rewrite the query, so that is saved and restored.
-        http-request set-var(txn.raw_query) pathq,regsub('^[^?]*','') if { path -m sub % // /. }
+        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
         http-request set-pathq %[path] {{ if_needed }}
         {% for step in ["percent-decode-unreserved strict", "percent-to-uppercase strict", "path-merge-slashes", "path-strip-dot", "path-strip-dotdot full"] %}
         http-request normalize-uri {{ step | split | words }} {{ if_needed }}
         {% endfor %}
-        http-request set-pathq %[path]%[var(txn.raw_query)] {{ if_needed }}
+        http-request set-pathq %[path]%[var(txn.sent_target),regsub('^[^?]*','')] {{ if_needed }}
         {% endif %}
     frontend/10-forwarded:
       template: |
@@ -644,10 +702,7 @@ spec:
         http-response return status {{ status }} default-errorfiles if { status {{ status }} }
         {% endfor %}
         {% if compression.enabled %}
-        {# Declared explicitly, as HAProxy requires when the frontend has other filters. #}
-        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
-        compression algo gzip
-        compression type{% for type in compression.types %} {{ type }}{% endfor +%}
+        {% include "_compression" %}
         {% endif %}
     frontend/50-routing:
       template: |

@@ -25,6 +25,9 @@ spec:
           {% set default = collected("gateway-default-certificates", id, port.port, mode) | first %}
           {% set tls.options = {"ssl": true, "crt_list": crt_list_file(list), "strict_sni": not default,
               "alpn": alpn if mode == "https" else none, "no_alpn": mode != "https"} %}
+          {% if port.minimum_tls_version and port.minimum_tls_version > minimum_tls_version | default("") %}
+            {% set tls.options = dict(tls.options, ssl_min_ver=port.minimum_tls_version) %}
+          {% endif %}
           {% if default %}
             {# The first entry of a bind is its default, so that entry has a list of its own, whose keyword sorts before `crt_list`.
                HAProxy sets the default only when it loads, and the comment causes the reload. #}

@@ -595,7 +595,7 @@ spec:
         {% call profile(from="haptic", balance="roundrobin") %}
           {% include "ingress-retries" +%}
           {% include "routing-backend" %}
-          {% include "_original-path" ignore missing %}
+          {% include "_last-rules" %}
         {% endcall %}
         {% call profile(from="haptic-tcp", mode="tcp", balance="leastconn") %}{% endcall %}
     frontend/49-shared-gateways:

@@ -18,7 +18,7 @@ spec:
       haproxytech-rewrite:
         expected: lines of the form `PATH` or `REGEX PATH`, with `\1` for a group
       haproxytech-origin:
-        expected: '`*`, or a regular expression'
+        expected: '`*`, or regular expressions, separated by spaces'
       haproxytech-check:
         expected: '`PATH`, `METHOD PATH` or `METHOD PATH VERSION`'
     annotation_vocabularies:

@@ -22,7 +22,7 @@ spec:
           description: Sends the path to the backend as the client spelt it. Routes and guards still use the normalised one.
           type: boolean
         raw_urls:
-          description: Accepts bytes above 127 in the URL of an HTTP/1 request, on every route.
+          description: '`false` turns the setting `raw_urls` off.'
           type: boolean
         forwarded_host:
           description: Sends the `X-Forwarded-Host` of `trusted_proxies` to the backend, also as `Host`. Turn it off if they pass on a client's header.
@@ -732,51 +732,12 @@ spec:
             - 'false'
             text: Tracing applies to all routes. Use the setting `request_tracing`.
   templateSnippets:
-    _original-path-before-hop:
-      template: |
-        {# Variables do not cross a hop, so a header carries the original path. #}
-        http-request del-header x-haptic-target
-        http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
-    _original-path-behind-hop:
-      template: |
-        http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
-        http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
-        http-request del-header x-haptic-target
-    _original-path:
-      template: |
-        {# Every rule sees the normalised path, because only this last rule of a backend restores the one that the client has sent.
-           A path that a rule has edited stays as it is. #}
-        http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
-    frontend/00-allow-raw-urls:
-      template: |
-        {% if nginx_defaults.raw_urls %}
-        {% set http1 %}{ fc_http_major 1 }{% endset %}
-        {% set is_absolute %}{{ http1 }} !{ url_beg / } !{ url '*' }{% endset %}
-        # This option admits bytes above 127 in a URL. It also turns off other checks, which these rules repeat.
-        option {{ "accept-unsafe-violations-in-http-request" if haproxy.at_least(3, 2) else "accept-invalid-http-request" }}
-        http-request deny deny_status 400 if { url -m reg '[\x00-\x20\x23\x7f]' } || {{ http1 }} !{ req.ver 1.0 1.1 }
-        {% if not haproxy.at_least(3, 4) %}
-        http-request set-var-fmt(req.protocol) %HV if {{ http1 }}
-        http-request deny deny_status 400 if {{ http1 }} !{ var(req.protocol) -m beg HTTP/ }
-        {% endif %}
-        http-request deny deny_status 400 if {{ http1 }} !{ req.hdrs -m reg '^(?:[\x21\x23-\x27*+.^_`|~0-9A-Za-z-]++: [^\n\x00]*+\n)*+\r\n\z' }
-        http-request set-var(req.authority) 'url,field(3,/),field(1,?),lower,regsub(:80$|:443$,)' if {{ is_absolute }}
-        http-request deny deny_status 400 if {{ is_absolute }} !{ 'req.hdr(host),lower,regsub(:80$|:443$,),strcmp(req.authority)' eq 0 }
-        {% endif %}
     frontend/00-ingress-nginx:
       template: |
-        {% if nginx_defaults.original_path and normalize_paths %}
-        # nginx's routes may get the path as the client has sent it.
-        http-request set-var(txn.sent_target) pathq if { path -m sub % // /. }
-        {% endif %}
         {% if proxy_protocol_sources %}
         # A load balancer that terminates TLS names the port that the client has used.
         http-request set-var(txn.scheme) str(https) if { fc_rcvd_proxy } { dst_port 443 } { fe_name -m str http }
         {% endif %}
-    global/10-ingress-nginx:
-      template: |
-        {# nginx limits the size of headers, not their number. #}
-        tune.http.maxhdr 512
     routed/15-ingress-nginx:
       template: |
         {% macro unless_exempt(default) %}haptic_nginx !{ var(txn.filters),param(nginx) -m sub {{ default }} }{% endmacro %}
@@ -797,7 +758,8 @@ spec:
         http-request set-header X-Forwarded-Port "%[{{ sent(3) }}]" if { "{{ sent(3) }}" -m reg '^[0-9]{1,5}$' } haptic_nginx { var(req.hop) -m found }
         {% endif %}
         # The engine decides on the other forwarding headers, and on the path that the client has sent.
-        http-request set-var(txn.needs_filters) int(1) if { "{{ sent(5, 4) }}" -m reg '[^\r]' } || { req.fhdr(x-original-forwarded-host) -m found } || { var(txn.sent_target) -m found } !{ pathq,strcmp(txn.sent_target) eq 0 }
+        http-request set-var(txn.needs_filters) int(1) if { "{{ sent(5, 4) }}" -m reg '[^\r]' } || { req.fhdr(x-original-forwarded-host) -m found }
+          {%- if nginx_defaults.original_path %} || { var(txn.sent_target) -m found } !{ pathq,strcmp(txn.sent_target) eq 0 }{% endif +%}
     routed/32-ingress-nginx:
       template: |
         {% if trusted_proxies or proxy_protocol_sources %}

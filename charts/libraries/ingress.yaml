@@ -291,6 +291,11 @@ spec:
         {% for kind, time in rules.timeouts or [] %}
         timeout {{ kind }} {{ time }}
         {% endfor %}
+        {% if rules.compression %}compression algo gzip{% endif +%}
+        {% if rules.compression or rules.compression is defined and compression.enabled %}
+        {# The types of a backend replace those of the frontend. #}
+        compression type {{ (compression.types if rules.compression else ["none/none"]) | words }}
+        {% endif %}
         {% if rules.note %}http-request set-header X-Haptic-Note {{ rules.note | log_format }}{% endif +%}
         {% for text in rules.directives or [] %}
         {{ text | raw }}
@@ -310,6 +315,11 @@ spec:
             "topology_mode": service | dig("metadata", "annotations", "service.kubernetes.io/topology-mode"),
             "slices": resources.endpointslices.fetch(wanted.namespace, wanted.service), "own_rules": own_rules or "",
             "haproxy": haproxy.version, "use_app_protocol": use_app_protocol}) %}
+        {% set is_repeatable = resolved | dig("rules", "is_repeatable") %}
+        {# HTTP/2 has no header that ends a connection after one request. #}
+        {% if resolved.keywords | dig("proto") == "h2" and not is_repeatable %}
+          {% set resolved = dict(resolved, keywords=dict(resolved.keywords, pool_max_conn=0)) %}
+        {% endif %}
 
         {% macro section(name, servers) %}
           {% call backend(name, **resolved.profile) %}
@@ -322,7 +332,7 @@ spec:
               {{ server(name, address, port, weight=server_weight, merge=true, disabled=disabled, **resolved.keywords) }}
               {% if spare %}{% include "_spare-server" %}{% endif %}
             {% endfor %}
-            {% if resolved.profile.mode == "http" %}{% include "_original-path" ignore missing %}{% endif %}
+            {% if resolved.profile.mode == "http" %}{% with _is_repeatable = is_repeatable %}{% include "_last-rules" %}{% endwith %}{% endif %}
           {% endcall %}
         {% endmacro %}
 
@@ -524,6 +534,21 @@ spec:
                 reason="HostShared", hint=hint) }}{% break %}
           {% endif %}
         {% endfor %}
+    _last-rules:
+      template: |
+        {# The last rules of every HTTP backend. #}
+        {% if not _is_repeatable %}
+        {# If a reused connection fails, HAProxy tells the client that nothing has happened, and the client repeats the request.
+           The TOS stays as it is, but setting one selects a pool of its own, in which `close` leaves no connection. #}
+        # A request that must not run twice gets a new connection.
+        http-request set-bc-tos 0 unless { method GET HEAD OPTIONS }
+        http-request add-header Connection close unless { method GET HEAD OPTIONS }
+        {% endif %}
+        {% if annotation_vocabularies is defined %}
+        {# Every other rule sees the normalised path. One that a rule has edited stays as it is. #}
+        # Some routes get the path as the client has sent it.
+        http-request set-pathq %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 }
+        {% endif %}
     _lookup-authority:
       template: |
         {% from "_secrets" import find, read %}
@@ -626,7 +651,11 @@ spec:
             cookie=(spare | hmac_sha256(affinity_cookie_key | default("haptic")))[:16], **resolved.spare_keywords) }}
     backends/40-ingress-closed:
       template: |
+        {% from "_grpc" import is_grpc, set_grpc_status %}
         backend haptic-closed from haptic
+          http-request set-var(txn.closed_call) int(1) if {{ is_grpc() }}
+          http-request return status 403 if { var(txn.closed_call) -m found }
+          {{ set_grpc_status(7, "this route is closed", "closed_call") }}
           {% if extraContext | dig("error_pages", "403") %}
           http-request return status 403 default-errorfiles
           {% else %}
@@ -636,10 +665,10 @@ spec:
       template: |
         {# Loaded from the start, so that a plain backend needs no reload on HAProxy 3.4: of `backend`, of `declare_backend`, of an Ingress. #}
         {% call profile(from="haptic", balance="roundrobin") %}{% endcall %}
-        {% call profile(from="haptic", balance="roundrobin") %}{% include "_original-path" ignore missing %}{% endcall %}
+        {% call profile(from="haptic", balance="roundrobin") %}{% include "_last-rules" %}{% endcall %}
         {% call profile(from="haptic", balance="roundrobin") %}
           {% include "ingress-retries" +%}
-          {% include "_original-path" ignore missing %}
+          {% include "_last-rules" %}
         {% endcall %}
     ingress-backend-rules:
       template: |
@@ -728,7 +757,7 @@ spec:
             {% set body = caller %}
             {% call backend(name, from="haptic" if mode == "http" else "haptic-tcp", mode=mode, balance=balance,
                 hash_type="consistent" if balance | regex_match("^(?:source|uri|hash|hdr|url_param|rdp-cookie)") else none) %}{{ body() }}
-              {% if mode == "http" %}{% include "_original-path" ignore missing %}{% endif %}
+              {% if mode == "http" %}{% include "_last-rules" %}{% endif %}
             {% endcall %}
           {% else %}
             {% set own_rules, wanted = none, {"name": name, "namespace": service.namespace, "service": service.name, "port": service.port,

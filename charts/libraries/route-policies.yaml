@@ -17,8 +17,10 @@ spec:
         function BodyLimit:new() return setmetatable({ action = self.action }, BodyLimit) end
 
         function BodyLimit:http_headers(txn, message)
-          -- If only the request is filtered, HAProxy stalls large responses of bidirectional streams.
-          if not message:is_resp() then self.remaining = tonumber(txn:get_var("txn.body_limit")) end
+          -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
+          if not message:is_resp() then
+            self.remaining = tonumber(txn:get_var("txn.body_limit")) or txn:get_var("txn.bandwidth") and math.huge
+          end
           if self.remaining then filter.register_data_filter(self, message.channel) end
         end
 
@@ -174,11 +176,13 @@ spec:
       template: |
         {# Any local process can connect to these sockets, so each request carries the worker's token. #}
         {% from "_routing-hops" import describe_request, outlast_attempts, report_server, read_report %}
+        {% from "_grpc" import is_grpc, set_grpc_status %}
         {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         {% macro field(number) %}req.fhdr(x-haptic-internal),field({{ number }},|){% endmacro %}
         {# Lua would keep a whole response in memory, so it gets a copy that fits into one buffer. #}
         frontend haptic-subrequests from haptic
           {{ bind("haptic-subrequests", address=socket | string | replace("mirror", "subrequests")) }}
+          {% include "_raw-urls" %}
           http-request deny unless { {{ field(1) }},strcmp(proc.mirror_token) eq 0 }
           http-request set-var(txn.backend) {{ field(2) }}
           http-request set-method %[{{ field(3) }}]
@@ -229,9 +233,12 @@ spec:
           filter bwlim-out bandwidth default-limit 1m default-period 1s
           {{ read_report() }}
           {# A filter cannot send a complete response. The one behind the hop aborts the request, and these rules respond. #}
-          http-error status 502 content-type text/plain string "the request body is too large, or the backend failed\n"
-          http-response return status 413 default-errorfiles if { var(txn.too_large) -m found }
+          http-request set-var(txn.failure) 'str("the request body is too large, or the backend failed")' unless {{ is_grpc() }}
+          http-error status 502 content-type text/plain lf-string %[var(txn.failure)]
+          http-response return status 413 default-errorfiles if { var(txn.too_large) -m found } { var(txn.failure) -m found }
+          http-response return status 413 if { var(txn.too_large) -m found }
           http-after-response set-status 413 if { var(txn.too_large) -m found }
+          {{ set_grpc_status(8, "the request body is too large", "too_large", unless="failure") }}
           {{ describe_request() }}
           {# HAProxy keeps the framing of a request, except across a hop with HTTP/2. #}
           http-request set-header Content-Length %[req.body_len] if { var(txn.buffered) -m found }
@@ -245,6 +252,10 @@ spec:
           {# HTTP/2 cannot tell an accepted upgrade from an ordinary response. #}
           use-server upgrade if { req.fhdr(upgrade) -m found } !{ var(txn.body_limit) -m found }
           use-server internal-http1 if { req.fhdr(upgrade) -m found }
+          {% if not haproxy.at_least(3, 2) %}
+          {# After 100 Continue over HTTP/2, HAProxy 3.0 loses the end of a response that has no length. #}
+          use-server internal-http1 if { req.fhdr(expect) -m found }
+          {% endif %}
           server internal {{ socket | string | replace("mirror", "metered") }} proto h2
           server internal-http1 {{ socket | string | replace("mirror", "metered") }} weight 0
           server upgrade {{ socket | string | replace("mirror", "upgrade") }} weight 0

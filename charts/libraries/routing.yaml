@@ -227,6 +227,7 @@ spec:
         {{- {"max_header_bytes": max_header_bytes, "error_pages": error_pages | map("int") | sort,
             "has_trusted_proxies": trusted_proxies | length > 0, "has_credentials": annotation_vocabularies is defined,
             "relays_forwarded_host": nginx_defaults is defined and nginx_defaults.forwarded_host is true,
+            "restores_nginx_paths": nginx_defaults is undefined or nginx_defaults.original_path is not false,
             "forwards_trailers": annotation_vocabularies is defined and not haproxy.at_least(3, 2),
             "has_header_blocks": haproxy.at_least(3, 4)} | tojson -}}
     _listener-lookup:
@@ -273,7 +274,11 @@ spec:
         {# For the frontend behind a hop. The first frontend enforces the client's timeout and writes the access log. #}
         {% macro report_server() %}
         http-request set-timeout client 24d
-        {% include "_original-path-behind-hop" ignore missing %}
+        {% include "_raw-urls" %}
+        http-request set-var(txn.sent_target) req.fhdr(x-haptic-target)
+        http-request set-var(txn.normal_target) pathq if { var(txn.sent_target) -m found }
+        http-request del-header x-haptic-target
+        {% if compression.enabled %}{% include "_compression" %}{% endif %}
         {% for name, fetch in reported %}
         http-after-response set-var(txn.hop_{{ name }},ifnotexists) {{ fetch }}
         {% endfor %}
@@ -282,7 +287,14 @@ spec:
 
         {# For the backend before a hop. Its own termination state counts unless the other side has failed before responding. #}
         {% macro read_report() %}
-        {% include "_original-path-before-hop" ignore missing %}
+        {# Variables do not cross a hop, so a header carries the path that the client has sent. #}
+        http-request del-header x-haptic-target
+        http-request add-header x-haptic-target %[var(txn.sent_target)] if { var(txn.normal_target) -m found } { pathq,strcmp(txn.normal_target) eq 0 } { var(txn.sent_target),length le 8192 }
+        {% if compression.enabled %}
+        # The other side compresses, because it knows the route's backend.
+        filter {{ "comp-res" if haproxy.at_least(3, 4) else "compression" }}
+        compression type none/none
+        {% endif %}
         http-response set-var(txn.hop) res.fhdr(x-haptic-hop)
         http-response del-header x-haptic-hop
         {% for name, _ in reported %}
@@ -385,6 +397,7 @@ spec:
         http-request deny deny_status 500 if !{ var(txn.decision) -m beg forward } { var(txn.filtered) -m found }
         # Edits of an admitted request, and of the response.
         http-request set-pathq '%[{{ parameter("target") }}]' if { var(txn.decision) -m beg 'forward target=' }
+        http-request set-var(txn.backend) '{{ parameter("backend") }}'
         http-request set-timeout client var(txn.client_timeout) if { var(txn.client_timeout) -m found }
         {% for rule, message in [["http-request", "request"], ["http-after-response", "response"]] if haproxy.at_least(3, 4) %}
         {% for action, block in [["del", parameter(message ~ "_remove")], ["add", parameter(message ~ "_add")]] %}
@@ -399,6 +412,11 @@ spec:
         http-request lua.decide if { var(txn.waits) -m str body }
     filters/85-timed:
       template: |
+        {% if not haproxy.at_least(3, 2) %}
+        # HAProxy never accepts an offer of h2c, but 3.0 leaves its headers, which a hop would take for an upgrade.
+        http-request del-header Upgrade if { req.fhdr(upgrade) -i h2c }
+        http-request del-header Connection if { req.hdr(connection) -i upgrade } !{ req.fhdr(upgrade) -m found }
+        {% endif %}
         # Deadlines and retries need a hop. A deadline must not end an upgraded connection.
         http-request set-var(txn.timed) int(1) if { var(txn.filters) -m reg '(^|&)(deadline|attempt|retries)=' } !{ req.fhdr(upgrade) -m found } { lua.can_hop -m str yes }
     frontend/00-haptic-reply-status:
@@ -417,6 +435,7 @@ spec:
         {% set socket %}{% include "_routing-mirror-socket" %}{% endset %}
         frontend routing-mirror from haptic
           {{ bind("routing-mirror", address=socket) }}
+          {% include "_raw-urls" %}
           http-request deny unless { req.fhdr(x-haptic-mirror),field(1,|),strcmp(proc.mirror_token) eq 0 }
           http-request set-var(txn.backend) req.fhdr(x-haptic-mirror),field(2,|)
           http-request set-method %[req.fhdr(x-haptic-mirror),field(3,|)]

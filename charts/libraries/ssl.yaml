@@ -27,6 +27,7 @@ spec:
     fallback_certificate: true
     minimum_tls_version: TLSv1.2
     tls_ciphers: []
+    legacy_tls_ciphers: null
     tls_ciphersuites: []
     alpn: h2,http/1.1
     http3:
@@ -65,11 +66,15 @@ spec:
       - TLSv1.2
       - TLSv1.3
     tls_ciphers:
-      description: The ciphers for TLS 1.2 in order of preference, by their OpenSSL names. Empty means OpenSSL's default.
+      description: The ciphers for TLS 1.2 in order of preference, by their OpenSSL names. Empty means those with ECDHE and AEAD.
       type: array
       items:
         type: string
         pattern: ^(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-CHACHA20-POLY1305|(?:(?:ECDHE-ECDSA|ECDHE-RSA|DHE-RSA)-)?AES(?:128(?:-GCM-SHA256|-SHA256|-SHA)|256(?:-GCM-SHA384|-SHA384|-SHA256|-SHA)))$
+    legacy_tls_ciphers:
+      description: Makes an empty `tls_ciphers` mean OpenSSL's default, with a warning. An upgrade from 0.2.0 starts with `true`.
+      type: boolean
+      nullable: true
     tls_ciphersuites:
       description: The cipher suites for TLS 1.3 in order of preference. Empty means OpenSSL's default.
       type: array
@@ -168,6 +173,12 @@ spec:
       template: |
         {% if tls_ciphers %}
         ssl-default-bind-ciphers {{ tls_ciphers | join(":") }}
+        {% elif legacy_tls_ciphers or legacy_tls_ciphers is none and installation.upgraded %}
+        {{ warn("TLS 1.2 clients may use ciphers with CBC or without forward secrecy, as they could before release 0.3.0",
+            hint="set extraContext.legacy_tls_ciphers to false, or list the ciphers that old clients need in tls_ciphers") }}
+        {% elif minimum_tls_version >= "TLSv1.2" %}
+        {# The older versions of TLS have none of these. #}
+        ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
         {% endif %}
         {% if tls_ciphersuites %}
         ssl-default-bind-ciphersuites {{ tls_ciphersuites | join(":") }}

@@ -365,3 +365,26 @@ cases:
       - UnsupportedAnnotation haproxy.org/request-capture-len
       - UnsupportedAnnotation haproxy.org/abortonclose
     requests: [{expect: 200}]
+  - name: global-rules-apply-beside-own
+    first_edition_differs: the lists of an Ingress replace those of the defaults
+    settings:
+      default_annotations:
+        haproxy.org/deny-list: <net>.8
+        haproxy.org/allow-list: <net>.0/25
+        haproxy.org/response-set-header: X-Edge a
+        haproxy.org/request-set-header: X-Edge a
+    annotations: {deny-list: <net>.9, allow-list: <net>.0/24, response-set-header: X-Own b, request-set-header: X-Own b}
+    ingresses:
+      - {paths: [/disjoint], annotations: {allow-list: <net>.200}}
+    requests:
+      - {expect: {headers: {X-Edge: a, X-Own: b}, saw: {headers: {X-Edge: a, X-Own: b}}}}
+      - {source: 8, expect: 403}
+      - {source: 9, expect: 403}
+      - {path: [/, /disjoint], source: 200, expect: 403}
+      - {path: /disjoint, expect: 403}
+  - name: several-origin-patterns
+    annotations: {cors-enable: true, cors-allow-origin: '^https://a\.test$ ^https://b\.test$'}
+    requests:
+      - {headers: {Origin: "https://a.test"}, expect: {headers: {Access-Control-Allow-Origin: "https://a.test"}}}
+      - {headers: {Origin: "https://b.test"}, expect: {headers: {Access-Control-Allow-Origin: "https://b.test"}}}
+      - {headers: {Origin: "https://c.test"}, expect: {headers: {Access-Control-Allow-Origin: null}}}

@@ -365,3 +365,12 @@ cases:
         frontend/45-own: {template: "use_backend haptic-closed if { path_beg /metrics }\n"}
     requests:
       - {path: [/metrics, /%6detrics], expect: 403}
+  - name: server-name-on-an-alias
+    current_edition_only: true
+    annotations: {server-alias: alias.<host>, configuration-snippet: "proxy_set_header X-Server $server_name;"}
+    requests:
+      - {host: alias.<host>, expect: {saw: {headers: {X-Server: <host>}}}}
+  - name: www-redirect-has-the-code-of-the-https-redirect
+    annotations: {from-to-www-redirect: true, haptic.rs/https-redirect-code: 301}
+    requests:
+      - {host: www.<host>, scheme: http, expect: {status: 301, headers: {Location: "http://<host>/"}}}

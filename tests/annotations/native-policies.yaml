@@ -227,3 +227,60 @@ cases:
     requests:
       - {headers: {Mock-Size: 250000}, expect: {milliseconds: [1000, 10000]}}
       - {path: /plain, headers: {Mock-Size: 1000000}, expect: {milliseconds: [0, 5000]}}
+
+  - name: trusted-proxies
+    current_edition_only: true
+    annotations: {trusted-proxies: "<net>.7, 198.51.100.0/24", allow-list: 192.0.2.0/24, https-redirect: true, hsts: max-age=60}
+    requests:
+      - source: 7
+        scheme: http
+        headers: {X-Forwarded-For: "203.0.113.1, 192.0.2.7, 198.51.100.1", X-Forwarded-Proto: https}
+        expect:
+          headers: {Strict-Transport-Security: max-age=60}
+          saw: {headers: {x-forwarded-for: 192.0.2.7, x-real-ip: 192.0.2.7, x-forwarded-proto: https, x-forwarded-port: "443"}}
+      - {source: 7, scheme: https, headers: {X-Forwarded-For: "192.0.2.7, 203.0.113.1"}, expect: 403}
+      - {source: 7, scheme: https, headers: {X-Forwarded-For: "192.0.2.7, nonsense"}, expect: 403}
+      - {scheme: https, headers: {X-Forwarded-For: 192.0.2.7}, expect: 403}
+      - {scheme: http, headers: {X-Forwarded-For: 192.0.2.7, X-Forwarded-Proto: https}, expect: 308}
+
+  - name: fixed-response
+    current_edition_only: true
+    annotations: {fixed-response-body: "User-agent: *\nDisallow: /$host%[src]|\n", allow-list: <net>.7}
+    ingresses:
+      - {paths: [/down], annotations: {fixed-response-status: 503, fixed-response-body: <h1>Later</h1>, fixed-response-content-type: text/html}}
+      - {paths: [/empty], annotations: {fixed-response-status: 204, fixed-response-body: unused}}
+    requests:
+      - {source: 7, expect: {body: "User-agent: *\nDisallow: /$host%[src]|\n", headers: {Content-Type: text/plain; charset=utf-8}, backend: none}}
+      - {expect: 403}
+      - {path: /down, expect: {status: 503, body: <h1>Later</h1>, headers: {Content-Type: text/html}, backend: none}}
+      - {path: /empty, expect: {status: 204, body: "", backend: none}}
+
+  - name: preserve-path
+    current_edition_only: true
+    annotations: {preserve-path: true}
+    ingresses:
+      - {paths: [/bucket/admin], service: other, annotations: {allow-list: <net>.7}}
+    requests:
+      - {path: "/bucket//%7ereceipt/./a?b=%7e", expect: {backend: app, saw: {path: "/bucket//%7ereceipt/./a?b=%7e"}}}
+      - {path: /bucket//receipt, method: PUT, body: 100000, chunked: true, expect: {saw: {path: /bucket//receipt}}}
+      - {path: [/bucket//admin, /bucket/%61dmin, /bucket/x/../admin], expect: 403}
+      - {path: /bucket/admin/../receipt, expect: {backend: app, saw: {path: /bucket/receipt}}}
+
+  - name: compression
+    current_edition_only: true
+    annotations: {compression: true}
+    ingresses:
+      - {paths: [/off], annotations: {compression: false}}
+    requests:
+      - {headers: &text {Accept-Encoding: gzip, Mock-Size: 5000, Mock-Header: "Content-Type: text/plain"}, expect: {status: 200, headers: {Content-Encoding: gzip}}, method: POST, body: 1}
+      - {path: /off, headers: *text, expect: {headers: {Content-Encoding: null}}}
+
+  - name: repeatable-requests
+    current_edition_only: true
+    annotations: {repeatable-requests: true}
+    ingresses:
+      - {paths: [/once]}
+    requests:
+      - {body: 10, expect: {saw: {headers: {connection: null}}}}
+      - {path: /once, body: 10, expect: {saw: {headers: {connection: close}}}}
+      - {path: /once, method: OPTIONS, expect: {saw: {headers: {connection: null}}}}

@@ -122,6 +122,13 @@ resource. No namespaces means all namespaces. It is `strict` unless all its watc
 {{- if has "ssl" .Values.libraries -}}
 {{- $_ := set $own "https_port" (.Values.haproxy.ports.https | int) -}}
 {{- end -}}
+{{- /* An installation from before 0.3.0 keeps its old TLS clients until the operator decides. */ -}}
+{{- if and .Release.IsUpgrade (has "ssl" .Values.libraries) (not (hasKey $given "legacy_tls_ciphers")) -}}
+{{- $live := lookup "haptic.rs/v1alpha1" "HAProxyTemplateConfig" .Release.Namespace (include "haptic.fullname" .) -}}
+{{- if or (regexMatch `-0\.[12]\.` (dig "metadata" "labels" "helm.sh/chart" "" $live)) (dig "spec" "extraContext" "legacy_tls_ciphers" false $live) -}}
+{{- $_ := set $own "legacy_tls_ciphers" true -}}
+{{- end -}}
+{{- end -}}
 {{- if .Values.metrics.haproxy.enabled -}}
 {{- $_ := set $own "metrics_port" (.Values.metrics.haproxy.port | int) -}}
 {{- end -}}

@@ -29,6 +29,7 @@ spec:
       origins: {expected: "`*`, or origins such as `https://app.example` or `https://*.example`, separated by commas"}
       text: {expected: one line of at most 1024 characters}
       lines: {expected: lines of text}
+      body: {expected: a text of at most 4096 bytes}
       template: {expected: one line of text with known variables}
       url: {expected: "an http or https URL, which may have variables"}
       location: {expected: "a URL or a path, which may have variables"}
@@ -71,6 +72,7 @@ spec:
           rewrite-target: {form: location, text: "Replaces the whole path. `$1` to `$9` are the groups of a regex path. A URL redirects with 302."}
           replace-prefix: {pattern: "/[A-Za-z0-9._~!()*+,=:@/%-]{0,1023}", expected: a path, text: Replaces the part of the path that the rule matched.}
           replace-path: {form: replacements, text: "Replaces the whole path if the regular expression matches it. The lines apply one after the other."}
+          preserve-path: {form: boolean, text: "Sends the path to the backend as the client has spelt it, as signed S3 requests need. Routes and access control still use every reading."}
           host-aliases: {form: hosts, text: Serves the rules of the first host under these names too.}
           # Redirects
           redirect: {form: location, text: Redirects every request.}
@@ -81,6 +83,10 @@ spec:
           redirect-from-code: {values: *redirect-codes, text: The status of `www-redirect` and `redirect-from`. The default is 308.}
           https-redirect-code: {values: *redirect-codes, text: The status of the HTTPS redirect. The default is 308.}
           https-redirect-port: {form: integer, min: 1, max: 65535, text: The port in the HTTPS redirect. The default is the setting `public_https_port`.}
+          # Fixed responses
+          fixed-response-status: {form: integer, min: 200, max: 599, text: "Responds with this status instead of the backend, after the access control. The default is 200 if `fixed-response-body` is set."}
+          fixed-response-body: {form: body, text: "The body of the fixed response. It has no variables."}
+          fixed-response-content-type: {form: text, text: "The `Content-Type` of the fixed response. The default is `text/plain; charset=utf-8`."}
           # Headers
           upstream-host: {form: template, text: Replaces the `Host` header for the backend.}
           request-headers: {form: headers, text: Sets request headers.}
@@ -91,6 +97,8 @@ spec:
           replace-cookie-path: {form: replacements, text: Rewrites the `Path` of the backend's cookies.}
           replace-cookie-domain: {form: replacements, text: Rewrites the `Domain` of the backend's cookies.}
           client-address-header: {form: name, access: true, text: "Takes the client's address from this header, for address lists, limits and the backend. Every client can set it, so prefer the setting `trusted_proxies`."}
+          trusted-proxies: {form: networks, access: true, text: "Takes the client's address and scheme from the forwarding headers of these peers, for address lists, limits, redirects and the backend. It suits a Gateway behind its own load balancer."}
+          compression: {form: boolean, reload: true, text: "Compresses responses with gzip, or does not. The default and the media types come from the setting `compression`."}
           access-log: {form: boolean, text: "`false` excludes the requests from the access log and the traffic metrics."}
           # CORS
           cors: {form: boolean, text: Answers preflight requests and sets the CORS headers.}
@@ -177,6 +185,7 @@ spec:
           check-port: {form: integer, min: 1, max: 65535, text: Enables health checks on this port.}
           check-rise: {form: integer, min: 1, max: 1000, text: The passed checks after which a server is up. The default is 2.}
           check-fall: {form: integer, min: 1, max: 1000, text: The failed checks after which a server is down. The default is 3.}
+          repeatable-requests: {form: boolean, reload: true, text: "Reuses connections to the backend for POST, PUT, DELETE and gRPC too. A client may then repeat a request whose pod has failed."}
           slow-start: {form: duration, max: 3600000, text: Raises a new endpoint's share of the requests from nothing to all of it over this time.}
           outlier-errors: {form: integer, max: 1000, text: "Ejects an endpoint after this many 5xx responses or failed connections in a row. `0`, the default, never ejects."}
           outlier-ejection-time: {form: duration, min: 1000, max: 3600000, text: How long `outlier-errors` ejects an endpoint. The default is 30 s.}

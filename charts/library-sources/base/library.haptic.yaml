@@ -21,6 +21,7 @@ spec:
     tunnel_timeout: 1h
     dns_servers: []
     normalize_paths: true
+    raw_urls: true
     trusted_proxies: []
     client_address_header: X-Forwarded-For
     proxy_protocol_sources: []
@@ -103,6 +104,9 @@ spec:
       items: {type: string}
     normalize_paths:
       description: Resolves dot segments, repeated slashes and unneeded percent-escapes before routing.
+      type: boolean
+    raw_urls:
+      description: Accepts bytes above 127 in the URL of an HTTP/1 request, as HTTP/2 does.
       type: boolean
     trusted_proxies:
       description: The networks of proxies whose forwarding headers name the client's address and scheme.

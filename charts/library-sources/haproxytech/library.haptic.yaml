@@ -12,7 +12,7 @@ spec:
     annotation_forms:
       haproxytech-boolean: {expected: "true or false"}
       haproxytech-rewrite: {expected: "lines of the form `PATH` or `REGEX PATH`, with `\\1` for a group"}
-      haproxytech-origin: {expected: "`*`, or a regular expression"}
+      haproxytech-origin: {expected: "`*`, or regular expressions, separated by spaces"}
       haproxytech-check: {expected: "`PATH`, `METHOD PATH` or `METHOD PATH VERSION`"}
     annotation_vocabularies:
       haproxytech:

@@ -144,6 +144,7 @@ pub async fn run_cluster(options: ClusterOptions, registry: &SharedRegistry) -> 
         fetch_timeout: FETCH_TIMEOUT,
         plugins: Arc::default(),
         pods_without_engine: Arc::default(),
+        is_upgraded: false,
     };
     let settings = SourceSettings::new(Jitter::random());
     let credentials_in_use = watch::Sender::new(None);

@@ -77,6 +77,8 @@ pub struct StandaloneOptions {
     pub agent_socket: PathBuf,
     /// Why the agent's HAProxy cannot load the request engine.
     pub engine_failure: Option<String>,
+    /// Whether a release before 0.3.0 has created the state directory.
+    pub is_upgraded: bool,
     pub plugin_host: Arc<PluginHost>,
     /// The plugin modules embedded in the binary, by the name that manifests use.
     pub builtin_plugins: BTreeMap<String, Bytes>,
@@ -152,6 +154,7 @@ pub async fn run_standalone(
         },
         plugins: Arc::default(),
         pods_without_engine: Arc::new(options.engine_failure.into()),
+        is_upgraded: options.is_upgraded,
     };
     let status_directory = options.state_dir.join("status");
     let stop = options.stop.child_token();

@@ -175,5 +175,6 @@ pub fn passing_gate() -> LoadContext {
         fetch_timeout: Duration::ZERO,
         plugins: Arc::default(),
         pods_without_engine: Arc::default(),
+        is_upgraded: false,
     }
 }

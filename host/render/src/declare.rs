@@ -66,8 +66,8 @@ pub(crate) fn register(env: &mut Environment<'static>, access: &Arc<WriteAccess>
         env.add_function("keep_resources", object::keep_resources);
     }
     if is_free("installation") {
-        let Installation { namespace, standalone, ingress_status } = &access.installation;
-        let value = json!({ "namespace": &**namespace, "standalone": standalone, "ingress_status": ingress_status });
+        let Installation { namespace, standalone, upgraded, ingress_status } = &access.installation;
+        let value = json!({ "namespace": &**namespace, "standalone": standalone, "upgraded": upgraded, "ingress_status": ingress_status });
         env.add_global("installation", Value::from(minijinja::value::Serde(&value)));
     }
 }

@@ -20,6 +20,8 @@ pub struct Installation {
     /// The namespace of the configuration.
     pub namespace: Arc<str>,
     pub standalone: bool,
+    /// Whether a release before 0.3.0 has created the state directory of standalone mode.
+    pub upgraded: bool,
     /// The field `controller.ingressStatus` of the configuration, or null.
     pub ingress_status: Value,
 }
@@ -86,7 +88,7 @@ impl WriteAccess {
 
 impl Default for Installation {
     fn default() -> Self {
-        Self { namespace: "default".into(), standalone: false, ingress_status: Value::Null }
+        Self { namespace: "default".into(), standalone: false, upgraded: false, ingress_status: Value::Null }
     }
 }
 

@@ -52,8 +52,10 @@ pub enum GateError {
 
 /// Decodes the objects and merges them into one candidate, in an edition that the checks and the pods can load.
 pub async fn decode(gate: &LoadContext, objects: ConfigObjects) -> Result<Candidate, GateError> {
-    let gate = gate.clone();
-    Ok(spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??)
+    let (is_upgraded, gate) = (gate.is_upgraded, gate.clone());
+    let mut candidate = spawn_blocking(move || objects.candidate_for(&|| gate.engine_failure())).await??;
+    candidate.templates.write_access.installation.upgraded = is_upgraded;
+    Ok(candidate)
 }
 
 /// Fetches and loads the candidate's plugins, then sends it to the config validators on `bus`.

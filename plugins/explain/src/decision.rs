@@ -75,6 +75,7 @@ pub(crate) struct Run {
 
 /// The parts of the text `BACKEND|ROUTE|PARAMETERS`.
 struct Route<'a> {
+    listener: Option<&'a str>,
     backend: &'a str,
     name: &'a str,
     parameters: &'a str,
@@ -114,7 +115,11 @@ impl Frontend {
                 Action::Forward { backend: backend.to_owned(), target: None, edited_headers: [].into() }
             }
             _ if is_closed_by_namespace => Action::to_backend(CLOSED_BACKEND, String::new(), &Forward::default()),
-            _ => self.decide(environment, socket, &Route { backend, name, parameters }),
+            _ => self.decide(
+                environment,
+                socket,
+                &Route { listener: found.listener.as_deref(), backend, name, parameters },
+            ),
         };
         let (steps, summary) = (std::mem::take(&mut environment.steps), action.describe());
         Run { decision: Decision { steps, route: decode(name), action, summary, is_closed_by_namespace }, found, tried }
@@ -164,7 +169,7 @@ impl Frontend {
             route: route.name,
             parameters: route.parameters,
             backend: route.backend,
-            is_on_listener: socket.name.is_some(),
+            listener: route.listener,
             client: Some(sent.client),
             is_https,
             method: sent.method.as_bytes(),

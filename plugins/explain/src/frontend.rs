@@ -42,12 +42,14 @@ impl Frontend {
         let normalizes = render.config_contains("normalize-uri path-strip-dotdot");
         let [header_bytes, proxies, redirect, port] =
             ["max_header_bytes", "trusted_proxies", "https_redirect", "public_https_port"].map(|it| render.setting(it));
+        let nginx_defaults = render.setting("nginx_defaults");
         render.0.wait()?;
         // A client escapes bytes above 127.
         sent.path = text::encode_path(&sent.path);
         let engine = Engine::new(EngineSettings {
             max_target_bytes: header_bytes.as_u64().and_then(|bytes| bytes.try_into().ok()).unwrap_or(usize::MAX),
             has_trusted_proxies: !proxies[0].is_null(),
+            restores_nginx_paths: nginx_defaults["original_path"] != false,
             // A trace shows no response body, and its request has no trailers and no proxy in front.
             error_pages: Vec::new(),
             relays_forwarded_host: false,

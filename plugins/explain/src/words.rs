@@ -52,6 +52,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         guards,
         addresses,
         address_header,
+        trusted_proxies,
         basic,
         api_key,
         auth,
@@ -66,6 +67,8 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         path: _,
         replace_path,
         replace_once: _,
+        preserve_path,
+        fixed_response,
         request,
         response,
         replace,
@@ -88,6 +91,7 @@ fn of_policy(policy: &Policy) -> Vec<String> {
         }
     });
     all.add(address_header, |name| format!("reads the client's address from the header {name}"));
+    all.add(trusted_proxies, |list| format!("trusts the forwarding headers of {}", list.replace(',', ", ")));
     all.add(certificate, |it| format!("{} a client certificate", if it.required { "requires" } else { "requests" }));
     all.add(basic, |basic| format!("requires a password for the realm {}", basic.realm));
     all.add(api_key, |key| format!("requires an API key in the header {}", key.header));
@@ -98,6 +102,8 @@ fn of_policy(policy: &Policy) -> Vec<String> {
     let has_blocks = [server, location].iter().any(|block| **block != Block::default());
     all.add_if(has_blocks || !rules.is_empty(), "runs rules that may rewrite the request or respond to it");
     all.add(replace_path, |[pattern, text]| format!("replaces {pattern} in the path with {}", without_query(text)));
+    all.add_if(*preserve_path, "sends the path as the client has spelt it");
+    all.add(fixed_response, |response| format!("responds with status {} itself", response.status));
     all.add_names("sets the request headers", request.iter().map(|[name, _]| name));
     all.add_names("edits the response headers", response.iter().map(|[_, name, _]| name));
     all.add_if(replace.is_some(), "rewrites the redirects or cookies of the response");

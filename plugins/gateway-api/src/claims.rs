@@ -8,7 +8,7 @@ use translation::{Finding, Metadata, Query, Reason, Result, Translation};
 use crate::{
     certificates::check_key_pair,
     conditions::{Problem, report_failure},
-    objects::{GatewaySpec, Input, Listener, Reference, read},
+    objects::{Family, GatewaySpec, Input, Listener, Reference, read},
     permissions::{Referrer, admits},
     tenants,
 };
@@ -22,10 +22,13 @@ pub(crate) struct Gateway {
     pub(crate) addresses: Vec<String>,
     allowed_sets: Value,
     pub(crate) frontend_tls: Value,
+    pub(crate) minimum_tls_version: Option<String>,
     /// The Secret that backends are shown, as `NAMESPACE/NAME`, or nothing.
     pub(crate) client: String,
     pub(crate) client_problem: Option<Problem>,
 }
+
+pub(crate) const MINIMUM_TLS_VERSION: &str = "haptic.rs/minimum-tls-version";
 
 /// A value of the collection `gateway-sets`.
 #[derive(Serialize, Deserialize)]
@@ -48,9 +51,14 @@ pub(crate) fn of_gateway(translation: &mut Translation, input: Input) -> Result<
         namespace: metadata.namespace.clone(),
         allowed_sets: spec.allowed_listeners.namespaces("None"),
         frontend_tls: spec.tls["frontend"].clone(),
+        minimum_tls_version: metadata.annotation(MINIMUM_TLS_VERSION).map(translation::text_of),
         ..Gateway::default()
     };
     gateway.read_addresses(&spec);
+    if gateway.minimum_tls_version.take_if(|it| !["TLSv1.2", "TLSv1.3"].contains(&it.as_str())).is_some() {
+        let message = format!("the annotation {MINIMUM_TLS_VERSION} must be TLSv1.2 or TLSv1.3");
+        gateway.problem = Some(Problem(Reason::Invalid, message));
+    }
     let class = &spec.gateway_class_name;
     if !spec.infrastructure.parameters_ref.is_empty() {
         let message = "haptic has no Gateway parameters; remove spec.infrastructure.parametersRef";
@@ -114,10 +122,20 @@ pub(crate) fn of_set(translation: &mut Translation, input: Input) -> Result<()> 
     Ok(())
 }
 
+/// Returns the other host names of listeners that cover this one.
+pub(crate) fn wider_hosts(host: &str) -> impl Iterator<Item = String> {
+    crate::permissions::with_wildcards(host).chain([String::new()]).filter(move |wider| wider != host)
+}
+
 fn claim_hosts<'a>(translation: &mut Translation, id: &str, owner: &Owner, all: impl Iterator<Item = &'a Listener>) {
     for listener in all {
         let (Some(family), Some(port @ 1..=65_535)) = (listener.family(), listener.port.as_u64()) else { continue };
         translation.emit("gateway-host-claims", json!([id, port, family, listener.hostname, owner.0]), json!(owner));
+        if family == Family::Tls {
+            for wider in wider_hosts(&listener.hostname) {
+                translation.emit("_gateway-wider-listeners", json!([id, port, wider]), true.into());
+            }
+        }
     }
 }
 

@@ -51,6 +51,7 @@ pub(crate) struct Port {
     pub(crate) socket: String,
     /// The start of the names of its files.
     pub(crate) files: String,
+    pub(crate) minimum_tls_version: Option<String>,
     /// The mode in which client certificates are validated.
     pub(crate) client_validation: Option<String>,
     pub(crate) client_authorities: Vec<Source>,
@@ -185,6 +186,7 @@ pub(crate) fn describe(translation: &mut Translation, input: Input) -> Result<Op
         owner,
         socket: format!("routes:{id}:{}", shared.map_or_else(|| number.to_string(), |mode| mode.name().to_owned())),
         files: format!("gateway_{}_{number}", id.replace('/', "_")),
+        minimum_tls_version: gateway.minimum_tls_version.clone(),
         client_validation: applies.then(|| mode.to_owned()),
         client_authorities: authorities.certificates,
         client_revocations: authorities.revocations,

@@ -147,7 +147,14 @@ impl Translator<'_, '_> {
         let shared = self.filters(&rule.filters, Filtered { filters, options, ..Filtered::default() })?;
         let mut by_backend = Vec::new();
         for reference in &rule.backend_refs {
+            let earlier_error = self.output.error.take();
             let filtered = self.filters(filters_of(reference), shared.clone())?;
+            if let Some(error) = self.output.error.take_if(|_| reference["weight"] == 0) {
+                self.output
+                    .limited
+                    .push(format!("{error}; that backend has the weight 0, so the others serve the rule"));
+            }
+            self.output.error = self.output.error.take().or(earlier_error);
             let Effect { mut targets, variant, fallback, .. } = self.effect(&filtered, Some(reference))?;
             let resolved = self.scope.resolve(self.translation, reference, &retry, variant)?;
             let backend = self.usable(resolved).map_or(failing.to_owned(), |name| fallback.unwrap_or(name));

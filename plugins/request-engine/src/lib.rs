@@ -52,11 +52,14 @@ pub struct Engine {
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct EngineSettings {
     /// The limit for a rewritten path and query.
     pub max_target_bytes: usize,
     /// The statuses for which the configuration has its own page.
     pub error_pages: Vec<u16>,
+    /// Whether the backends of nginx's routes get the path as the client has sent it.
+    pub restores_nginx_paths: bool,
     /// Whether the proxy takes the client's address from the headers of some peers.
     pub has_trusted_proxies: bool,
     /// Whether nginx's routes pass on the `X-Forwarded-Host` of a trusted proxy.

@@ -3,14 +3,17 @@
 mod access;
 mod backends;
 mod checks;
+mod client;
 mod cors;
 mod edits;
 mod external_auth;
 mod filters;
+mod grpc;
 mod identity;
 mod limits;
 mod mirror;
 mod nginx;
+mod original_path;
 mod outer;
 mod rules;
 mod variables;
@@ -23,7 +26,7 @@ pub(crate) use self::{backends::Stickiness, variables::check_expansion};
 use self::{edits::ResponseEdits, identity::Identity, limits::LimitState, outer::KeptHeaders, rules::RuleState};
 use crate::{
     Action, Decision, Engine, EngineError, Environment, Field, Forward, Headers, Interrupt, Pending, Reply, ReplyBody,
-    Request, ResponsePlan, Search, addresses,
+    Request, ResponsePlan, Search,
     paths::{self, split_target},
     pattern::{Groups, find_groups},
     routing::tenant_of,
@@ -43,6 +46,7 @@ struct Evaluation<'a> {
     filters: &'a Filters,
     headers: Headers<'a>,
     client: Option<IpAddr>,
+    is_https: bool,
     rules: RuleState<'a>,
     identity: Identity<'a>,
     limits: LimitState,
@@ -64,8 +68,9 @@ type Step<T = ()> = Result<T, Stop>;
 
 impl Engine {
     pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
+        let reply = |reply| Action::Reply(grpc::adapt(reply, &request.headers));
         let failure = |error| Decision {
-            action: Action::Reply(Reply::error_page(500)),
+            action: reply(Reply::error_page(500)),
             response: ResponsePlan::default(),
             hsts: None,
             is_silent: false,
@@ -78,12 +83,14 @@ impl Engine {
         let mut evaluation = Evaluation::new(self, environment, request, &target);
         let (action, error) = match evaluation.run() {
             Ok(()) => (Action::Forward(Box::new(evaluation.take_forward())), None),
-            Err(Stop::Reply(reply)) => (Action::Reply(*reply), None),
+            Err(Stop::Reply(own)) => (reply(*own), None),
             Err(Stop::Close) => (Action::Close, None),
             Err(Stop::Interrupt(Interrupt::Pending)) => return Err(Pending),
-            Err(Stop::Interrupt(Interrupt::Failed(error))) => (Action::Reply(Reply::error_page(500)), Some(error)),
+            Err(Stop::Interrupt(Interrupt::Failed(error))) => (reply(Reply::error_page(500)), Some(error)),
         };
-        let (hsts, is_silent) = (evaluation.response.hsts.take(), target.model.policy.silent);
+        // The rules send the route's own header, unless only the engine knows that the client has used HTTPS.
+        let of_route = evaluation.filters.hsts.as_ref().filter(|_| evaluation.is_https && !request.is_https);
+        let (hsts, is_silent) = (evaluation.response.hsts.take().or(of_route.cloned()), target.model.policy.silent);
         Ok(Decision { action, response: evaluation.response_plan(), hsts, is_silent, error })
     }
 }
@@ -107,6 +114,7 @@ impl<'a> Evaluation<'a> {
             filters: &target.model.filters,
             headers: request.headers.clone(),
             client: request.client.as_ref().map(IpAddr::to_canonical),
+            is_https: request.is_https,
             rules: RuleState::new(request.target, &target.model.policy),
             identity: Identity::default(),
             limits: LimitState::default(),
@@ -123,7 +131,8 @@ impl<'a> Evaluation<'a> {
         }
         self.read_credentials()?;
         self.reject_trailers()?;
-        self.start_nginx_defaults()?;
+        self.start_nginx_defaults();
+        self.decide_on_original_path()?;
         self.pass_outer_levels()?;
 
         self.apply_cors()?;
@@ -136,6 +145,7 @@ impl<'a> Evaluation<'a> {
             self.run_checks()?;
         }
         self.check_blocks()?;
+        self.respond_if_fixed()?;
 
         self.prepare_response()?;
         self.prepare_error_service()?;
@@ -158,15 +168,10 @@ impl<'a> Evaluation<'a> {
         (self.level, self.entered) = (level, index + 1);
         self.rules.enter(level);
         self.environment.note(format_args!("policy {} of {} applies", index + 1, self.target.levels.len()));
-        let address = level.policy.address_header.as_deref().and_then(|name| self.client_in(name));
+        let address = self.client_for(&level.policy, self.client)?;
+        self.take_forwarded_scheme()?;
         self.hide_identity();
-        if let Some(address) = address {
-            self.client = Some(address);
-            self.environment.note(format_args!("a header names the client {address}"));
-            for name in ["x-forwarded-for", "x-real-ip"] {
-                self.headers.set(name, address.to_string().as_bytes());
-            }
-        }
+        address.inspect(|address| self.set_client(*address));
         if let Some(certificate) = &level.policy.certificate {
             self.redirect_to_https()?;
             self.check_certificate(certificate)?;
@@ -182,24 +187,25 @@ impl<'a> Evaluation<'a> {
         self.enforce_access()
     }
 
-    fn client_in(&self, header: &str) -> Option<IpAddr> {
-        let Request { forwarding, .. } = self.request;
-        // The proxy has replaced these headers. After a trusted proxy, they have the client that it names.
-        let is_replaced = ["x-forwarded-for", "x-real-ip"].iter().any(|name| name.eq_ignore_ascii_case(header));
-        let sent = forwarding.sent(header).filter(|_| is_replaced && !self.engine.settings.has_trusted_proxies);
-        addresses::last_address(sent.or(self.headers.last(header))?)
-    }
-
     fn redirect_to_https(&mut self) -> Step {
         let Filters { https, https_port, .. } = &self.level.filters;
         let status = https.and_then(|status| u16::try_from(status).ok()).unwrap_or(0);
-        if status == 0 || self.request.is_https || self.request.target.starts_with(b"/.well-known/acme-challenge/") {
+        if status == 0 || self.is_https || self.request.target.starts_with(b"/.well-known/acme-challenge/") {
             return Ok(());
         }
         self.environment.note(format_args!("the request is redirected to HTTPS"));
         let (host, port) = (filters::without_port(self.best_host()), https_port.as_deref().unwrap_or_default());
         let location = [b"https://", host, port.as_bytes(), self.sent_target()].concat();
         Err(self.redirect(status, &location))
+    }
+
+    fn respond_if_fixed(&mut self) -> Step {
+        let Some(response) = &self.level.policy.fixed_response else { return Ok(()) };
+        self.environment.note(format_args!("the route has a fixed response"));
+        let body = if [204, 304].contains(&response.status) { "" } else { &response.body };
+        let kind = response.content_type.as_deref().unwrap_or("text/plain; charset=utf-8");
+        let headers = Vec::from_iter((!body.is_empty()).then(|| (b"content-type".to_vec(), kind.into())));
+        Err(self.reply_with(response.status, headers, Some(body.into())))
     }
 
     fn tenant(&self) -> &'a str {
@@ -243,7 +249,7 @@ impl<'a> Evaluation<'a> {
     }
 
     fn scheme(&self) -> &'static [u8] {
-        if self.request.is_https { b"https" } else { b"http" }
+        if self.is_https { b"https" } else { b"http" }
     }
 
     fn take_forward(&mut self) -> Forward {

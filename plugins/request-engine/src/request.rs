@@ -36,13 +36,14 @@ pub struct Request<'a> {
     pub route: &'a str,
     pub parameters: &'a str,
     pub backend: &'a str,
-    pub is_on_listener: bool,
+    /// The name of the listener, or `None` on the ports of the Ingresses.
+    pub listener: Option<&'a str>,
     pub client: Option<IpAddr>,
     pub is_https: bool,
     pub method: &'a [u8],
     /// The normalized path, and the query.
     pub target: &'a [u8],
-    /// The target before its normalization, if the backend may get that one.
+    /// The target before its normalization, if that may have changed it.
     pub sent_target: Option<&'a [u8]>,
     /// The version of HTTP, such as `1.1`.
     pub version: &'a str,

@@ -13,7 +13,7 @@ use foldhash::HashMap;
 use route_model::CLOSED_BACKEND;
 
 pub(crate) use self::{candidates::RouteCaches, readings::Protection};
-use crate::{Engine, Environment, Headers, Interrupt, MapName, RouteQuery, paths};
+use crate::{Engine, Environment, Headers, Interrupt, MapName, Request, RouteQuery, paths};
 
 /// The names that stand for the responses 404, 400, 403 and 421.
 const DEFAULT_BACKEND: &str = "haptic-default";
@@ -130,6 +130,15 @@ impl<'a> Router<'a> {
         headers: &'a Headers<'a>,
     ) -> Self {
         Self { engine, environment, host, method: &[], query: &[], parameters: None, headers }
+    }
+
+    pub(crate) fn for_request(
+        engine: &'a Engine,
+        environment: &'a mut dyn Environment,
+        request: &'a Request<'a>,
+    ) -> Self {
+        let (method, query) = (request.method, paths::split_target(request.target).1);
+        Self { method, query, ..Self::new(engine, environment, request.host, &request.headers) }
     }
 
     fn lookup(&mut self, map: MapName, key: &[&[u8]]) -> Result<Option<Rc<str>>, Interrupt> {

@@ -30,6 +30,7 @@ fn engine() -> Engine {
     Engine::new(EngineSettings {
         max_target_bytes: 64,
         error_pages: vec![404],
+        restores_nginx_paths: true,
         has_trusted_proxies: false,
         relays_forwarded_host: true,
         forwards_trailers: false,
@@ -78,7 +79,7 @@ impl World {
             route: "shop/web",
             parameters: encoded.splitn(3, '|').nth(2).unwrap_or_default(),
             backend: &target.backend,
-            is_on_listener: false,
+            listener: None,
             client: "10.0.0.1".parse().ok(),
             is_https: false,
             method: method.as_bytes(),

@@ -64,6 +64,7 @@ levels! {
     both {
         addresses: Vec<(Access, String)> => Alternative,
         address_header: Option<String>,
+        trusted_proxies: Option<String>,
         basic: Option<BasicAuth> => Alternative,
         api_key: Option<ApiKey> => Alternative,
         auth: Option<ExternalAuth> => Alternative,
@@ -80,6 +81,8 @@ levels! {
         path: Option<String>,
         replace_path: Vec<Replacement>,
         replace_once: bool,
+        preserve_path: bool,
+        fixed_response: Option<FixedResponse>,
         request: Vec<Header>,
         response: Vec<[String; 3]>,
         replace: Option<Replacements>,
@@ -114,6 +117,7 @@ sparse! {
     /// The empty `ca` stands for the validation of the listener.
     ClientCertificate { ca: String, required: bool; error_page: Option<String>, subject: Option<String> }
     Limits { status: u64; rates: Option<String>, connections: u64, exempt: Option<String> }
+    FixedResponse { status: u16; body: String, content_type: Option<String> }
     /// The edits of a response's redirects and cookies.
     Replacements { ; location: Vec<Replacement>, path: Vec<Replacement>, domain: Vec<Replacement>, variables: Vec<String> }
     Canary {
@@ -178,7 +182,8 @@ impl Policy {
     pub(crate) fn validate(&self) -> Result<(), String> {
         self.guards.iter().try_for_each(|guard| Self::from(guard.clone()).validate())?;
         let lists = self.addresses.iter().map(|(_, list)| list).chain(self.limits.iter().flat_map(|it| &it.exempt));
-        let mut networks = lists.filter(|list| *list != "all").flat_map(|list| list.split(','));
+        let mut networks =
+            lists.chain(&self.trusted_proxies).filter(|list| *list != "all").flat_map(|list| list.split(','));
         if let Some(invalid) = networks.find(|network| !text::is_network(network)) {
             return Err(format!("`{invalid}` is not an IP address or network"));
         }
@@ -189,6 +194,12 @@ impl Policy {
         let of_keys = self.api_key.iter().flat_map(|key| key.consumer.iter().chain([&key.header]));
         if let Some(name) = names.chain(of_keys).chain(&self.address_header).find(|name| !text::is_token(name)) {
             return Err(format!("`{name}` is not a header name"));
+        }
+        let is_response = |it: &FixedResponse| {
+            (200..600).contains(&it.status) && it.content_type.iter().all(|kind| text::is_line(kind, 1024))
+        };
+        if !self.fixed_response.iter().all(is_response) {
+            return Err("`fixed_response` needs a status from 200 to 599, and a content type of one line".to_owned());
         }
         let is_rate = |rate: &str| rate.split(':').map(|number| number.parse::<u64>().is_ok()).eq([true, true]);
         if !self.limits.iter().flat_map(|limits| &limits.rates).flat_map(|rates| rates.split(',')).all(is_rate) {

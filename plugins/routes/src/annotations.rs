@@ -241,6 +241,9 @@ impl Summary {
         {
             first.append(second);
         }
+        if is_on(defaults.adds_to_own) {
+            haproxytech::add_global_rules(&defaults, &mut own);
+        }
         options.overlay(defaults);
         options.overlay(own);
         if (!input.settings.hsts.is_empty() || self.own.hsts.is_some()) && options.like_nginx.is_some() {

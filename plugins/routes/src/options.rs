@@ -58,6 +58,7 @@ options! {
     default_backend_for_all: bool,
     redirect_by_own_tls: bool,
     passthrough_address_lists: bool,
+    adds_to_own: bool,
     // Paths and redirects
     path_type: PathType,
     ignore_case: IgnoreCase,
@@ -71,6 +72,7 @@ options! {
     replace_match: String,
     replace_prefix: String,
     replace_path: Vec<Replacement>,
+    preserve_path: bool,
     redirect: String,
     redirect_code: u16,
     relative_redirects: bool,
@@ -85,6 +87,10 @@ options! {
     hsts: String,
     hsts_behind_proxy: bool,
     tls_passthrough: bool,
+    // Fixed responses
+    fixed_response_status: u16,
+    fixed_response_body: String,
+    fixed_response_content_type: String,
     // Headers
     upstream_host: String,
     request_headers: Vec<Header>,
@@ -95,6 +101,7 @@ options! {
     replace_cookie_path: Vec<Replacement>,
     replace_cookie_domain: Vec<Replacement>,
     access_log: bool,
+    compression: bool,
     underscores_in_headers: bool,
     backend_server_header: bool,
     cors: bool,
@@ -116,6 +123,7 @@ options! {
     bandwidth_limit: u64,
     // Access control
     client_address_header: String => Parameter,
+    trusted_proxies: Vec<String> => Parameter,
     allow_list: Vec<String> => Restriction,
     deny_list: Vec<String> => Restriction,
     satisfy: Satisfy => Parameter,
@@ -191,6 +199,7 @@ options! {
     queue_timeout: u64,
     retries: u64,
     retry_on: Vec<String>,
+    repeatable_requests: bool,
     affinity_cookie: String,
     affinity_cookie_path: String,
     affinity_cookie_rule_path: bool,

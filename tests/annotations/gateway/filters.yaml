@@ -188,3 +188,40 @@ cases:
     findings: [UnsupportedValue spec.tls.frontend]
     requests:
       - {path: [/required, /subject], scheme: both, certificate: alice, headers: *forged, expect: {status: {400: [0, 1], 403: [0, 1]}, backend: none}}
+
+  - name: fixed-response-without-backends
+    current_edition_only: true
+    routes: [{rules: [{path: /, backendRefs: []}]}]
+    policies: [{targets: [HTTPRoute/route-1], fixedResponseStatus: 418, fixedResponseBody: tea}]
+    requests:
+      - {expect: {status: 418, body: tea}}
+
+  - name: trusted-proxies-of-a-gateway
+    current_edition_only: true
+    gateway: {}
+    routes: [{}]
+    policies:
+      - {targets: [Gateway/edge], trustedProxies: [<net>.7]}
+      - {targets: [HTTPRoute/route-1], allowList: [192.0.2.7], requestHeaders: [{name: X-From, value: $remote_addr}]}
+    requests:
+      - {source: 7, headers: {X-Forwarded-For: 192.0.2.7}, expect: {saw: {headers: {x-forwarded-for: 192.0.2.7, x-from: 192.0.2.7}}}}
+      - {headers: {X-Forwarded-For: 192.0.2.7}, expect: 403}
+
+  - name: credentials-expose-no-wildcard
+    current_edition_only: true
+    routes:
+      - rules:
+          - path: /
+            filters: [{type: CORS, cors: {allowOrigins: ["https://a.test"], allowCredentials: true, exposeHeaders: ["*"]}}]
+    requests:
+      - {headers: {Origin: "https://a.test"}, expect: {headers: {Access-Control-Allow-Credentials: "true", Access-Control-Expose-Headers: null}}}
+
+  - name: unsupported-filter-at-weight-zero
+    routes:
+      - rules:
+          - path: /
+            backendRefs:
+              - {name: other, port: 9000, weight: 0, filters: [{type: ExtensionRef, extensionRef: {group: example.test, kind: Other, name: a}}]}
+              - {name: app, port: 9000}
+    requests:
+      - {expect: {backend: app}}

@@ -26,6 +26,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     let engine = Engine::new(EngineSettings {
         max_target_bytes: 1024,
         error_pages: vec![404],
+        restores_nginx_paths: true,
         has_trusted_proxies: false,
         relays_forwarded_host: true,
         forwards_trailers: true,
@@ -40,7 +41,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         route: "a/b",
         parameters,
         backend: "web",
-        is_on_listener: false,
+        listener: None,
         client: "10.0.0.1".parse().ok(),
         is_https: false,
         method: b"OPTIONS",

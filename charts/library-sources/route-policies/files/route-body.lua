@@ -5,8 +5,10 @@ BodyLimit.__index = BodyLimit
 function BodyLimit:new() return setmetatable({ action = self.action }, BodyLimit) end
 
 function BodyLimit:http_headers(txn, message)
-  -- If only the request is filtered, HAProxy stalls large responses of bidirectional streams.
-  if not message:is_resp() then self.remaining = tonumber(txn:get_var("txn.body_limit")) end
+  -- If only one direction is filtered, HAProxy stalls bidirectional streams. The bandwidth limit filters the response.
+  if not message:is_resp() then
+    self.remaining = tonumber(txn:get_var("txn.body_limit")) or txn:get_var("txn.bandwidth") and math.huge
+  end
   if self.remaining then filter.register_data_filter(self, message.channel) end
 end
 

@@ -174,6 +174,7 @@ impl StandaloneArgs {
             haproxy: binary.minor,
             agent_socket: agent_socket.to_owned(),
             engine_failure: None,
+            is_upgraded: is_upgraded(state)?,
             plugin_host: Arc::new(host),
             builtin_plugins: builtin::modules()
                 .into_iter()
@@ -247,4 +248,13 @@ fn fault_hook() -> anyhow::Result<Option<Arc<dyn haptic_agent::FaultHook>>> {
     let fault: haptic_agent::ScriptedFault = fault.to_string_lossy().parse().context("reading HAPTIC_FAULT")?;
     tracing::warn!("HAPTIC_FAULT is set: a process will be killed on purpose");
     Ok(Some(Arc::new(fault)))
+}
+
+/// Returns whether a release before 0.3.0 has created the state directory. Later ones mark it before their first render.
+fn is_upgraded(state: &Path) -> anyhow::Result<bool> {
+    let marker = state.join("first-release");
+    if !marker.exists() && !state.join("haproxy/haproxy.cfg").exists() {
+        std::fs::write(&marker, env!("CARGO_PKG_VERSION")).with_context(|| format!("writing {}", marker.display()))?;
+    }
+    Ok(!marker.exists())
 }

@@ -21,7 +21,8 @@ pub(super) fn write_access(
         findings.push(finding.at(config.source.file.clone(), config.source.line, 0).hint(hint));
     };
     let ingress_status = serde_json::json!(ingress_status);
-    let installation = Installation { namespace: config.namespace.clone(), standalone: true, ingress_status };
+    let installation =
+        Installation { namespace: config.namespace.clone(), standalone: true, upgraded: false, ingress_status };
     let mut access = WriteAccess { installation, ..WriteAccess::default() };
     for (name, spec) in watched {
         // The load gate reports the errors of a watched resource.

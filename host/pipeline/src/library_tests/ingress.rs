@@ -83,7 +83,7 @@ fn backend_without_annotations_uses_the_preloaded_profile() {
     let full =
         Fixture::libraries().render(&format!("{SHOP}ingresses:\n{}", ingress("web", &rule("a.b", "/", "Prefix"))));
     assert_eq!(empty.plan.profiles, full.plan.profiles);
-    assert_eq!(empty.plan.profiles.len(), 2);
+    assert_eq!(empty.plan.profiles.len(), 3);
 }
 
 #[test]

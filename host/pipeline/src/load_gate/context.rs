@@ -25,6 +25,8 @@ pub struct LoadContext {
     pub plugins: Arc<PluginStates>,
     /// The pods that cannot load the request engine, and why, as last observed.
     pub pods_without_engine: Arc<Mutex<Option<String>>>,
+    /// The value of `installation.upgraded`.
+    pub is_upgraded: bool,
 }
 
 // === impl LoadContext ===

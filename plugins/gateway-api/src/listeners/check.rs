@@ -1,11 +1,13 @@
 //! The checks of one listener, apart from its certificates.
 
-use translation::{Finding, Reason, Result, Translation};
+use serde_json::json;
+use translation::{Finding, Query, Reason, Result, Translation};
 
 use super::{Listeners, Report};
 use crate::{
+    claims::{MINIMUM_TLS_VERSION, wider_hosts},
     conditions::Problem,
-    objects::{Family, Listener},
+    objects::{Family, Listener, Mode},
     permissions::{covers, is_name},
     ports::Port,
 };
@@ -48,6 +50,13 @@ impl Listeners<'_> {
                         listener to a Gateway that is not shared";
                     Some(Problem::new(Reason::UnsupportedValue, message))
                 }
+                None if port.shared == Some(Mode::Https) && port.minimum_tls_version.is_some() => {
+                    let message = format!(
+                        "{MINIMUM_TLS_VERSION} cannot apply on the port of the Ingresses; use the setting \
+                         minimum_tls_version, or a Gateway that is not shared"
+                    );
+                    Some(Problem(Reason::UnsupportedValue, message))
+                }
                 None if listener.mode().terminates_tls() => report.check_validation(port),
                 None => self.check_unvalidated(translation, listener, port),
             },
@@ -86,6 +95,13 @@ impl Listeners<'_> {
                 report.overlap = Some(Problem(Reason::OverlappingHostnames, message));
             }
         }
+        if family == Some(Family::Tls)
+            && report.overlap.is_none()
+            && self.overlaps_other_object(translation, listener)?
+        {
+            let message = format!("the host name overlaps with that of another listener of Gateway {id}");
+            report.overlap = Some(Problem(Reason::OverlappingHostnames, message));
+        }
         if family != Some(port.family) {
             let message =
                 format!("another listener of Gateway {id} uses this port for another protocol; choose another port");
@@ -98,6 +114,16 @@ impl Listeners<'_> {
             report.conflict = Some(Problem(Reason::HostnameConflict, message));
         }
         Ok(())
+    }
+
+    /// Returns whether the Gateway or a ListenerSet has a wider or a narrower host name on the listener's port.
+    fn overlaps_other_object(&self, translation: &mut Translation, listener: &Listener) -> Result<bool> {
+        let narrower = Query::first("_gateway-wider-listeners", json!([self.id, listener.port, listener.hostname]));
+        let mut overlaps = !translation.value(narrower).is_null();
+        for wider in wider_hosts(&listener.hostname) {
+            overlaps |= self.owner_of(translation, listener, &wider)?.is_some();
+        }
+        Ok(overlaps)
     }
 
     /// Rejects a listener that cannot validate clients, if `perPort` can be meant for no other listener.

@@ -55,7 +55,7 @@ pub(crate) fn read_request(text: &[u8]) -> Option<Request<'_>> {
     let mut lines = Lines(text);
     lines.next()?;
     let (client, scheme, method, version) = (lines.text()?, lines.next()?, lines.next()?, lines.text()?);
-    let (id, listener, trusted_hops, is_complete) = (lines.next()?, lines.next()?, lines.next()?, lines.flag()?);
+    let (id, listener, trusted_hops, is_complete) = (lines.next()?, lines.text()?, lines.next()?, lines.flag()?);
     let (known_bytes, client_timeout) = (lines.number()?.max(lines.number()?), lines.number()?);
     let (backend, route, parameters) = (lines.text()?, lines.text()?, lines.text()?);
     let (target, sent_target, mut forwarded) =
@@ -65,7 +65,7 @@ pub(crate) fn read_request(text: &[u8]) -> Option<Request<'_>> {
         route,
         parameters,
         backend,
-        is_on_listener: !listener.is_empty(),
+        listener: Some(listener).filter(|name| !name.is_empty()),
         client: client.parse().ok(),
         is_https: scheme == b"https",
         method,

@@ -61,6 +61,7 @@ struct Worker {
 struct Settings {
     max_header_bytes: usize,
     error_pages: Vec<u16>,
+    restores_nginx_paths: bool,
     has_trusted_proxies: bool,
     relays_forwarded_host: bool,
     has_credentials: bool,
@@ -114,6 +115,7 @@ impl Worker {
             engine: Engine::new(EngineSettings {
                 max_target_bytes: settings.max_header_bytes,
                 error_pages: settings.error_pages.clone(),
+                restores_nginx_paths: settings.restores_nginx_paths,
                 has_trusted_proxies: settings.has_trusted_proxies,
                 relays_forwarded_host: settings.relays_forwarded_host,
                 forwards_trailers: settings.forwards_trailers,

@@ -68,9 +68,11 @@ impl Output {
         if let Some(target) = &forward.target {
             self.text.extend([b" target=", &target.replace(" ", "%20")[..]].concat());
         }
+        if let Some(backend) = &forward.backend {
+            self.text.extend([b" backend=", backend.as_bytes()].concat());
+        }
         let number = |value: Option<u64>| value.map(|number| number.to_string().into_bytes());
         let variables = [
-            ("txn.backend", forward.backend.clone().map(String::into_bytes)),
             ("txn.hash", forward.hash.clone().map(String::into_bytes)),
             ("txn.normal_target", forward.restores_target.then(|| target.to_vec())),
             ("txn.client_timeout", number(forward.client_timeout_ms)),

@@ -91,7 +91,7 @@ impl Evaluation<'_> {
             let own = servers.iter().map(|server| format!("{BACKEND_COOKIE}={server}").into_bytes());
             self.headers.set("cookie", &bstr::join("; ", own.chain(self.headers.joined("cookie"))));
         }
-        Stickiness { affinity: affinity.clone(), is_secure: affinity.secure || self.request.is_https, servers, suffix }
+        Stickiness { affinity: affinity.clone(), is_secure: affinity.secure || self.is_https, servers, suffix }
     }
 }
 

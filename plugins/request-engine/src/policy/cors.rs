@@ -73,10 +73,17 @@ impl Evaluation<'_> {
             let has_star = list.iter().flatten().any(|item| item == "*");
             if has_star { self.headers.last(requested).unwrap_or_default().to_vec() } else { joined(list) }
         };
+        // Gateway API forbids `*` beside credentials, where browsers would take it for the name of a header.
+        let mut exposed = filters.cors_expose.clone();
+        if let Some(names) =
+            exposed.as_mut().filter(|_| filters.cors_credentials.is_some() && filters.cors_mode.is_none())
+        {
+            names.retain(|name| name != "*");
+        }
         let mut headers = vec![
             ("access-control-allow-origin", origin),
             ("access-control-allow-credentials", filters.cors_credentials.clone().unwrap_or_default().into()),
-            ("access-control-expose-headers", joined(&filters.cors_expose)),
+            ("access-control-expose-headers", joined(&exposed)),
         ];
         if is_preflight || filters.cors_mode.is_some() {
             headers.extend([

@@ -34,8 +34,9 @@ impl Evaluation<'_> {
             .iter()
             .flat_map(|headers| &headers.0)
             .for_each(|[name, value]| self.headers.add(name, value.as_str()));
-        // The client of a gRPC stream may be as quiet as its server.
-        if !self.request.body.is_complete && self.is_rpc() && !self.headers.has("content-length") {
+        // The client of a gRPC stream may be as quiet as its server, and so may any stream on a route without a timeout.
+        let may_be_quiet = self.is_rpc() || self.filters.timeout == Some(Filters::MAX_MILLISECONDS);
+        if !self.request.body.is_complete && may_be_quiet && !self.headers.has("content-length") {
             self.forward.client_timeout_ms =
                 self.filters.timeout.filter(|timeout| *timeout > self.request.client_timeout_ms);
         }

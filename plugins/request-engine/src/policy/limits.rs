@@ -21,8 +21,9 @@ impl Evaluation<'_> {
         let mut client = self.client;
         for level in levels {
             let policy = &self.target.levels[level].policy;
-            let header = policy.address_header.as_deref().filter(|_| level >= self.entered);
-            client = header.and_then(|name| self.client_in(name)).or(client);
+            if level >= self.entered {
+                client = self.client_for(policy, client)?.or(client);
+            }
             let Some(limits) = &policy.limits else { continue };
             if limits.exempt.as_ref().map(|list| self.engine.includes(list, client)).transpose()? == Some(true) {
                 continue;

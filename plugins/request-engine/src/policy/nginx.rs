@@ -4,15 +4,12 @@ use bstr::ByteSlice as _;
 use route_model::text;
 
 use super::{Evaluation, Step};
-use crate::{
-    MapName, paths,
-    routing::{Protection, Router, TargetText},
-};
+use crate::{MapName, paths};
 
 const MAX_FORWARDED_HOST_BYTES: usize = 260;
 
 impl<'a> Evaluation<'a> {
-    pub(super) fn start_nginx_defaults(&mut self) -> Step {
+    pub(super) fn start_nginx_defaults(&mut self) {
         if self.target.is_nginx() {
             let sent = self.request.forwarding.sent("x-forwarded-host").unwrap_or_default();
             self.headers.remove("x-original-forwarded-host");
@@ -20,11 +17,6 @@ impl<'a> Evaluation<'a> {
                 self.headers.add("x-original-forwarded-host", sent);
             }
         }
-        if let Some(sent) = self.request.sent_target.filter(|sent| *sent != self.request.target) {
-            self.forward.restores_target =
-                self.target.follows_nginx("path") && self.may_restore(paths::split_target(sent).0)?;
-        }
-        Ok(())
     }
 
     /// These come after the policy, so that an authentication service never sees them. A route's own edits win.
@@ -61,7 +53,7 @@ impl<'a> Evaluation<'a> {
 
     /// Returns whether the request comes from the `auth-url` of a route that this one may describe.
     fn is_auth_request(&mut self) -> Step<bool> {
-        if !self.request.headers.has("x-haptic-depth") || crate::paths::has_parent_segment(self.raw_path()) {
+        if !self.request.headers.has("x-haptic-depth") || paths::has_parent_segment(self.raw_path()) {
             return Ok(false);
         }
         for namespace in [self.request.route.split('/').next().unwrap_or_default(), ""] {
@@ -85,37 +77,5 @@ impl<'a> Evaluation<'a> {
 
     pub(super) fn best_host(&self) -> &[u8] {
         self.forwarded_host().or(self.headers.last("host")).unwrap_or_default()
-    }
-
-    /// Returns the target for a redirect.
-    pub(super) fn sent_target(&self) -> &'a [u8] {
-        self.request.sent_target.filter(|_| self.forward.restores_target).unwrap_or(self.request.target)
-    }
-
-    /// Returns whether the backend may get the path as the client has sent it: no reading of it has other access control
-    /// than the route, or lies elsewhere than the normalized path, which is all that a user's own rules have tested.
-    fn may_restore(&mut self, sent: &[u8]) -> Step<bool> {
-        let request = self.request;
-        let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
-        let segments = paths::lenient_segments(sent);
-        // Snippets, checks and authentication services get the normalized path too, so they allow no `.` segments either.
-        let reads_path = !self.target.model.checks.is_empty()
-            || self.target.levels.iter().any(|level| level.has_blocks() || level.policy.auth.is_some());
-        // A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
-        let has_host =
-            segments.first().is_some_and(Vec::is_empty) && segments.iter().filter(|it| !it.is_empty()).count() > 1;
-        if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
-            return Ok(false);
-        }
-        let own = Protection::of(self.engine, text)?;
-        for reading in paths::other_readings(sent, self.raw_path()) {
-            let other =
-                Router::new(self.engine, self.environment, request.host, &request.headers).find_reading(&reading)?;
-            let other = Protection::of(self.engine, TargetText::of(other.as_deref().unwrap_or_default()))?;
-            if other.is_some() && other != own {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 }

@@ -54,7 +54,7 @@ impl Evaluation<'_> {
             return Ok(());
         }
         self.filters = &self.target.levels[index].filters;
-        self.response.hsts = self.filters.hsts.clone().filter(|_| self.request.is_https);
+        self.response.hsts = self.filters.hsts.clone().filter(|_| self.is_https);
         self.start_object(index)?;
         self.prepare_outer_response(index)?;
         self.apply_cors()?;
@@ -86,7 +86,7 @@ impl Evaluation<'_> {
         self.response.outer[index].extend(of_policy.into_iter().chain(take(&mut self.response.checks)));
         (self.response.cookies, self.response.always_sets_cookies) = (Vec::new(), false);
         self.edit_outer_request()?;
-        if self.level.policy.address_header.is_some() {
+        if self.level.policy.address_header.is_some() || self.level.policy.trusted_proxies.is_some() {
             self.identity.reserve(b"x-forwarded-for");
             self.identity.reserve(b"x-real-ip");
         }

@@ -293,7 +293,7 @@ impl<'a> Evaluation<'a> {
     /// the path of a route that has other access control.
     fn check_server_rewrite(&mut self, path: &[u8]) -> Step {
         let request = self.request;
-        if request.is_on_listener {
+        if request.listener.is_some() {
             return Ok(());
         }
         let found = Router::new(self.engine, self.environment, request.host, &request.headers).find_reading(path)?;

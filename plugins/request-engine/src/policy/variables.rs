@@ -71,9 +71,13 @@ impl Evaluation<'_> {
         let (request, header) = (self.request, |name| self.headers.last(name).unwrap_or_default());
         let target = if self.rules.is_returning { self.sent_target() } else { request.target };
         let text = match name {
-            "host" | "server_name" => request.host,
+            "host" => request.host,
+            "server_name" => {
+                let of_rule = self.target.model.policy.variables.iter().find(|[own, _]| own == name);
+                of_rule.map_or(request.host, |[_, host]| host.as_bytes())
+            }
             "scheme" | "pass_access_scheme" => self.scheme(),
-            "https" => if request.is_https { "on" } else { "" }.as_bytes(),
+            "https" => if self.is_https { "on" } else { "" }.as_bytes(),
             "request_id" | "req_id" => request.id,
             "request_method" => request.method,
             "request_uri" => target,
@@ -155,7 +159,9 @@ impl Evaluation<'_> {
             "protocol" => return Some(session.protocol.clone()),
             "cipher" => return Some(session.cipher.clone()),
             "client_verify" if is_verified => return Some("SUCCESS".into()),
-            "client_verify" if self.request.is_on_listener && !certificate.is_empty() => return Some("FAILED".into()),
+            "client_verify" if self.request.listener.is_some() && !certificate.is_empty() => {
+                return Some("FAILED".into());
+            }
             "client_verify" => return Some("NONE".into()),
             "client_s_dn" => session.subject.clone(),
             "client_i_dn" => session.issuer.clone(),

@@ -24,6 +24,19 @@ impl Router<'_> {
         self.has_any(MapName::DecodedHosts, scopes)
     }
 
+    /// Returns the target of another reading of the path that has selected `routed`.
+    pub(crate) fn find_other_reading(
+        &mut self,
+        listener: Option<&str>,
+        reading: &[u8],
+        routed: &str,
+    ) -> Result<Option<Rc<str>>, Interrupt> {
+        match listener {
+            Some(listener) => self.search_tables(listener, reading, Some(routed)),
+            None => self.find_reading(reading),
+        }
+    }
+
     /// Returns the target that has the access control of all readings. `routed` is the path that has selected `target`.
     pub(super) fn apply_readings(
         &mut self,
@@ -37,12 +50,10 @@ impl Router<'_> {
         }
         let mut protection = Protection::of(self.engine, TargetText::of(&target))?;
         for reading in paths::other_readings(path, if listener.is_some() { path } else { routed }) {
-            let other = match listener {
-                _ if protection == Some(Protection::Closed) => break,
-                Some(listener) => self.search_tables(listener, &reading, Some(&target))?,
-                None => self.find_reading(&reading)?,
-            };
-            let Some(other) = other else { continue };
+            if protection == Some(Protection::Closed) {
+                break;
+            }
+            let Some(other) = self.find_other_reading(listener, &reading, &target)? else { continue };
             let Some(of_other) = Protection::of(self.engine, TargetText::of(&other))? else { continue };
             if protection.as_ref() == Some(&of_other) {
                 continue;

@@ -205,6 +205,17 @@ fn a_connection_limit_counts_only_what_an_outer_login_admits_and_reads_its_heade
 }
 
 #[test]
+fn only_a_grpc_call_gets_a_denial_as_a_grpc_status() {
+    let route = target(json!({}), json!({ "addresses": [["deny", "all"]] }));
+    for (kind, expected) in [("grpc", Some("7")), ("grpc+proto", Some("7")), ("grpc-web", None), ("json", None)] {
+        let decision = World::default().decide(&route, &format!("POST /\ncontent-type: application/{kind}")).unwrap();
+        let Action::Reply(reply) = decision.action else { panic!("the request is not denied") };
+        let code = reply.headers.iter().find(|(name, _)| name == b"grpc-status").map(|(_, code)| &code[..]);
+        assert_eq!((reply.status, code), (if expected.is_some() { 200 } else { 403 }, expected.map(str::as_bytes)));
+    }
+}
+
+#[test]
 fn cors_grants_only_listed_origins_and_answers_preflights() {
     let route = target(json!({ "cors": ["https://*.a.test"], "cors_methods": ["*"] }), json!({}));
     let added = |request| World::default().decide(&route, request).unwrap().response.fixed_edits().unwrap().added;

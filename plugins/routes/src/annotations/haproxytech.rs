@@ -1,9 +1,12 @@
 //! Combines the haproxy.org keys into options.
 
-use translation::{Finding, Reason};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use translation::{Finding, Reason, distinct, non_empty};
 
 use super::{Origin, reader::TableReader};
-use crate::options::{BackendProtocol, OptionMap, Options, Rate, fields, is_on, positive};
+use crate::options::{BackendProtocol, OptionMap, Options, Rate, extend_list, fields, is_on, positive};
 
 fields!(Parameters("haproxytech-") {
     redirect: String,
@@ -41,6 +44,7 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         rate_limit: positive(own.requests).map(|requests| vec![Rate(requests, period, requests - 1)]),
         backend_protocol: protocol,
         backend_ca_key: given.backend_ca_secret.map(|_| "tls.crt".to_owned()),
+        adds_to_own: (reader.input.origin == Origin::Defaults).then_some(true),
         affinity_cookie: given.affinity_cookie.or(own.cookie),
         ..Options::default()
     };
@@ -48,6 +52,39 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     own.balance.iter().chain(&own.origin).try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
     Ok(())
+}
+
+/// Adds the address lists and headers of the defaults. The controller applies its global rules beside those of an Ingress.
+pub(super) fn add_global_rules(defaults: &Options, own: &mut Options) {
+    extend_list(defaults.deny_list.as_ref(), &mut own.deny_list);
+    if let Some((global, allowed)) = defaults.allow_list.as_ref().zip(own.allow_list.as_mut()) {
+        match non_empty(intersection(global, allowed)) {
+            Some(common) => *allowed = common,
+            None => own.deny_list = Some(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]),
+        }
+    }
+    let requests = own.request_headers.as_mut().zip(defaults.request_headers.as_ref());
+    for (own, global) in
+        requests.into_iter().chain(own.response_headers.as_mut().zip(defaults.response_headers.as_ref()))
+    {
+        let mut others = global.clone();
+        others.retain(|[name, _]| !own.iter().any(|[own, _]| own.eq_ignore_ascii_case(name)));
+        own.splice(..0, others);
+    }
+}
+
+/// Returns the networks whose addresses are in both lists.
+fn intersection(one: &[String], other: &[String]) -> Vec<String> {
+    let parse = |list: &[String]| {
+        let network = |text: &String| text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from)).ok();
+        IpNet::aggregate(&list.iter().filter_map(network).collect())
+    };
+    let (one, other) = (parse(one), parse(other));
+    let within = |inner: &[IpNet], outer: &[IpNet]| {
+        let covered = inner.iter().filter(|network| outer.iter().any(|it| it.contains(*network)));
+        covered.map(IpNet::to_string).collect::<Vec<_>>()
+    };
+    distinct([within(&one, &other), within(&other, &one)].concat())
 }
 
 fn check(reader: &mut TableReader<'_>, given: &Options) {

@@ -34,6 +34,11 @@ pub(crate) struct Rules {
     retry_on: Option<RetryOn>,
     #[serde(skip_serializing_if = "is_default")]
     retries: Option<u64>,
+    /// Whether every request may reuse a connection, although a client may then repeat it.
+    #[serde(skip_serializing_if = "is_default")]
+    is_repeatable: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    compression: Option<bool>,
     /// The method and the target of health checks.
     #[serde(skip_serializing_if = "is_default")]
     check_request: Option<Vec<String>>,
@@ -86,6 +91,9 @@ impl Rules {
             self.retry_on = options.retry_on.map(|conditions| RetryOn::new(conditions, haproxy));
             self.retries = options.retries.filter(|retries| *retries != DEFAULT_RETRIES);
         }
+        self.is_repeatable = options.repeatable_requests == Some(true)
+            || self.retry_on.as_ref().is_some_and(|retry| retry.is_for_all_methods);
+        self.compression = options.compression;
         let by_path = options.check_path.map(|path| vec!["GET".to_owned(), path]);
         self.check_request =
             options.check_request.and_then(non_empty).or(by_path).filter(|_| options.check != Some(false));

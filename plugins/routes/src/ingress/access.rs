@@ -22,6 +22,7 @@ pub(crate) fn of(options: &Options, destination: Option<&Destination>) -> Result
     Ok(Policy {
         addresses: rule(Access::Deny, &options.deny_list).into_iter().chain(allowed.into_iter().flatten()).collect(),
         address_header: options.client_address_header.clone(),
+        trusted_proxies: options.trusted_proxies.as_ref().map(|networks| networks.join(",")),
         satisfy_any: options.satisfy == Some(Satisfy::Any),
         server: options.server_block.clone().unwrap_or_default(),
         location: options.location_block.clone().unwrap_or_default(),

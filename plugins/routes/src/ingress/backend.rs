@@ -10,7 +10,9 @@ use translation::{Finding, without_nulls};
 use crate::options::{OptionMap, Options, ProxyProtocol, is_on, positive};
 
 /// The options that become rules of a backend.
-const RULE_OPTIONS: [&str; 9] = [
+const RULE_OPTIONS: [&str; 11] = [
+    "compression",
+    "repeatable-requests",
     "affinity-cookie",
     "retry-on",
     "retries",
@@ -109,6 +111,8 @@ pub(crate) fn variant(options: &Options, directives: Option<&str>, balance: Bala
         || options.affinity_cookie.is_some()
         || options.backend_directives.is_some()
         || options.retry_on.is_some()
+        || options.compression.is_some()
+        || is_on(options.repeatable_requests)
         || options.service_upstream.is_some();
     let (Balance::Default(plain) | Balance::Fixed(plain)) = balance;
     let wanted = options.hash_by.as_ref().map(|_| "hash var(txn.hash)").or(options.load_balance.as_deref());

@@ -160,6 +160,16 @@ impl Summary {
             if own.is_empty() {
                 continue;
             }
+            // The Service's value wins even if the Ingress has the same key under a prefix that takes precedence.
+            let twins = own.iter().flat_map(|(key, value)| {
+                let is_twin = |other: &&String| {
+                    !own.contains_key(*other)
+                        && other.rsplit('/').next() == key.rsplit('/').next()
+                        && reader.tables.iter().any(|table| table.has_prefix_of(key) && table.has_prefix_of(other))
+                };
+                of_ingress.keys().filter(is_twin).map(|twin| (twin.clone(), value.clone())).collect::<Vec<_>>()
+            });
+            own.extend(twins.collect::<Vec<_>>());
             let restricts = own.keys().any(|key| rows(key) == Some(true));
             let mut service = ServiceSummary { restricts, ..ServiceSummary::default() };
             self.protected |= restricts;

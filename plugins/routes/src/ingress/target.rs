@@ -1,8 +1,8 @@
-//! The filters and the policy of one path. Most policies call Lua, so filters are preferred.
+//! The filters and the policy of one path.
 
 use route_model::{
-    Affinity, Block, Canary, Destination, ErrorPages, Filters, Limits, Lookup, Match, Policy, Replacements, Target,
-    text,
+    Affinity, Block, Canary, Destination, ErrorPages, Filters, FixedResponse, Limits, Lookup, Match, Policy,
+    Replacements, Target, text,
 };
 use serde::Deserialize;
 use translation::{Finding, non_empty, pair};
@@ -72,7 +72,7 @@ pub(crate) fn of_path(input: &Input<'_>) -> Result<(Target, Vec<Finding>), Strin
     if input.path.text.strip_prefix(CHALLENGE_PATH).is_some_and(|rest| text::is_word(rest, 0..=usize::MAX, "/_-")) {
         // An issuer adds this path to the Ingress, and the CA can neither log in nor follow a rewrite.
         (policy.basic, policy.auth, policy.certificate, policy.satisfy_any) = (None, None, None, false);
-        policy.replace_path.clear();
+        (policy.replace_path, policy.fixed_response) = (Vec::new(), None);
         let logins = own_checks.extract_if(.., |check| check.stage == Stage::Login).flat_map(|it| it.check.headers);
         let identity = logins.chain(policy.api_key.take().and_then(|key| key.consumer)).map(|name| pair(&name, ""));
         request.extend(copied.clone().chain(identity));
@@ -137,6 +137,8 @@ impl Input<'_> {
             bandwidth: options.bandwidth_limit.unwrap_or(0),
             limits: limits(options),
             replace_path: options.replace_path.clone().unwrap_or_default(),
+            preserve_path: is_on(options.preserve_path),
+            fixed_response: fixed_response(options),
             replace: replacements(options),
             mirror: self.references.mirror.clone().map(|destination| mirror(options, destination)),
             errors: self.error_pages(),
@@ -182,6 +184,16 @@ fn nginx_exceptions(options: &Options) -> Vec<String> {
         ("underscores", is_on(options.underscores_in_headers)),
     ];
     exceptions.into_iter().filter(|(_, applies)| *applies).map(|(name, _)| name.to_owned()).collect()
+}
+
+fn fixed_response(options: &Options) -> Option<FixedResponse> {
+    let body = options.fixed_response_body.clone();
+    let status = options.fixed_response_status.or(body.as_ref().map(|_| 200))?;
+    Some(FixedResponse {
+        status,
+        body: body.unwrap_or_default(),
+        content_type: options.fixed_response_content_type.clone(),
+    })
 }
 
 fn cors(options: &Options) -> Filters {

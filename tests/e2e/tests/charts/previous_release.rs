@@ -90,6 +90,10 @@ async fn upgrade_and_roll_back(helm: Helm, first: Workload, second: Workload) ->
         second.wait_for(&release, version).await?;
         if version == Version::Current {
             wait_for_acceptance(&release, "the current edition", |summary| !summary.contains("edition")).await?;
+            let config = (TEMPLATE_CONFIG, release.env.system(), "haptic");
+            let keeps_ciphers =
+                |config: &Value| (config["spec"]["extraContext"]["legacy_tls_ciphers"] == true).then_some(());
+            release.env.objects.until(config, "the old ciphers to be kept", keeps_ciphers).await?;
         }
         check_changes_are_applied(&release, &format!("after-{name}")).await?;
         wait_until_deployed(&release).await?;

@@ -75,6 +75,11 @@ impl Request {
         // Only the order of one name's values has a meaning, also in the request that the backend reflects.
         response.headers.sort_by(|one, other| one.0.cmp(&other.0));
         let mut lines: Vec<_> = response.body.lines().collect();
+        // Only the current edition gives a POST a connection of its own.
+        if *method == "POST" && lines.contains(&"x-reflect: 1") {
+            lines.retain(|line| *line != "connection: close");
+            response.headers.retain(|(name, _)| name != "content-length");
+        }
         lines.sort_by_key(|line| line.split(':').next());
         response.body = lines.join("\n");
         Ok((actions, response))

@@ -135,6 +135,7 @@ impl Row {
             "size" => self.size(),
             "name" => self.text("[A-Za-z0-9!#%&'*+.^_`|~-]{1,128}", MAX_CHARACTERS),
             "text" => self.text(LINE, 1024),
+            "body" => json!({ "type": "string", "maxLength": 4096 }),
             "template" => self.text(LINE, MAX_TEMPLATE_CHARACTERS),
             "regex" => self.text(LINE, MAX_REGEX_CHARACTERS),
             "url" => self.text(URL, MAX_TEMPLATE_CHARACTERS),

@@ -46,10 +46,18 @@
   request: GET <url> with Forwarded, or with a header such as X-Forwarded-User or X-Forwarded-Ssl
   old: the backend gets the header
   new: the header is dropped
+- id: default-port-in-host
+  libraries: &nginx [ingress-nginx]
+  when: {}
+  harm: detail
+  request: GET https://<host>:443<path> over HTTP/2, with that port in the authority
+  old: "the backend gets Host: <host>:443"
+  new: "it gets Host: <host>, so a signature over that header does not match"
+  hint: configure the client's endpoint without the port
 
 # The defaults of ingress-nginx
 - id: header-case
-  libraries: &nginx [ingress-nginx]
+  libraries: *nginx
   when: {}
   harm: change
   request: GET <url> over HTTP/1.1 with the header SOAPAction
@@ -155,6 +163,30 @@
   request: GET <url> through a proxy that sends X-Forwarded-For
   old: the backend's X-Forwarded-For lists every hop
   new: it has only the client's address
+- id: forwarded-identity
+  libraries: *nginx
+  when: {global:use-forwarded-headers: *on}
+  harm: failure
+  request: GET <url> from a trusted proxy that names the user in X-Forwarded-User or X-Forwarded-Email
+  old: the backend gets these headers
+  new: they are dropped
+  hint: keep them with two snippets, as `haptic docs traffic#headers-for-backends` describes
+- id: certificate-of-other-name
+  libraries: *nginx
+  when: {global:--default-ssl-certificate: .}
+  harm: failure
+  request: GET https://<host><path>, if the certificate in the Ingress's Secret is for another name
+  old: the client gets the default certificate
+  new: it gets that of the Secret
+  hint: remove secretName from such an Ingress
+- id: alias-certificate
+  libraries: *nginx
+  when: {own:server-alias: .}
+  harm: detail
+  request: GET https://ALIAS<path>, if the certificate of <host> does not name the alias
+  old: the client gets the certificate of <host>
+  new: it gets the default certificate
+  hint: add the alias to the certificate
 - id: real-ip-only
   libraries: *nginx
   when: {global:enable-real-ip: *on}
@@ -534,22 +566,6 @@
   request: GET http://<host><path>
   old: a redirect to HTTPS, because the ConfigMap's ssl-redirect applies too
   new: the request is served
-- id: global-request-headers
-  libraries: *haproxytech
-  when: {global:request-set-header: ., own:request-set-header: .}
-  harm: change
-  request: GET <url>
-  old: the backend gets the headers of the ConfigMap and of the Ingress
-  new: it gets only those of the Ingress
-  hint: &copy-global add the ConfigMap's lines to the annotation
-- id: global-response-headers
-  libraries: *haproxytech
-  when: {global:response-set-header: ., own:response-set-header: .}
-  harm: change
-  request: GET <url>
-  old: the response has the headers of the ConfigMap and of the Ingress
-  new: it has only those of the Ingress
-  hint: *copy-global
 - id: host-header-routes
   libraries: *haproxytech
   when: {request-set-header: '(?m)^\s*host\s'}

@@ -210,6 +210,16 @@ impl Planner<'_> {
             settings: self.settings,
         })?;
         self.checks.complete(translation, &mut target);
+        // On an alias, nginx's `$server_name` is still the host of the rule.
+        let policy = &mut target.policy;
+        if is_on(options.like_nginx)
+            && route_model::text::is_host(host)
+            && !host.starts_with('*')
+            && !policy.is_empty()
+            && serde_json::to_string(policy).is_ok_and(|text| text.to_ascii_lowercase().contains("server_name"))
+        {
+            policy.variables.push(translation::pair("server_name", host));
+        }
         for finding in &findings {
             translation.warn(finding);
         }

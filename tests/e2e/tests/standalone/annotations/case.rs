@@ -48,6 +48,9 @@ pub(super) struct Case {
     pub(super) only_denials: bool,
     /// Why the first edition of the libraries serves such a request.
     pub(super) first_edition_differs: Option<String>,
+    /// Whether it needs a feature that the older editions lack.
+    #[serde(default)]
+    pub(super) current_edition_only: bool,
     pub(super) findings: Vec<String>,
     pub(super) forbidden_findings: Vec<String>,
     pub(super) access_log: Option<Value>,

@@ -33,7 +33,7 @@ async fn run(edition: &str, adapt: fn(&Source) -> Option<serde_json::Value>) -> 
         for source in case::load(directory, &selection())? {
             // A case's own snippets are written for one edition.
             let is_portable = !source.case.oauth2_proxy && !source.case.config.contains_key("templateSnippets");
-            if let Some(mut document) = adapt(&source).filter(|_| is_portable) {
+            if let Some(mut document) = adapt(&source).filter(|_| is_portable && !source.case.current_edition_only) {
                 document["config"]["templating"]["libraryEdition"] = edition.into();
                 sources.push(source.with_document(&source.label, document)?);
             }

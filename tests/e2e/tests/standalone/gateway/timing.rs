@@ -244,12 +244,13 @@ impl Scene {
         let gateway = address(&self.shop, PORT);
         let streams = [
             begin(gateway, "unlimited.test", "application/grpc").await?,
+            begin(gateway, "unlimited.test", "text/plain").await?,
             begin(gateway, "ample.test", "application/grpc").await?,
             begin(self.shop.http(), "quiet.test", "application/grpc").await?,
         ];
         sleep(BACKOFF).await;
         // Other requests keep the client timeout, and their end shows that it has passed.
-        let (started, other) = (Instant::now(), begin(gateway, "unlimited.test", "text/plain").await?);
+        let (started, other) = (Instant::now(), begin(gateway, "ample.test", "text/plain").await?);
         assert!(send_parts(other, &[]).await?.starts_with("HTTP/1.1 40") && started.elapsed() > Duration::from_secs(2));
         for stream in streams {
             assert_eq!(send_parts(stream, &["0\r\n\r\n"]).await?, "HTTP/1.1 200");

@@ -64,7 +64,7 @@ fn host_wide_keys_differ_only_between_namespaces() -> Result<()> {
         (tenant("third/root-far", 3, "regex.example/", &[]), "app-root-of-host"),
         (tenant("root", 0, "order.example/", &[]), "pattern-order"),
         (tenant("other/pattern", 1, "order.example/(api|graphql)", &[("use-regex", "true")]), "pattern-order"),
-        (tenant("alias", 0, "alias.example/", &[("server-alias", "www.example")]), ""),
+        (tenant("alias", 0, "alias.example/", &[("server-alias", "www.example")]), "alias-certificate"),
         (tenant("alias-near", 1, "alias.example/near", &[]), ""),
         (tenant("other/alias-far", 2, "alias.example/far", &[]), "alias-of-host"),
         (tls, ""),

@@ -203,7 +203,7 @@ fn carries_every_translatable_key_and_reports_the_others() -> Result<()> {
     let classes = ["proxy-protocol", "scale-server-slots", "syslog-server", "global-config-snippet", "tpyo"]
         .map(|key| &find(&report["settings"], "key", key)["class"]);
     assert_eq!(json!(classes), json!(["supported", "no-effect", "approximated", "unsupported", "unknown"]));
-    assert_eq!(["own", "web"].map(|name| ids(&report, name)), ["global-response-headers", ""]);
+    assert_eq!(["own", "web"].map(|name| ids(&report, name)), ["", ""]);
     Ok(())
 }
 

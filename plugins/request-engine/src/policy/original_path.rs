@@ -1,0 +1,53 @@
+//! Whether the backend gets the path as the client has sent it.
+
+use super::{Evaluation, Step};
+use crate::{
+    paths,
+    routing::{Protection, Router, TargetText},
+};
+
+impl<'a> Evaluation<'a> {
+    pub(super) fn decide_on_original_path(&mut self) -> Step {
+        let Some(sent) = self.request.sent_target.filter(|sent| *sent != self.request.target) else { return Ok(()) };
+        let is_wanted = self.target.model.policy.preserve_path
+            || self.engine.settings.restores_nginx_paths && self.target.follows_nginx("path");
+        self.forward.restores_target = is_wanted && self.may_restore(paths::split_target(sent).0)?;
+        if is_wanted && !self.forward.restores_target {
+            self.environment.note(format_args!("the path is normalized, because its spelling could pass a guard"));
+        }
+        Ok(())
+    }
+
+    /// Returns the target for a redirect.
+    pub(super) fn sent_target(&self) -> &'a [u8] {
+        self.request.sent_target.filter(|_| self.forward.restores_target).unwrap_or(self.request.target)
+    }
+
+    /// Returns whether no reading of the path has other access control than the route, or lies elsewhere than the
+    /// normalized path, which is all that a user's own rules have tested.
+    fn may_restore(&mut self, sent: &[u8]) -> Step<bool> {
+        let request = self.request;
+        let text = TargetText { backend: request.backend, route: request.route, parameters: request.parameters };
+        let segments = paths::lenient_segments(sent);
+        // Snippets, checks and authentication services get the normalized path too, so they allow no `.` segments either.
+        let reads_path = !self.target.model.checks.is_empty()
+            || self.target.levels.iter().any(|level| level.has_blocks() || level.policy.auth.is_some());
+        // A backend may not resolve `/admin/../a`, and a URL parser takes `//a/admin` for `/admin`.
+        let has_host =
+            segments.first().is_some_and(Vec::is_empty) && segments.iter().filter(|it| !it.is_empty()).count() > 1;
+        if has_host || segments.iter().any(|segment| segment == b".." || reads_path && segment == b".") {
+            return Ok(false);
+        }
+        let (own, own_text) =
+            (Protection::of(self.engine, text)?, [text.backend, text.route, text.parameters].join("|"));
+        for reading in paths::other_readings(sent, self.raw_path()) {
+            let mut router = Router::for_request(self.engine, self.environment, request);
+            let other = router.find_other_reading(request.listener, &reading, &own_text)?;
+            let other = Protection::of(self.engine, TargetText::of(other.as_deref().unwrap_or_default()))?;
+            if other.is_some() && other != own {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,119 @@
+//! What a client and a backend must not notice of the proxy, with the clients and servers of Node.js.
+
+use std::{fs, process::Stdio};
+
+use anyhow::{Context as _, Result};
+use haptic_e2e::{Curl, HaproxyBuild, Haptic, Shop, builds, on_haproxy};
+use serde_json::json;
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    process::Command,
+};
+
+use crate::product::root;
+
+const GATEWAY_PORT: u16 = 8090;
+const OLD_CIPHER: [&str; 5] = ["--insecure", "--tls-max", "1.2", "--ciphers", "ECDHE-ECDSA-AES128-SHA"];
+
+on_haproxy!(traffic_is_unchanged:
+    traffic_is_unchanged_on_3_0 = "3.0",
+    traffic_is_unchanged_on_3_2 = "3.2",
+    traffic_is_unchanged_on_3_4 = "3.4",
+);
+
+async fn traffic_is_unchanged(haproxy: HaproxyBuild) -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["annotations", "gateway"])?;
+    shop.add_gateway(GATEWAY_PORT)?;
+    shop.configure(&json!({ "compression": { "enabled": true }, "access_log": { "enabled": true } }))?;
+    let mut command = Command::new("node");
+    command.arg(root().join("tests/tools/transparency.mjs")).args([&shop.address(1), haproxy.version]);
+    let mut node = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let mut lines = BufReader::new(node.stdout.take().context("node has no stdout")?).lines();
+    let objects = lines.next_line().await?.context("the backends did not start")?;
+    shop.apply("transparency", &serde_json::from_str::<Vec<serde_json::Value>>(&objects)?)?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+
+    node.stdin.take().context("node has no stdin")?.write_all(b"\n").await?;
+    assert_eq!(lines.next_line().await?.context("the clients did not finish")?, "failures: []");
+    for path in ["/die/", "/http2/die/"] {
+        haptic.wait_for_message(0, &[r#""host":"plain.test""#, &format!(r#""path":"{path}"#), r#""status":502"#]).await;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_an_upgraded_installation_keeps_old_ciphers_and_warns() -> Result<()> {
+    let (shop, haproxy) = (Shop::open().await?, builds(&["3.4"]).remove(0));
+    let old_client = shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER);
+    let mut haptic = Haptic::serve(&shop, &haproxy).await?;
+    shop.curl_tls("shop.localhost", "/").arguments(&OLD_CIPHER[..3]).until(200).await;
+    assert!(old_client.send().await.is_err());
+    haptic.stop().await;
+
+    // The state directories of earlier releases lack this file.
+    fs::remove_file(shop.state().join("first-release"))?;
+    let haptic = Haptic::serve(&shop, &haproxy).await?;
+    old_client.until(200).await;
+    haptic.wait_for_message(0, &["forward secrecy", "legacy_tls_ciphers"]).await;
+
+    let plan = haptic.wait_until_deployed(None).await;
+    shop.configure(&json!({ "legacy_tls_ciphers": false }))?;
+    haptic.wait_until_deployed(Some(&plan)).await;
+    assert!(old_client.send().await.is_err());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_can_require_tls_1_3() -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["gateway"])?;
+    shop.add_gateway(GATEWAY_PORT)?;
+    let gateway = |name: &str, port: u16, version: &str| {
+        let tls = json!({ "certificateRefs": [{ "name": "shop-tls" }] });
+        json!({
+            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+            "metadata": { "name": name, "namespace": "shop", "annotations": { "haptic.rs/minimum-tls-version": version } },
+            "spec": { "gatewayClassName": "haptic", "listeners": [{ "name": "https", "protocol": "HTTPS", "port": port, "tls": tls }] },
+        })
+    };
+    let gateways = [gateway("new", 8091, "TLSv1.3"), gateway("old", 8092, "TLSv1.2"), gateway("wrong", 8093, "1.3")];
+    shop.apply("gateways", &gateways)?;
+    let haptic = Haptic::serve(&shop, &builds(&["3.0"]).remove(0)).await?;
+    let connect = |port: u16, version| {
+        let curl = Curl::new((shop.http().ip(), port).into(), "https://shop.localhost/");
+        curl.arguments(&["--insecure", "--tls-max", version])
+    };
+    connect(8091, "1.3").until(404).await;
+    connect(8092, "1.2").until(404).await;
+    assert!(connect(8091, "1.2").send().await.is_err());
+    assert!(connect(8093, "1.3").send().await.is_err());
+    haptic.wait_for_message(0, &["wrong", "must be TLSv1.2 or TLSv1.3"]).await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_listener_set_and_its_gateway_report_overlapping_names() -> Result<()> {
+    let shop = Shop::open().await?;
+    shop.add_libraries(&["gateway"])?;
+    shop.add_gateway(GATEWAY_PORT)?;
+    let object = |kind: &str, name: &str, host: &str, mut spec: serde_json::Value| {
+        let tls = json!({ "certificateRefs": [{ "name": "shop-tls" }] });
+        spec["listeners"] =
+            json!([{ "name": "https", "protocol": "HTTPS", "port": 8091, "hostname": host, "tls": tls }]);
+        let metadata = json!({ "name": name, "namespace": "shop" });
+        json!({ "apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata, "spec": spec })
+    };
+    let gateway = json!({ "gatewayClassName": "haptic", "allowedListeners": { "namespaces": { "from": "Same" } } });
+    let set = |name, host| object("ListenerSet", name, host, json!({ "parentRef": { "name": "wide" } }));
+    shop.apply("sets", &[object("Gateway", "wide", "*.a.test", gateway), set("in", "x.a.test"), set("out", "b.test")])?;
+    let _haptic = Haptic::serve(&shop, &builds(&["3.4"]).remove(0)).await?;
+    for (path, overlaps) in
+        [("gateways/shop/wide", true), ("listenersets/shop/in", true), ("listenersets/shop/out", false)]
+    {
+        let file = shop.state().join(format!("status/statuses/{path}.yaml"));
+        let status = haptic_e2e::eventually("a status", async || fs::read_to_string(&file).ok()).await;
+        assert_eq!(status.contains("OverlappingHostnames"), overlaps, "{status}");
+    }
+    Ok(())
+}
