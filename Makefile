@@ -194,11 +194,12 @@ test-libraries: check-prerequisites haproxies libraries ## Run the request cases
 	HAPTIC_BIN=$(DEBUG) tests/tools/run-tests.py --no-build --filter annotations::cases_pass_on_3_4 e2e/standalone
 
 .PHONY: test-long
-test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe and upgrade tests
+test-long: ## Like test, but on every HAProxy version and at full length; then the soak, cluster, recipe, application and upgrade tests
 	HAPTIC_LONG_TESTS=1 $(MAKE) test
 	$(MAKE) test-soak
 	$(MAKE) test-cluster
 	$(MAKE) test-recipes
+	$(MAKE) test-applications
 	$(MAKE) test-upgrade
 
 # Nothing runs beside the soak, because its load leaves other tests too little CPU time for their timeouts.
@@ -210,6 +211,10 @@ test-soak: test-prerequisites haproxies cluster-tools build-debug ## Change rout
 test-recipes: test-prerequisites haproxies oauth2-proxy oidc-provider cluster-tools helm-tools conformance-tools build-debug ## Run docs/recipes in a cluster (needs root); RECIPES="jwt tcp" selects
 	tests/tools/install-grpcurl.sh $(patsubst %/bin,%,$(HAPTIC_REGISTRY_TOOLS_DIR))
 	HAPTIC_BIN=$(DEBUG) RECIPES="$(RECIPES)" tests/tools/run-tests.py --show-output --filter recipes::every_recipe_runs e2e/charts
+
+.PHONY: test-applications
+test-applications: test-prerequisites test-images-prerequisites haproxies registry-tools browser build-debug ## Run a registry, git, S3, gRPC and a browser through haptic; needs micromamba
+	HAPTIC_BIN=$(DEBUG) tests/applications/run.sh
 
 .PHONY: test-cluster
 test-cluster: test-prerequisites ## Run the Go tests of the test cluster itself (needs root)
