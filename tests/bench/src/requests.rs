@@ -14,6 +14,7 @@ mod load;
 mod manifests;
 mod proxies;
 mod results;
+mod transfers;
 
 use std::{collections::BTreeMap, fmt, path::Path, time::Instant};
 
@@ -32,6 +33,7 @@ pub(crate) const USAGE: &str = "usage: haptic-bench requests [KIND...] [PROXY...
 If nothing of a group is named, all of it runs. `plain` always runs.
 
 kinds:      plain httproute address-list rewrite redirect cors weights auth-url password api-key jwt plugin
+            post download upload handshake
 proxies:    haptic           all libraries, without the access log
             haptic-log       the same with the default access log
             haproxy          HAProxy without rules
@@ -69,6 +71,9 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
     let mut cases = Vec::new();
     for protocol in protocols {
         for kind in Kind::ALL.into_iter().filter(|kind| *kind == Kind::Plain || kinds.contains(kind)) {
+            if kind == Kind::Handshake && protocol == Protocol::Http1 {
+                continue;
+            }
             cases.extend(proxies.iter().filter(|proxy| proxy.has(kind)).map(|&proxy| Case { protocol, kind, proxy }));
         }
     }
@@ -108,7 +113,7 @@ pub(crate) async fn measure(subject: &Subject, arguments: &[&str]) -> Result<()>
 async fn prepare(testbed: &Testbed, case: Case) -> Result<()> {
     let curl = |path: &str| case.protocol.curl(testbed.address(case), &case.kind.host(), path);
     case.kind.verify(curl).await?;
-    if case.proxy != Proxy::Haproxy && case.kind != Kind::Redirect {
+    if case.proxy != Proxy::Haproxy && ![Kind::Redirect, Kind::Download].contains(&case.kind.route()) {
         case.kind.verify_forwarding_headers(curl).await?;
     }
     load::run(testbed, case, WARM_UP).await?;

@@ -23,7 +23,7 @@ const GAP: f64 = 10.0;
 
 pub(super) fn write(results: &Results, path: &Path) -> Result<()> {
     let micros = |protocol, kind, proxy| Some(results.median(protocol, kind, proxy)?.cpu.as_secs_f64() * 1e6);
-    let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| Proxy::Traefik.has(*kind)).collect();
+    let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| kind.is_feature() && Proxy::Traefik.has(*kind)).collect();
     let panels = [(Protocol::Http1, LABELS), (Protocol::Http2, LABELS + PANEL)];
     let figures = |kind: &Kind| Protocol::ALL.map(|protocol| COMPARED.map(|proxy| micros(protocol, *kind, proxy)));
     let longest = kinds.iter().flat_map(figures).flatten().flatten().fold(1.0, f64::max);

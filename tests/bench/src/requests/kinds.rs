@@ -20,6 +20,7 @@ pub(super) const ORIGIN: &str = "https://www.example.com";
 pub(super) const API_KEY: &str = "a-key-for-the-benchmark";
 pub(super) const JWT_KEY: &[u8; 32] = b"a key that only this run accepts";
 pub(super) const JWT_ISSUER: &str = "https://issuer.test";
+pub(super) const LARGE_BYTES: usize = 10_000_000;
 const PASSWORD: &str = "bench";
 const FORWARDING_HEADERS: [&str; 5] =
     ["x-forwarded-for", "x-forwarded-proto", "x-forwarded-host", "x-forwarded-port", "x-real-ip"];
@@ -38,6 +39,10 @@ pub(super) enum Kind {
     ApiKey,
     Jwt,
     Plugin,
+    Post,
+    Download,
+    Upload,
+    Handshake,
 }
 
 /// Returns the password file. The peers verify the hash for each request, so it has the cheapest form that all accept.
@@ -57,7 +62,7 @@ fn token() -> String {
 // === impl Kind ===
 
 impl Kind {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 16] = [
         Self::Plain,
         Self::HttpRoute,
         Self::AddressList,
@@ -70,6 +75,10 @@ impl Kind {
         Self::ApiKey,
         Self::Jwt,
         Self::Plugin,
+        Self::Post,
+        Self::Download,
+        Self::Upload,
+        Self::Handshake,
     ];
 
     /// Returns the name in arguments, objects and hosts.
@@ -95,11 +104,52 @@ impl Kind {
             Self::ApiKey => ("api-key", "API key"),
             Self::Jwt => ("jwt", "JWT"),
             Self::Plugin => ("plugin", "Empty plugin"),
+            Self::Post => ("post", "POST of 1 KB"),
+            Self::Download => ("download", "Download of 10 MB"),
+            Self::Upload => ("upload", "Upload of 10 MB"),
+            Self::Handshake => ("handshake", "New TLS connection"),
         }
     }
 
     pub(super) fn host(self) -> String {
-        format!("{}.{DOMAIN}", self.name())
+        format!("{}.{DOMAIN}", self.route().name())
+    }
+
+    /// Returns the kind whose route this one uses.
+    pub(super) fn route(self) -> Self {
+        match self {
+            Self::Post | Self::Handshake => Self::Plain,
+            Self::Upload => Self::Download,
+            own => own,
+        }
+    }
+
+    /// Returns whether it is a feature of a route, and not a kind of traffic on a plain one.
+    pub(super) fn is_feature(self) -> bool {
+        self < Self::Post
+    }
+
+    /// Returns whether the request engine decides on it without a credential or a service.
+    pub(super) fn is_decided_at_once(self) -> bool {
+        matches!(self, Self::AddressList | Self::Rewrite | Self::Redirect | Self::Cors)
+    }
+
+    /// Returns the number of requests that cost about as much as `usual` small ones.
+    pub(super) fn scale(self, usual: usize) -> usize {
+        match self {
+            Self::Download | Self::Upload => (usual / 64).max(32),
+            Self::Handshake => usual / 8,
+            _ => usual,
+        }
+    }
+
+    /// Returns the name and the size of the file that is the request's body.
+    pub(super) fn body(self) -> Option<(&'static str, usize)> {
+        match self {
+            Self::Post => Some(("small-body", 1000)),
+            Self::Upload => Some(("large-body", LARGE_BYTES)),
+            _ => None,
+        }
     }
 
     pub(super) fn status(self) -> u16 {
@@ -124,7 +174,11 @@ impl Kind {
     pub(super) async fn verify(self, curl: impl Fn(&str) -> Curl) -> Result<()> {
         let response = self.send(curl(PATH)).await?;
         let (response, acts) = match self {
-            Self::Plain | Self::HttpRoute => return Ok(()),
+            Self::Plain | Self::HttpRoute | Self::Post | Self::Handshake => return Ok(()),
+            Self::Download | Self::Upload => {
+                ensure!(response.body.len() == LARGE_BYTES, "the response has {} bytes", response.body.len());
+                return Ok(());
+            }
             Self::Rewrite => {
                 let response = self.send(curl(PATH).header("X-Reflect: 1")).await?;
                 let acts = response.body.lines().nth(1) == PATH.strip_prefix("/app");

@@ -6,7 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use haptic_e2e::Curl;
 use tokio::{process::Command, time::sleep};
 
-use super::{Case, kinds::PATH, proxies::Testbed};
+use super::{
+    Case,
+    kinds::{Kind, PATH},
+    proxies::Testbed,
+};
 use crate::{processes::ThreadTimes, stats::Samples};
 
 /// The headers of a browser.
@@ -44,10 +48,17 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
     // h2load appends to the file.
     fs::write(&log, "")?;
     let mut h2load = Command::from(testbed.beside_proxies("h2load"));
+    let (requests, each_its_own) = (case.kind.scale(requests), format!("--clients={}", case.kind.scale(requests)));
     h2load.args(match case.protocol {
         Protocol::Http1 => ["--h1", "--clients=32", "--max-concurrent-streams=1"],
+        Protocol::Http2 if case.kind == Kind::Handshake => {
+            ["--npn-list=h2", &each_its_own, "--max-concurrent-streams=1"]
+        }
         Protocol::Http2 => ["--npn-list=h2", "--clients=4", "--max-concurrent-streams=8"],
     });
+    if let Some((name, _)) = case.kind.body() {
+        h2load.arg("--data").arg(testbed.file(name));
+    }
     h2load.args(["--tls13-ciphers=TLS_AES_128_GCM_SHA256", "--connection-inactivity-timeout=10s"]);
     h2load.args([format!("--requests={requests}"), format!("--connect-to={}", testbed.address(case))]);
     h2load.args(HEADERS.into_iter().chain(case.kind.header().as_deref()).flat_map(|header| ["--header", header]));
@@ -70,7 +81,7 @@ pub(super) async fn run(testbed: &Testbed, case: Case, requests: usize) -> Resul
         latencies.len(),
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
     );
-    Ok(Sample { cpu, p99: latencies.into_iter().skip(FIRST_RESPONSES).collect::<Samples>().p99() })
+    Ok(Sample { cpu, p99: latencies.into_iter().skip(FIRST_RESPONSES.min(requests / 4)).collect::<Samples>().p99() })
 }
 
 // === impl Protocol ===

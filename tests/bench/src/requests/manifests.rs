@@ -25,6 +25,7 @@ pub(super) struct Backends {
     pub(super) web: SocketAddr,
     pub(super) canary: SocketAddr,
     pub(super) auth: SocketAddr,
+    pub(super) transfers: SocketAddr,
 }
 
 /// Returns the configuration, with these settings for the access log.
@@ -59,10 +60,12 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
         service("web", backends.web, None),
         service("canary", backends.canary, None),
         service("auth", backends.auth, None),
+        service("transfers", backends.transfers, None),
     ];
     objects.extend(gateway());
-    for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::HttpRoute) {
-        let mut route: Value = serde_json::from_str(&ingress(kind.name(), &kind.host(), "/", &[], "web"))?;
+    for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::HttpRoute && kind.route() == *kind) {
+        let backend = if kind == Kind::Download { "transfers" } else { "web" };
+        let mut route: Value = serde_json::from_str(&ingress(kind.name(), &kind.host(), "/", &[], backend))?;
         route["metadata"]["annotations"] = annotations(kind);
         if kind == Kind::Rewrite {
             let path = &mut route["spec"]["rules"][0]["http"]["paths"][0];
@@ -82,7 +85,8 @@ pub(super) fn routes(backends: &Backends, [certificate, key]: [&str; 2], further
 /// Uses the keys of ingress-nginx where they exist, so that the route has the same defaults as a plain one.
 fn annotations(kind: Kind) -> Value {
     match kind {
-        Kind::Plain | Kind::HttpRoute | Kind::Weights => json!({}),
+        Kind::Plain | Kind::HttpRoute | Kind::Weights | Kind::Post | Kind::Handshake => json!({}),
+        Kind::Download | Kind::Upload => json!({ "nginx.ingress.kubernetes.io/proxy-body-size": "0" }),
         Kind::AddressList => json!({ "nginx.ingress.kubernetes.io/whitelist-source-range": NETWORKS.join(",") }),
         Kind::Rewrite => json!({
             "nginx.ingress.kubernetes.io/use-regex": "true", "nginx.ingress.kubernetes.io/rewrite-target": "/$2",

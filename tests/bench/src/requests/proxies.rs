@@ -89,7 +89,8 @@ impl Proxy {
         match self {
             Self::Haptic => true,
             Self::Nginx | Self::Traefik => !matches!(kind, Kind::HttpRoute | Kind::ApiKey | Kind::Jwt | Kind::Plugin),
-            Self::Haproxy | Self::HaproxyWithHeaders | Self::HapticWithLog => kind == Kind::Plain,
+            Self::HapticWithLog => kind == Kind::Plain || kind.is_decided_at_once(),
+            Self::Haproxy | Self::HaproxyWithHeaders => kind == Kind::Plain,
         }
     }
 }
@@ -101,13 +102,14 @@ impl Testbed {
     pub(super) async fn start(subject: &Subject, proxies: &[Proxy], routes: usize) -> Result<Self> {
         // Keep the path short: a Unix socket path is limited to 97 characters.
         let (directory, network) = (tempfile::Builder::new().prefix("hb").tempdir_in("/tmp")?, Network::claim()?);
-        let [web, canary, auth] = [1, 2, 3].map(|last| SocketAddr::from((network.address(last), BACKEND_PORT)));
+        let [web, canary, auth, transfers] =
+            [1, 2, 3, 4].map(|last| SocketAddr::from((network.address(last), BACKEND_PORT)));
         let allowed = sched_getaffinity(None)?;
         let cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).collect();
         let mut testbed = Self {
             proxies: BTreeMap::new(),
             backend_process: None,
-            backends: Backends { web, canary, auth },
+            backends: Backends { web, canary, auth, transfers },
             // Two neighbours could be threads of one physical core.
             cores: [cores[0], cores[(cores.len() - 1).min(2)]],
             network,
@@ -115,6 +117,10 @@ impl Testbed {
         };
         let [certificate, key] = testbed.issue_certificate()?;
         fs::write(testbed.file("tls.pem"), format!("{certificate}{key}"))?;
+        for (name, size) in Kind::ALL.into_iter().filter_map(Kind::body) {
+            fs::write(testbed.file(name), vec![b'x'; size])?;
+        }
+        super::transfers::start(transfers).await?;
         fs::write(testbed.file("passwords"), password_file())?;
         fs::write(testbed.file("routes.yaml"), manifests::routes(&testbed.backends, [&certificate, &key], routes)?)?;
 
@@ -220,6 +226,7 @@ impl Testbed {
             ("@WEB@", self.backends.web.to_string()),
             ("@CANARY@", self.backends.canary.to_string()),
             ("@AUTH@", self.backends.auth.to_string()),
+            ("@TRANSFERS@", self.backends.transfers.to_string()),
             ("@DIRECTORY@", self.directory.path().display().to_string()),
             ("@DOMAIN@", DOMAIN.to_owned()),
             ("@LOCATION@", LOCATION.to_owned()),

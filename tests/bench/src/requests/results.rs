@@ -70,21 +70,23 @@ impl Results {
         let print = |kind: Kind, text: &str, value, target| {
             print_ratio(&format!("{} {}: {text}", protocol.name(), kind.name()), value, target);
         };
-        for kind in [Kind::Plain, Kind::HttpRoute] {
-            for (proxy, target) in [(Proxy::Haproxy, Target::AtMost(1.4)), (Proxy::HaproxyWithHeaders, Target::None)] {
-                let value = ratio(cpu(kind, Proxy::Haptic), cpu(Kind::Plain, proxy));
-                print(kind, &format!("CPU against {}", proxy.label()), value, target);
-            }
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_feature()) {
+            let target = match kind {
+                Kind::Plain | Kind::HttpRoute => Target::AtMost(1.35),
+                _ if kind.is_decided_at_once() => Target::AtMost(1.8),
+                _ => Target::None,
+            };
+            let bare = cpu(Kind::Plain, Proxy::Haproxy);
+            print(kind, "CPU against HAProxy without rules", ratio(cpu(kind, Proxy::Haptic), bare), target);
+            print(kind, "the same with the access log", ratio(cpu(kind, Proxy::HapticWithLog), bare), Target::None);
         }
-        for kind in Kind::ALL.into_iter().skip(1) {
-            let is_native = matches!(kind, Kind::AddressList | Kind::Rewrite | Kind::Redirect | Kind::Cors);
-            let value = ratio(cpu(kind, Proxy::Haptic), cpu(Kind::Plain, Proxy::Haptic));
-            print(kind, "CPU against a plain route", value, if is_native { Target::AtMost(1.3) } else { Target::None });
-        }
+        let post = ratio(cpu(Kind::Post, Proxy::Haptic), cpu(Kind::Plain, Proxy::Haptic));
+        print(Kind::Post, "CPU against a GET, which reuses its connection", post, Target::None);
         for kind in Kind::ALL {
-            let below = Target::Below(1.0);
-            print(kind, "CPU against Traefik", ratio(cpu(kind, Proxy::Haptic), cpu(kind, Proxy::Traefik)), below);
-            print(kind, "p99 against Traefik", ratio(p99(kind, Proxy::Haptic), p99(kind, Proxy::Traefik)), below);
+            let [of_cpu, of_p99] =
+                if kind.is_feature() { [Target::AtMost(0.8), Target::Below(1.0)] } else { [Target::None; 2] };
+            print(kind, "CPU against Traefik", ratio(cpu(kind, Proxy::Haptic), cpu(kind, Proxy::Traefik)), of_cpu);
+            print(kind, "p99 against Traefik", ratio(p99(kind, Proxy::Haptic), p99(kind, Proxy::Traefik)), of_p99);
         }
     }
 }

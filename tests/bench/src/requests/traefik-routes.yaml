@@ -11,6 +11,7 @@ http:
     weights: {rule: "Host(`weights.@DOMAIN@`) && PathPrefix(`/`)", service: weighted}
     auth-url: {rule: "Host(`auth-url.@DOMAIN@`) && PathPrefix(`/`)", service: web, middlewares: [auth-url]}
     password: {rule: "Host(`password.@DOMAIN@`) && PathPrefix(`/`)", service: web, middlewares: [password]}
+    download: {rule: "Host(`download.@DOMAIN@`) && PathPrefix(`/`)", service: transfers}
   middlewares:
     address-list: {ipAllowList: {sourceRange: [@NETWORKS@]}}
     rewrite: {replacePathRegex: {regex: "(?i)^/app(/|$)(.*)", replacement: /$2}}
@@ -21,4 +22,5 @@ http:
   services:
     web: {loadBalancer: {servers: [{url: "http://@WEB@"}]}}
     canary: {loadBalancer: {servers: [{url: "http://@CANARY@"}]}}
+    transfers: {loadBalancer: {servers: [{url: "http://@TRANSFERS@"}]}}
     weighted: {weighted: {services: [{name: web, weight: 50}, {name: canary, weight: 50}]}}
