@@ -110,6 +110,9 @@ spec:
             {{- crt_list_entry(first, default, sni=["*"]) }}
           # default certificate {{ (default | sha256)[:16] }}
           {% endif %}
+          {% if port.minimum_tls_version and port.minimum_tls_version > minimum_tls_version | default("") %}
+            {% set tls.options = dict(tls.options, ssl_min_ver=port.minimum_tls_version) %}
+          {% endif %}
           {% if port.client_validation %}
             {% set required = port.client_validation != "AllowInsecureFallback" %}
             {% set tls.options = dict(tls.options, ca_file=ca_file(port.files ~ "_clients.pem", result_of(join_pem, port.client_authorities, "ca.crt")),

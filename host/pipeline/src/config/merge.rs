@@ -133,6 +133,7 @@ pub(super) fn candidate(
     merge_values(&mut merged.extra_context, spec.extra_context);
     merged.tests(&layer, spec.validation_tests);
     edition::remove_native_rules(edition, &mut merged.snippets, &merged.files);
+    edition::mark_newer_keys(edition, &mut merged.extra_context);
     edition::limit_tables(&merged.snippets, &mut merged.extra_context);
     let warnings = merged.resolve_names(&authors, &mut schemas);
     merged.locate_port_settings(&authors, raw);

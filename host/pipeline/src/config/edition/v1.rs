@@ -3,7 +3,7 @@
 //! The second edition has kept the name of a snippet only with its variables and macros, or where one of [`INTERFACES`]
 //! distinguishes the versions.
 
-mod tables;
+pub(super) mod tables;
 
 use haptic_api::{LibraryEdition, yaml::Step};
 

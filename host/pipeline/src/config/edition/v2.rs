@@ -1,10 +1,14 @@
 //! Finds the templates that need the second edition, in which nearly every snippet and script is public.
 
 use haptic_api::{HAProxyTemplateLibrarySpec, LibraryEdition, yaml::Step};
+use serde_json::{Map, Value};
 
-use super::own::{Need, OwnLayer, entries, loaded, path};
+use super::{
+    own::{Need, OwnLayer, entries, loaded, path},
+    v1::tables::{TABLES, option_of, options_of},
+};
 use crate::config::{
-    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library},
+    bundled::{BUNDLED_LIBRARIES, BundledLibrary, Library, libraries_of},
     usage::Usage,
 };
 
@@ -149,5 +153,21 @@ pub(super) fn remedy_for(name: &str) -> String {
         (Some((_, replacement)), _) => format!("use {replacement}"),
         (None, Some((hook, _))) => format!("use a setting, or a snippet with a name of your own in the hook `{hook}`"),
         (None, None) => "use a hook or a public snippet".to_owned(),
+    }
+}
+
+/// Marks the keys whose options this edition lacks. The tables are settings, so they are those of the current libraries.
+pub(in crate::config) fn mark_newer_keys(edition: LibraryEdition, settings: &mut Map<String, Value>) {
+    if edition != LibraryEdition::V2 {
+        return;
+    }
+    let newer = &options_of(BUNDLED_LIBRARIES.iter()) - &options_of(libraries_of(LibraryEdition::V2).iter());
+    let tables = settings.get_mut(TABLES).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut);
+    for (key, row) in tables.filter_map(|table| table.get_mut("keys")?.as_object_mut()).flatten() {
+        if option_of(key, row).is_some_and(|option| newer.contains(option)) {
+            // A route works without a backend's option, also if it is a default during an upgrade.
+            row["class"] = if row["reload"] == true { "no-effect" } else { "unsupported" }.into();
+            row["text"] = "use edition v3 of the libraries; see `haptic docs editions`".into();
+        }
     }
 }

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::{BUNDLED_LIBRARIES, BundledLibrary, FORMS, entries};
 use crate::config::bundled::libraries_of;
 
-const TABLES: &str = "annotation_vocabularies";
+pub(in crate::config::edition) const TABLES: &str = "annotation_vocabularies";
 /// The snippet that reads the tables in the first edition.
 const READER: &str = "annotations-read";
 
@@ -42,13 +42,15 @@ pub(in crate::config) fn limit_tables(snippets: &BTreeMap<String, Template>, set
     }
 }
 
-fn options_of(libraries: impl Iterator<Item = &'static BundledLibrary>) -> BTreeSet<&'static str> {
+pub(in crate::config::edition) fn options_of(
+    libraries: impl Iterator<Item = &'static BundledLibrary>,
+) -> BTreeSet<&'static str> {
     let tables = libraries.filter_map(|library| library.spec().extra_context.get(TABLES)).flat_map(entries);
     tables.flat_map(|(_, table)| entries(&table["keys"])).filter_map(|(key, row)| option_of(key, row)).collect()
 }
 
 /// Returns the option that a row sets, unless its class says that it sets none.
-fn option_of<'a>(key: &'a str, row: &'a Value) -> Option<&'a str> {
+pub(in crate::config::edition) fn option_of<'a>(key: &'a str, row: &'a Value) -> Option<&'a str> {
     let is_read = row.is_object() && !matches!(row["class"].as_str(), Some("no-effect" | "unsupported"));
     is_read.then(|| row["option"].as_str().unwrap_or(key))
 }
