@@ -448,7 +448,8 @@ spec:
     _grpc:
       template: |
         {# gRPC errors from backends that respond themselves. The request engine makes its own. #}
-        {% macro is_grpc() %}{ req.fhdr(content-type) -m reg '^application/grpc([+;]|$)' }{% endmacro %}
+        {# The request of an `auth-url` has the client's Content-Type, and would take the status 200 for an approval. #}
+        {% macro is_grpc() %}{ method POST } !{ req.fhdr(x-haptic-depth) -m found } { req.fhdr(content-type) -m reg '^application/grpc([+;]|$)' }{% endmacro %}
 
         {# Turns a response without a body into a gRPC error, if the first variable is set and the second is not. #}
         {% macro set_grpc_status(code, message, variable, unless=none) %}

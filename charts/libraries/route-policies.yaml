@@ -171,7 +171,9 @@ spec:
         # The next rules replace the forwarding headers, but some options read those of the client.
         http-request set-var-fmt(txn.sent_forwarding) "{% for name in ["forwarded-for", "forwarded-proto", "forwarded-port", "real-ip",
             "forwarded-host", "forwarded-method", "forwarded-uri", "forwarded-prefix"] -%}
-          %[req.fhdr(x-{{ name }})]\r{% endfor %}" if { req.hdr_names -m sub x-forwarded x-real-ip }
+          %[req.fhdr(x-{{ name }})]\r{% endfor %}
+          {#- Each proxy may have added a line of its own. -#}
+          {% for line in [-4, -3, -2] %},%[req.fhdr(x-forwarded-for,{{ line }})]{% endfor %}" if { req.hdr_names -m sub x-forwarded x-real-ip }
     frontends/96-route-policies:
       template: |
         {# Any local process can connect to these sockets, so each request carries the worker's token. #}

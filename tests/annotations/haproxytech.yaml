@@ -376,6 +376,7 @@ cases:
     annotations: {deny-list: <net>.9, allow-list: <net>.0/24, response-set-header: X-Own b, request-set-header: X-Own b}
     ingresses:
       - {paths: [/disjoint], annotations: {allow-list: <net>.200}}
+    findings: [InvalidValue every client gets 403]
     requests:
       - {expect: {headers: {X-Edge: a, X-Own: b}, saw: {headers: {X-Edge: a, X-Own: b}}}}
       - {source: 8, expect: 403}

@@ -279,3 +279,12 @@ cases:
     findings: [InvalidValue names no CA, RouteClosed ingress-1, RouteClosed ingress-2]
     requests:
       - {path: [/required, /subject], scheme: both, certificate: alice, expect: 403}
+
+  - name: grpc-content-type-passes-no-auth-url
+    ingresses:
+      - {paths: [/get], annotations: {auth-url: "http://<host>:8080/denied"}}
+      - {paths: [/post], annotations: {auth-url: "http://<host>:8080/denied", auth-method: post}}
+      - {paths: [/denied], annotations: {allow-list: 192.0.2.1}}
+    annotations_only: its authentication service is a route of its own host
+    requests:
+      - {path: [/get, /post], headers: {Content-Type: application/grpc}, expect: 403}

@@ -238,6 +238,7 @@ cases:
         expect:
           headers: {Strict-Transport-Security: max-age=60}
           saw: {headers: {x-forwarded-for: 192.0.2.7, x-real-ip: 192.0.2.7, x-forwarded-proto: https, x-forwarded-port: "443"}}
+      - {source: 7, scheme: https, headers: {X-Forwarded-For: [192.0.2.7, 198.51.100.1]}, expect: {saw: {headers: {x-real-ip: 192.0.2.7}}}}
       - {source: 7, scheme: https, headers: {X-Forwarded-For: "192.0.2.7, 203.0.113.1"}, expect: 403}
       - {source: 7, scheme: https, headers: {X-Forwarded-For: "192.0.2.7, nonsense"}, expect: 403}
       - {scheme: https, headers: {X-Forwarded-For: 192.0.2.7}, expect: 403}
@@ -284,3 +285,13 @@ cases:
       - {body: 10, expect: {saw: {headers: {connection: null}}}}
       - {path: /once, body: 10, expect: {saw: {headers: {connection: close}}}}
       - {path: /once, method: OPTIONS, expect: {saw: {headers: {connection: null}}}}
+
+  - name: newer-options-in-the-second-edition
+    config: {templating: {libraryEdition: v2}}
+    current_edition_only: true
+    annotations_only: it names an edition
+    reload: true
+    annotations: {preserve-path: true, repeatable-requests: true}
+    findings: [UnsupportedAnnotation preserve-path ... edition v3]
+    requests:
+      - {path: /a//b, expect: {saw: {path: /a/b}}}

@@ -86,7 +86,7 @@ impl Frontend {
 
     pub(crate) fn forwarding(&self) -> Forwarding<'_> {
         let value = |name| self.sent.headers.iter().rfind(|(own, _)| own == name).map(|(_, value)| value.as_bytes());
-        Forwarding { values: Forwarding::NAMES.map(|it| value(it).unwrap_or_default()), is_from_trusted_proxy: false }
+        Forwarding { values: Forwarding::NAMES.map(|it| value(it).unwrap_or_default()), ..Forwarding::default() }
     }
 
     /// Returns the shared Gateway that holds the host on the ports of the Ingresses, as `frontend/49-shared-gateways` does.

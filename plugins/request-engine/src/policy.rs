@@ -68,7 +68,7 @@ type Step<T = ()> = Result<T, Stop>;
 
 impl Engine {
     pub fn decide(&self, environment: &mut dyn Environment, request: &Request<'_>) -> Result<Decision, Pending> {
-        let reply = |reply| Action::Reply(grpc::adapt(reply, &request.headers));
+        let reply = |reply| Action::Reply(grpc::adapt(reply, request));
         let failure = |error| Decision {
             action: reply(Reply::error_page(500)),
             response: ResponsePlan::default(),

@@ -60,6 +60,8 @@ pub struct Request<'a> {
 pub struct Forwarding<'a> {
     /// The values of [`Self::NAMES`]. That of a missing header is empty.
     pub values: [&'a [u8]; 8],
+    /// The lines of `X-Forwarded-For` before the last one, separated by commas.
+    pub earlier_addresses: &'a [u8],
     pub is_from_trusted_proxy: bool,
 }
 

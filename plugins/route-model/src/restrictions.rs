@@ -59,7 +59,8 @@ impl Guard {
 fn of_level(guard: &Guard) -> Vec<Value> {
     let (mut alternatives, mut required) = (Vec::new(), Vec::new());
     for (condition, field, value) in guard.conditions() {
-        let value = if field == "addresses" { json!([value, guard.address_header]) } else { value };
+        let value =
+            if field == "addresses" { json!([value, guard.address_header, guard.trusted_proxies]) } else { value };
         if condition == Condition::Alternative { &mut alternatives } else { &mut required }.push(value);
     }
     if guard.satisfy_any && alternatives.len() > 1 {

@@ -155,7 +155,7 @@ fn read_tables(input: &Input) -> Result<(Reading, Pending), String> {
     if matches!(input.origin, Origin::Defaults | Origin::Policy) {
         reading.rejected = input.annotations.keys().filter(|key| !accepted.contains(key)).cloned().collect();
     } else if controller.is_some() || !input.defaults.is_empty() || is_extended {
-        reading.summary.apply_defaults(input, controller)?;
+        reading.summary.apply_defaults(input, controller, &mut reading.findings)?;
     }
     Ok((reading, pending))
 }
@@ -214,7 +214,12 @@ impl Reading {
 
 impl Summary {
     /// Lays over each other the controller's defaults, the operator's settings and annotations, and the own options.
-    fn apply_defaults(&mut self, input: &Input, controller: Option<&Table>) -> Result<(), String> {
+    fn apply_defaults(
+        &mut self,
+        input: &Input,
+        controller: Option<&Table>,
+        findings: &mut Vec<Finding>,
+    ) -> Result<(), String> {
         let mut options = Options::default();
         controller.map_or(Ok(()), |table| options.set_all(&table.defaults))?;
         if input.settings.https_redirect {
@@ -241,9 +246,7 @@ impl Summary {
         {
             first.append(second);
         }
-        if is_on(defaults.adds_to_own) {
-            haproxytech::add_global_rules(&defaults, &mut own);
-        }
+        haproxytech::add_global_rules(&defaults, &mut own, findings);
         options.overlay(defaults);
         options.overlay(own);
         if (!input.settings.hsts.is_empty() || self.own.hsts.is_some()) && options.like_nginx.is_some() {

@@ -58,7 +58,7 @@ options! {
     default_backend_for_all: bool,
     redirect_by_own_tls: bool,
     passthrough_address_lists: bool,
-    adds_to_own: bool,
+    global_rules: Vec<String>,
     // Paths and redirects
     path_type: PathType,
     ignore_case: IgnoreCase,

@@ -202,7 +202,7 @@ cases:
     routes: [{}]
     policies:
       - {targets: [Gateway/edge], trustedProxies: [<net>.7]}
-      - {targets: [HTTPRoute/route-1], allowList: [192.0.2.7], requestHeaders: [{name: X-From, value: $remote_addr}]}
+      - {targets: [HTTPRoute/route-1], allowList: [192.0.2.7], trustedProxies: [0.0.0.0/0], requestHeaders: [{name: X-From, value: $remote_addr}]}
     requests:
       - {source: 7, headers: {X-Forwarded-For: 192.0.2.7}, expect: {saw: {headers: {x-forwarded-for: 192.0.2.7, x-from: 192.0.2.7}}}}
       - {headers: {X-Forwarded-For: 192.0.2.7}, expect: 403}

@@ -50,7 +50,11 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         version: "1.1",
         host: b"a.test",
         headers: headers.clone(),
-        forwarding: Forwarding { values: [value.as_bytes(); 8], is_from_trusted_proxy: true },
+        forwarding: Forwarding {
+            values: [value.as_bytes(); 8],
+            earlier_addresses: value.as_bytes(),
+            is_from_trusted_proxy: true,
+        },
         body: BodyState::NONE,
         id: b"1",
         client_timeout_ms: 1,

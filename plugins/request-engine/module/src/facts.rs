@@ -74,7 +74,11 @@ pub(crate) fn read_request(text: &[u8]) -> Option<Request<'_>> {
         version,
         host: lines.counted()?,
         headers: lines.headers()?,
-        forwarding: Forwarding { values, is_from_trusted_proxy: !trusted_hops.is_empty() },
+        forwarding: Forwarding {
+            values,
+            earlier_addresses: forwarded.next().unwrap_or_default(),
+            is_from_trusted_proxy: !trusted_hops.is_empty(),
+        },
         body: BodyState { known_bytes: known_bytes.unwrap_or(0), is_complete },
         id,
         client_timeout_ms: client_timeout.unwrap_or(0),

@@ -24,7 +24,10 @@ impl Evaluation<'_> {
         };
         let name = header.unwrap_or(ADDRESS_HEADERS[0]);
         let text = if is_replaced(name) { self.request.forwarding.sent(name) } else { self.headers.last(name) };
-        let mut entries = text.unwrap_or_default().rsplit(|byte| *byte == b',').map(last_address);
+        let earlier =
+            name.eq_ignore_ascii_case(ADDRESS_HEADERS[0]).then_some(self.request.forwarding.earlier_addresses);
+        let lines = text.into_iter().chain(earlier);
+        let mut entries = lines.flat_map(|line| line.rsplit(|byte| *byte == b',')).map(last_address);
         // Each proxy appends its peer. The settings or an outer policy may have passed some of them already.
         let has_passed = self.request.forwarding.is_from_trusted_proxy
             || peer != self.request.client.as_ref().map(IpAddr::to_canonical);

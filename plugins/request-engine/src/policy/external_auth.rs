@@ -33,7 +33,9 @@ impl<'a> Evaluation<'a> {
         let Some(response) = self.call_auth_service(auth)? else { return Ok(Verdict::deny(500)) };
         let status = response.status;
         self.environment.note(format_args!("the authentication service responds with {status}"));
-        if auth.only.is_some() && (201..300).contains(&status) {
+        // A proxy before the service may have turned its own denial into a gRPC error, which has the status 200.
+        let is_grpc_error = response.headers.iter().any(|(name, code)| name == b"grpc-status" && code != b"0");
+        if is_grpc_error || auth.only.is_some() && (201..300).contains(&status) {
             return Ok(Verdict::deny(403));
         }
         self.rules.auth_response = Some(Rc::clone(&response));

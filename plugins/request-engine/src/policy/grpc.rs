@@ -1,13 +1,15 @@
 //! Errors in the form that gRPC clients read.
 
-use crate::{Headers, Reply};
+use crate::{Reply, Request};
 
 /// Turns an error or a redirect into a response with only a gRPC status, if the request is a gRPC call.
 ///
-/// gRPC-Web keeps the HTTP status, because a script of another origin could not read these headers.
-pub(super) fn adapt(reply: Reply, request: &Headers<'_>) -> Reply {
-    let subtype = || request.last("content-type")?.strip_prefix(b"application/grpc");
-    if reply.status < 300 || !matches!(subtype(), Some([] | [b'+' | b';', ..])) {
+/// gRPC-Web keeps the HTTP status, because a script of another origin could not read these headers. So does the request of
+/// an `auth-url`, which has the client's `Content-Type` and takes the status 200 for an approval.
+pub(super) fn adapt(reply: Reply, request: &Request<'_>) -> Reply {
+    let subtype = || request.headers.last("content-type")?.strip_prefix(b"application/grpc");
+    let may_be_call = || request.method == b"POST" && !request.headers.has("x-haptic-depth");
+    if reply.status < 300 || !may_be_call() || !matches!(subtype(), Some([] | [b'+' | b';', ..])) {
         return reply;
     }
     let (code, reason) = match reply.status {

@@ -216,6 +216,18 @@ fn only_a_grpc_call_gets_a_denial_as_a_grpc_status() {
 }
 
 #[test]
+fn a_grpc_error_is_no_approval_and_an_authentication_request_gets_none() {
+    let denied = target(json!({}), json!({ "addresses": [["deny", "all"]] }));
+    let requests =
+        ["GET /\ncontent-type: application/grpc", "POST /\ncontent-type: application/grpc\nx-haptic-depth: 1"];
+    assert_outcomes(&denied, &requests.map(|request| (request, "403 forbidden")));
+
+    let world = &mut World::default();
+    world.responses.push_back(Subresponse { status: 200, headers: vec![field("grpc-status", "7")], body: None });
+    assert_eq!(outcome(world, &target(json!({}), json!({ "auth": auth(json!({})) })), "GET /"), "403 forbidden");
+}
+
+#[test]
 fn cors_grants_only_listed_origins_and_answers_preflights() {
     let route = target(json!({ "cors": ["https://*.a.test"], "cors_methods": ["*"] }), json!({}));
     let added = |request| World::default().decide(&route, request).unwrap().response.fixed_edits().unwrap().added;

@@ -24,6 +24,9 @@ fields!(Parameters("haproxytech-") {
     cookie: String,
 });
 
+/// The options that the controller applies from its ConfigMap beside those of an Ingress.
+const GLOBAL_RULES: [&str; 4] = ["allow-list", "deny-list", "request-headers", "response-headers"];
+
 pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
     let (given, own) = (reader.options.clone(), reader.parameters::<Parameters>()?);
     check(reader, &given);
@@ -44,23 +47,32 @@ pub(super) fn finish(reader: &mut TableReader<'_>) -> Result<(), String> {
         rate_limit: positive(own.requests).map(|requests| vec![Rate(requests, period, requests - 1)]),
         backend_protocol: protocol,
         backend_ca_key: given.backend_ca_secret.map(|_| "tls.crt".to_owned()),
-        adds_to_own: (reader.input.origin == Origin::Defaults).then_some(true),
         affinity_cookie: given.affinity_cookie.or(own.cookie),
         ..Options::default()
     };
     reader.options.overlay(options);
     own.balance.iter().chain(&own.origin).try_for_each(|values| reader.options.set_all(values))?;
     reader.remove_parameters::<Parameters>();
+    if reader.input.origin == Origin::Defaults {
+        let names = reader.options.names().into_iter().filter(|name| GLOBAL_RULES.contains(&name.as_str()));
+        reader.options.global_rules = non_empty(names.collect());
+    }
     Ok(())
 }
 
-/// Adds the address lists and headers of the defaults. The controller applies its global rules beside those of an Ingress.
-pub(super) fn add_global_rules(defaults: &Options, own: &mut Options) {
+/// Adds the defaults that this table has read to the same options of an Ingress.
+pub(super) fn add_global_rules(defaults: &Options, own: &mut Options, findings: &mut Vec<Finding>) {
+    let Some(names) = &defaults.global_rules else { return };
+    let defaults = defaults.only(|name| names.iter().any(|it| it == name));
     extend_list(defaults.deny_list.as_ref(), &mut own.deny_list);
     if let Some((global, allowed)) = defaults.allow_list.as_ref().zip(own.allow_list.as_mut()) {
-        match non_empty(intersection(global, allowed)) {
-            Some(common) => *allowed = common,
-            None => own.deny_list = Some(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]),
+        if let Some(common) = non_empty(intersection(global, allowed)) {
+            *allowed = common;
+        } else {
+            own.deny_list = Some(vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()]);
+            let message = "every client gets 403, because none is in both the allow list of the Ingress and \
+                haproxy.org/allow-list of default_annotations";
+            findings.push(Finding::warning(Reason::InvalidValue, message, "add the clients to both lists"));
         }
     }
     let requests = own.request_headers.as_mut().zip(defaults.request_headers.as_ref());

@@ -165,7 +165,10 @@ impl Summary {
                 let is_twin = |other: &&String| {
                     !own.contains_key(*other)
                         && other.rsplit('/').next() == key.rsplit('/').next()
-                        && reader.tables.iter().any(|table| table.has_prefix_of(key) && table.has_prefix_of(other))
+                        && reader
+                            .tables
+                            .iter()
+                            .any(|table| table.service_key_restricts(key).is_some() && table.has_prefix_of(other))
                 };
                 of_ingress.keys().filter(is_twin).map(|twin| (twin.clone(), value.clone())).collect::<Vec<_>>()
             });

@@ -68,7 +68,7 @@ impl ReservedHeaders {
 
     /// Adds the headers that inner objects must leave alone, but that the object's own rules may edit.
     pub(super) fn add_for_inner(&mut self, options: &Options) {
-        let has_address = options.client_address_header.is_some();
+        let has_address = options.client_address_header.is_some() || options.trusted_proxies.is_some();
         self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| has_address).map(str::to_owned));
         self.0[0].extend(options.upstream_host.is_some().then(|| "host".to_owned()));
     }
@@ -78,7 +78,8 @@ impl ReservedHeaders {
         let copied = default.auth.iter().flat_map(|auth| auth.copy.iter().flatten()).filter(|name| *name != "*");
         let names = copied.chain(default.api_key.iter().flat_map(|key| &key.consumer));
         self.0[0].extend(names.map(|name| normalized(name)));
-        self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| default.address_header.is_some()).map(str::to_owned));
+        let has_address = default.address_header.is_some() || default.trusted_proxies.is_some();
+        self.0[0].extend(ADDRESS_HEADERS.into_iter().filter(|_| has_address).map(str::to_owned));
     }
 
     /// Adds the headers that carry the identity which the checks verify.

@@ -140,6 +140,7 @@ fn remove_conflicts(
     let mut copies = vec![copied_by(default)];
     let (mut effect, mut reserved, mut edits) = (Effect::default(), ReservedHeaders::default(), Vec::new());
     let (mut has_outer_auth, mut address_header) = (default.auth.is_some(), default.address_header.clone());
+    let mut proxies = default.trusted_proxies.clone();
     let mut seen = checks::without_details(default_checks);
     let mut of_default = ReservedHeaders::default();
     of_default.add_default(default);
@@ -162,12 +163,18 @@ fn remove_conflicts(
         edits.extend(of_default.remove_from_options(options));
         let overwritten = [&of_default, &reserved].into_iter().find_map(|it| it.find_overwritten(own_checks, options));
         effect.closed = effect.closed.or(overwritten);
-        if let Some(outer) = &address_header {
-            let lost = options.client_address_header.take().filter(|own| !own.eq_ignore_ascii_case(outer));
+        let own_proxies = options.trusted_proxies.as_ref().map(|networks| networks.join(","));
+        if address_header.is_some() || proxies.is_some() {
+            let is_outer = |own: &String| address_header.as_ref().is_some_and(|outer| own.eq_ignore_ascii_case(outer));
+            let header =
+                options.client_address_header.take().filter(|own| !is_outer(own)).map(|_| "clientAddressHeader");
+            let trust = options.trusted_proxies.take().filter(|_| own_proxies != proxies).map(|_| "trustedProxies");
             let cause = "because an outer policy has determined the client's address";
-            effect.limited.extend(lost.map(|_| format!("spec.clientAddressHeader of a RoutePolicy, {cause}")));
+            effect
+                .limited
+                .extend(header.into_iter().chain(trust).map(|it| format!("spec.{it} of a RoutePolicy, {cause}")));
         } else {
-            address_header.clone_from(&options.client_address_header);
+            (address_header, proxies) = (options.client_address_header.clone(), own_proxies);
         }
         if index < parents {
             reserved.add_for_inner(options);
