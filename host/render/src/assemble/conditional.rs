@@ -1,6 +1,9 @@
 //! Finds the findings of `warn(while_entry=…)` that apply, without visiting every unit.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use haptic_model::{Entries, FilePath, Finding, SharedList};
 use imbl::OrdMap;
@@ -46,8 +49,20 @@ impl ConditionalIndex {
     pub(super) fn findings(&self, shared: &SharedFiles) -> Vec<(Arc<str>, Finding)> {
         let mut findings = Vec::new();
         for (map, units) in self.0.iter().filter(|(_, units)| !units.is_empty()) {
-            let Some(Entries::Map { entries, .. }) = shared.records.get(map).map(|it| &it.entries) else { continue };
-            for key in entries.iter().map(|entry| &entry.key) {
+            let Some(Entries::Map { entries, ordered }) = shared.records.get(map).map(|it| &it.entries) else {
+                continue;
+            };
+            // The cost follows the smaller side, because either can have an item for every route.
+            let keys: BTreeSet<_> = if *ordered || entries.len() < units.len() {
+                entries.iter().map(|entry| &entry.key).collect()
+            } else {
+                units
+                    .keys()
+                    .map(|it| &it.key)
+                    .filter(|key| entries.binary_search_by(|it| it.key.cmp(key)).is_ok())
+                    .collect()
+            };
+            for key in keys {
                 let from_key = units.range(Dependency { key: Arc::clone(key), unit: None }..);
                 for (Dependency { unit: name, .. }, unit) in from_key.take_while(|(it, _)| it.key == *key) {
                     let own =
